@@ -29,7 +29,7 @@ pub struct RegistryStatus {
     /// State of the index. Absent for a registry on `storage.claim`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<IndexStatus>,
-    /// Version of the index nodes. While an upgrade is rolled out, all versions in use.
+    /// Version of the index nodes; on `storage.claim`, the tag of the image. While an upgrade is rolled out, all versions in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Where image layers are stored: `s3://bucket/prefix`, or `claim`.

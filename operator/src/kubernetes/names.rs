@@ -23,6 +23,8 @@ pub const KEYS_ANNOTATION: &str = "roadstead.dev/keys";
 pub const ROBOT_LABEL: &str = "roadstead.dev/robot";
 /// The finalizer on users, robots and policies, which holds them until the registry is updated.
 pub const ACCESS_FINALIZER: &str = "roadstead.dev/access";
+/// The name of the container in each pod.
+pub const CONTAINER: &str = "roadstead";
 pub const FIELD_MANAGER: &str = "roadstead-operator";
 /// The maximum number of index nodes. All have a certificate in advance, so that a new node needs no new Secret.
 pub const MAX_INDEX_NODES: u32 = 5;

@@ -6,12 +6,15 @@ mod exposure;
 pub mod problems;
 pub mod spread;
 
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::crd::Registry;
 use crate::crd::exposure::ServiceType;
 use crate::crd::status::{Endpoint, IndexStatus, MemberStatus, NodesStatus, RegistryStatus};
-use crate::kubernetes::names::{Component, Names};
+use crate::kubernetes::names::{CONTAINER, Component, Names};
 use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
@@ -107,7 +110,7 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
         replicas: Some(pods.len() as i32),
         selector: Some(selector.join(",")),
         pods: Some(format!("{ready}/{wanted}")),
-        version: version(found.view),
+        version: found.view.map_or_else(|| in_use(pods.iter().copied().filter_map(image_tag)), version),
         index,
         storage: Some(storage(registry)),
         endpoints: endpoints(registry, observed, &names, found.has_trust),
@@ -158,11 +161,21 @@ fn pod_name(view: &IndexState, ordinal: u32) -> String {
     address.split('.').next().unwrap_or_default().to_owned()
 }
 
-fn version(view: Option<&IndexState>) -> Option<String> {
-    let mut versions: Vec<_> = view?.pods.iter().filter_map(|pod| Some(pod.status()?.version.clone())).collect();
-    versions.sort();
-    versions.dedup();
+fn version(view: &IndexState) -> Option<String> {
+    in_use(view.pods.iter().filter_map(|pod| Some(pod.status()?.version.clone())))
+}
+
+fn in_use(versions: impl Iterator<Item = String>) -> Option<String> {
+    let versions: Vec<_> = versions.collect::<BTreeSet<_>>().into_iter().collect();
     (!versions.is_empty()).then(|| versions.join(", "))
+}
+
+/// The tag of a pod's image. The operator cannot ask a pod on `storage.claim` for its version.
+fn image_tag(pod: &Pod) -> Option<String> {
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    let image = containers.find(|container| container.name == CONTAINER)?.image.as_ref()?;
+    let name = image.split('@').next()?.rsplit('/').next()?;
+    name.split_once(':').map(|(_, tag)| tag.to_owned())
 }
 
 fn storage(registry: &Registry) -> String {

@@ -8,7 +8,9 @@ use super::environment::{self, DATA_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_D
 use super::revision::Revision;
 use super::{BuildContext, placement};
 use crate::crd::pods::Pods;
-use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, KEYS_ANNOTATION, PEER_PORT, TEMPLATE_ANNOTATION};
+use crate::kubernetes::names::{
+    ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, TEMPLATE_ANNOTATION,
+};
 
 /// The user ID in the container image.
 const USER_ID: i64 = 65532;
@@ -116,7 +118,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         |resources| json!(resources),
     );
     json!({
-        "name": "roadstead",
+        "name": CONTAINER,
         "image": context.image(),
         "imagePullPolicy": "IfNotPresent",
         "command": ["/usr/local/bin/roadstead"],

@@ -79,6 +79,24 @@ fn condition(registry: &Registry, observed: &Observed, found: &Findings<'_>, kin
 }
 
 #[test]
+fn a_single_pod_has_the_version_of_its_image() {
+    let version = |images: &[&str]| {
+        let pods = images.iter().map(|image| {
+            let containers = json!([{ "name": "proxy", "image": "mesh:9" }, { "name": "roadstead", "image": image }]);
+            Pod {
+                spec: serde_json::from_value(json!({ "containers": containers })).unwrap(),
+                ..pod(Component::All, None)
+            }
+        });
+        let observed = observed(&pods.collect::<Vec<_>>(), &Value::Null);
+        status(&registry(&json!({})), &observed, &Findings::default(), &now()).version
+    };
+    assert_eq!(version(&["example.com:5000/team/roadstead:0.1.0@sha256:00"]).as_deref(), Some("0.1.0"));
+    assert_eq!(version(&["roadstead:0.2.0", "roadstead:0.1.0", "roadstead:0.1.0"]).as_deref(), Some("0.1.0, 0.2.0"));
+    assert_eq!(version(&["example.com:5000/roadstead"]), None);
+}
+
+#[test]
 fn an_invalid_spec_does_not_make_a_working_registry_unready() {
     let problems = [ValidationError { reason: "InvalidSettings", message: "a typo".into() }];
     let found = Findings { validation_errors: &problems, ..Findings::default() };
