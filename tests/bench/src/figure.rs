@@ -101,6 +101,11 @@ pub struct Verdict {
 }
 
 impl Target {
+    /// A cost at a large size is at most a fifth higher than at a small one.
+    pub const fn flat(large: &'static str, small: &'static str) -> Self {
+        Self { figure: large, better: Better::Lower, baseline: Baseline::OwnFigure(small), ratio: 1.2 }
+    }
+
     /// `None` means that roadstead or the baseline was not measured.
     pub fn judge(&self, measured: &CaseResult) -> Option<Verdict> {
         let ours = measured.spread(Product::Roadstead, self.figure)?.median;

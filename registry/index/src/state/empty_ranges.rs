@@ -1,15 +1,21 @@
 //! [`EmptyRanges`]: ranges of keys that are known to have no record.
 //!
-//! The database keeps a marker for each removed record until it compacts the file, and a scan reads all of them. So a scan that begins where
-//! many records were removed is slow, and many do: the history of a tag, the expiry queue and the first page of a list lose their first
-//! records. A range that a scan found to be empty is remembered, and later scans skip it. This is a cache and not part of the state: it
-//! never changes what a scan finds.
+//! The database keeps a tombstone for each removed record until it compacts the file, and a scan reads all of them.
+//! Many scans meet thousands: the history of a tag and the expiry queue lose their first records, and each push moves a
+//! record in the lists by the last push. A range that a scan found to be empty is remembered, and later scans skip it.
+//! This is a cache and not part of the state: it never changes what a scan finds.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::Range;
 
-/// The most ranges. They take about 200 bytes each.
+/// The most ranges. They take about 300 bytes each.
 const MAX_EMPTY_RANGES: usize = 10_000;
+/// The most keys that may be written during a scan whose result is remembered.
+const MAX_RECENT_KEYS: usize = if cfg!(test) { 4 } else { 16_384 };
+
+pub type KeyRange = Range<Vec<u8>>;
 
 /// Disjoint ranges without a record, each from its first key to the key after it.
 #[derive(Debug, Default)]
@@ -17,151 +23,123 @@ pub struct EmptyRanges {
     /// The number of writes. Each write makes a new version of the state.
     version: u64,
     ranges: BTreeMap<Vec<u8>, EmptyRange>,
+    /// The first keys of the ranges that no write has split. Only these interrupt a scan: the others may be so small
+    /// that reading them is faster than seeking past them.
+    unsplit: BTreeSet<Vec<u8>>,
+    /// The latest written keys with their versions, the oldest first.
+    recent_keys: VecDeque<(u64, Vec<u8>)>,
+    /// `recent_keys` has all keys of the versions after this one.
+    recent_after: u64,
 }
 
 #[derive(Debug)]
 struct EmptyRange {
     end: Vec<u8>,
-    /// The version in which the range was found to be empty. Keys that are written later are taken out of it, so it is empty in this version
-    /// and in all later ones.
+    /// The range is empty in this version and in all later ones: keys that are written later are taken out of it.
     since: u64,
+}
+
+/// The first key after `key`.
+pub fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
 }
 
 impl EmptyRanges {
     /// Starts a new version with a record at each of these keys. Call it before any reader can see them.
-    pub fn write<'k>(&mut self, keys: impl Iterator<Item = &'k [u8]>) -> u64 {
+    pub fn write(&mut self, keys: Vec<Vec<u8>>) -> u64 {
         self.version += 1;
-        keys.for_each(|key| self.insert(key));
+        for key in keys {
+            self.split_at(&key);
+            if self.recent_keys.len() == MAX_RECENT_KEYS
+                && let Some((version, _)) = self.recent_keys.pop_front()
+            {
+                self.recent_after = version;
+            }
+            self.recent_keys.push_back((self.version, key));
+        }
         self.version
     }
 
-    fn insert(&mut self, key: &[u8]) {
-        let Some((start, range)) = self.at(key) else { return };
-        let (start, end, since) = (start.to_vec(), range.end.clone(), range.since);
-        self.ranges.remove(&start);
-        let after = [key, &[0]].concat();
+    fn split_at(&mut self, key: &[u8]) {
+        let Some((start, range)) = self.containing(key) else { return };
+        let (start, end, since) = (start.clone(), range.end.clone(), range.since);
+        self.remove(&start);
         if start.as_slice() < key {
             self.ranges.insert(start, EmptyRange { end: key.to_vec(), since });
         }
+        let after = successor(key);
         if after < end && self.ranges.len() < MAX_EMPTY_RANGES {
             self.ranges.insert(after, EmptyRange { end, since });
         }
     }
 
-    /// The range that contains a key.
-    fn at(&self, key: &[u8]) -> Option<(&[u8], &EmptyRange)> {
-        let before = (Bound::Unbounded, Bound::Included(key));
-        let (start, range) = self.ranges.range::<[u8], _>(before).next_back()?;
-        (range.end.as_slice() > key).then_some((start, range))
+    fn remove(&mut self, start: &[u8]) -> Option<EmptyRange> {
+        self.unsplit.remove(start);
+        self.ranges.remove(start)
     }
 
-    /// The key at which a scan of a version can begin instead of at `from`.
-    pub fn skip(&self, version: u64, from: &[u8]) -> Option<&[u8]> {
-        self.at(from).filter(|(_, range)| range.since <= version).map(|(_, range)| range.end.as_slice())
+    fn containing(&self, key: &[u8]) -> Option<(&Vec<u8>, &EmptyRange)> {
+        let last = self.ranges.range::<[u8], _>((Unbounded, Included(key))).next_back();
+        last.filter(|(_, range)| range.end.as_slice() > key)
     }
 
-    /// Remembers that a scan of a version found no record from `start` up to `end`. Ignored if there was a write since.
-    pub fn add(&mut self, version: u64, start: &[u8], end: &[u8]) {
-        if version != self.version || start >= end {
+    /// The range that contains the keys directly before `key`.
+    fn leading_to(&self, key: &[u8]) -> Option<(&Vec<u8>, &EmptyRange)> {
+        let last = self.ranges.range::<[u8], _>((Unbounded, Excluded(key))).next_back();
+        last.filter(|(_, range)| range.end.as_slice() >= key)
+    }
+
+    /// Takes the next part that a scan of a version must read out of the `rest` of its keys. `None` at the end.
+    pub fn next_part(&self, version: u64, rest: &mut KeyRange, descending: bool) -> Option<KeyRange> {
+        let is_valid = |(_, range): &(_, &EmptyRange)| range.since <= version;
+        let part = if descending {
+            if let Some((start, _)) = self.leading_to(&rest.end).filter(is_valid) {
+                rest.end.clone_from(start);
+            }
+            let next = self.unsplit.range::<[u8], _>((Unbounded, Excluded(rest.end.as_slice()))).next_back();
+            let cut = next.and_then(|start| self.ranges.get(start)).map(|range| &range.end);
+            let cut = cut.filter(|cut| rest.contains(cut)).unwrap_or(&rest.start).clone();
+            cut.clone()..mem::replace(&mut rest.end, cut)
+        } else {
+            if let Some((_, range)) = self.containing(&rest.start).filter(is_valid) {
+                rest.start.clone_from(&range.end);
+            }
+            let cut = self.unsplit.range::<[u8], _>((Excluded(rest.start.as_slice()), Unbounded)).next();
+            let cut = cut.filter(|cut| rest.contains(cut)).unwrap_or(&rest.end).clone();
+            mem::replace(&mut rest.start, cut.clone())..cut
+        };
+        (!part.is_empty()).then_some(part)
+    }
+
+    /// Remembers that a scan of a version found no record in a range. Ignored if too much was written since.
+    pub fn add(&mut self, version: u64, empty: KeyRange) {
+        if version < self.recent_after || empty.is_empty() {
             return;
         }
-        let mut start = start.to_vec();
-        // A range that ends at this one becomes a part of it: a scan skips one range only.
-        let before = (Bound::Unbounded, Bound::Included(start.as_slice()));
-        if let Some((before, range)) = self.ranges.range::<[u8], _>(before).next_back()
-            && range.end >= start
-        {
+        let later = self.recent_keys.iter().rev().take_while(|(written, _)| *written > version);
+        let written: Vec<Vec<u8>> = later.map(|(_, key)| key).filter(|key| empty.contains(key)).cloned().collect();
+        // Ranges that overlap or touch this one become a part of it, so that a scan skips them at once.
+        let Range { mut start, mut end } = empty;
+        if let Some((before, _)) = self.leading_to(&start) {
             start.clone_from(before);
         }
-        let mut end = end.to_vec();
-        // Ranges that begin in this one, or at its end, become a part of it.
-        let within = (Bound::Included(start.as_slice()), Bound::Included(end.as_slice()));
+        let within = (Included(start.as_slice()), Included(end.as_slice()));
         let merged: Vec<Vec<u8>> = self.ranges.range::<[u8], _>(within).map(|(start, _)| start.clone()).collect();
-        for range in merged.iter().filter_map(|start| self.ranges.remove(start)) {
+        for range in merged.iter().filter_map(|start| self.remove(start)) {
             end = end.max(range.end);
         }
         if self.ranges.len() >= MAX_EMPTY_RANGES {
-            self.ranges.clear(); // scans find the ranges that matter again
+            // Scans find the ranges that matter again.
+            self.ranges.clear();
+            self.unsplit.clear();
         }
-        self.ranges.insert(start, EmptyRange { end, since: version });
+        self.unsplit.insert(start.clone());
+        self.ranges.insert(start, EmptyRange { end, since: self.version });
+        for key in &written {
+            self.split_at(key);
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    /// The history of a tag loses its first record again and again.
-    #[test]
-    fn a_scan_skips_all_records_that_were_removed_one_after_the_other() {
-        let mut ranges = EmptyRanges::default();
-        for first in 1..100_u8 {
-            let version = ranges.write(std::iter::empty());
-            let begin = ranges.skip(version, &[0]).map_or_else(|| vec![0], <[u8]>::to_vec);
-            assert_eq!(begin, [first - 1]);
-            ranges.add(version, &begin, &[first]);
-        }
-        assert_eq!(ranges.ranges.len(), 1);
-    }
-
-    /// What happens to a set of keys.
-    #[derive(Clone, Debug)]
-    enum Step {
-        Write {
-            insert: Vec<Vec<u8>>,
-            remove: Vec<Vec<u8>>,
-        },
-        /// Scans the state as it was some writes ago.
-        Scan {
-            from: Vec<u8>,
-            age: usize,
-        },
-    }
-
-    fn key() -> impl Strategy<Value = Vec<u8>> {
-        prop::collection::vec(0_u8..4, 1..4)
-    }
-
-    fn step() -> impl Strategy<Value = Step> {
-        let keys = || prop::collection::vec(key(), 0..4);
-        prop_oneof![
-            (keys(), keys()).prop_map(|(insert, remove)| Step::Write { insert, remove }),
-            (key(), 0_usize..3).prop_map(|(from, age)| Step::Scan { from, age }),
-        ]
-    }
-
-    proptest! {
-        #[test]
-        fn a_scan_of_any_version_finds_the_same_first_record_with_and_without_the_ranges(
-            steps in prop::collection::vec(step(), 1..60),
-        ) {
-            let mut ranges = EmptyRanges::default();
-            let mut versions = vec![(0, BTreeSet::<Vec<u8>>::new())];
-            for step in steps {
-                match step {
-                    Step::Write { insert, remove } => {
-                        let mut keys = versions.last().map(|(_, keys)| keys.clone()).unwrap_or_default();
-                        keys.retain(|key| !remove.contains(key));
-                        keys.extend(insert.clone());
-                        let version = ranges.write(insert.iter().map(Vec::as_slice));
-                        versions.push((version, keys));
-                    }
-                    Step::Scan { from, age } => {
-                        let (version, keys) = &versions[versions.len().saturating_sub(1 + age)];
-                        let first = keys.range(from.clone()..).next();
-                        let begin = ranges.skip(*version, &from).map_or_else(|| from.clone(), <[u8]>::to_vec);
-                        prop_assert!(begin >= from);
-                        prop_assert_eq!(keys.range(begin.clone()..).next(), first, "from {:?}, skipped to {:?}", from, begin);
-                        if let Some(first) = first {
-                            ranges.add(*version, &from, first);
-                        }
-                    }
-                }
-            }
-        }
-    }
-}
+mod tests;

@@ -127,7 +127,7 @@ pub fn remove_repository(transaction: &mut Transaction<'_>, name: &RepositoryNam
 }
 
 /// A place in a sorted list. Its text is `<position>:<name>`, and no name contains a colon.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub position: u64,
     pub name: String,
@@ -146,7 +146,7 @@ impl std::fmt::Display for Place {
     }
 }
 
-type VisitPlace<'v> = dyn FnMut(Place) -> Result<ControlFlow<()>, RecordsError> + 'v;
+pub type VisitPlace<'v> = dyn FnMut(Place) -> Result<ControlFlow<()>, RecordsError> + 'v;
 
 /// Visits the tags of a repository, the latest first, after a place.
 pub fn visit_tags(

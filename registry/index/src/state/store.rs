@@ -4,13 +4,13 @@
 //! which is compacted only up to the position that [`StateStore::sync`] has made durable. Each batch also holds the
 //! applied position, so a restart replays exactly the missing entries.
 
+mod view;
+
 use std::collections::BTreeMap;
 use std::fs;
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -23,16 +23,11 @@ use crate::mutants;
 use crate::{fail_points, memtable};
 
 use super::empty_ranges::EmptyRanges;
-use super::records::{Change, OldestTimes, Records, RecordsError, Table, Visit};
-
-/// The longest key that is looked up, in bytes. fjall allows 65,535, including the byte of the table.
-const MAX_KEY_BYTES: usize = 60_000;
+use super::records::{Change, OldestTimes, Table};
+pub use view::StateView;
 
 /// The key of the applied log position and the membership, in each keyspace; it belongs to no table.
 const APPLIED_KEY: &[u8] = &[0];
-
-/// A step of a scan that takes longer has probably read many records that were removed.
-const SLOW_SCAN_STEP: Duration = Duration::from_micros(100);
 
 /// The size of fjall's block cache.
 const STATE_CACHE_BYTES: u64 = 32 << 20;
@@ -254,7 +249,7 @@ impl StateStore {
         }
         batch.commit().map_err(StoreError::Write)?;
         let applied = applied.map(Bytes::copy_from_slice);
-        let version = self.empty_ranges().write(written.iter().map(Vec::as_slice));
+        let version = self.empty_ranges().write(written);
         let snapshot = self.database.snapshot();
         self.present.store(Arc::new(CurrentState { snapshot, version, applied, settings, oldest }));
         memtable::rotate_full_memtables([&self.records, &self.bytes]).map_err(StoreError::Write)
@@ -291,135 +286,4 @@ fn database_key(table: Table, key: &[u8]) -> Vec<u8> {
     prefixed.push(table as u8);
     prefixed.extend_from_slice(key);
     prefixed
-}
-
-/// A consistent view of a [`StateStore`].
-pub struct StateView {
-    store: StateStore,
-    current: Arc<CurrentState>,
-}
-
-impl std::fmt::Debug for StateView {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StateView").field("store", &self.store).finish_non_exhaustive()
-    }
-}
-
-impl StateView {
-    /// The applied position of this view, as given to [`StateStore::write`].
-    pub fn applied(&self) -> Option<Bytes> {
-        self.current.applied.clone()
-    }
-
-    /// The cached times of the oldest records.
-    pub fn oldest(&self) -> OldestTimes {
-        self.current.oldest
-    }
-}
-
-fn read(error: fjall::Error) -> RecordsError {
-    RecordsError::Read(Box::new(error))
-}
-
-impl Records for StateView {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, RecordsError> {
-        if table == Table::Settings {
-            return Ok(self.current.settings.get(key).cloned());
-        }
-        // No such key exists, and fjall fails on longer ones.
-        if key.len() > MAX_KEY_BYTES {
-            return Ok(None);
-        }
-        let value = self.current.snapshot.get(self.store.keyspace(table), database_key(table, key)).map_err(read)?;
-        Ok(value.map(Bytes::from))
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: &[u8],
-        descending: bool,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), RecordsError> {
-        if !to.is_empty() && to <= from {
-            return Ok(());
-        }
-        let end = if to.is_empty() { vec![table as u8 + 1] } else { database_key(table, to) };
-        let mut start = database_key(table, from);
-        if !descending && let Some(skipped) = self.store.empty_ranges().skip(self.current.version, &start) {
-            start = skipped.to_vec();
-            if start >= end {
-                return Ok(());
-            }
-        }
-        let mut range = self.current.snapshot.range(self.store.keyspace(table), start.clone()..end.clone());
-        if descending {
-            while let Some(guard) = range.next_back() {
-                let (key, value) = guard.into_inner().map_err(read)?;
-                if visit(&key[1..], &Bytes::from(value)) == ControlFlow::Break(()) {
-                    break;
-                }
-            }
-            return Ok(());
-        }
-        loop {
-            let began = Instant::now();
-            let next = range.next();
-            let is_slow = began.elapsed() > SLOW_SCAN_STEP;
-            let next = next.map(fjall::Guard::into_inner).transpose().map_err(read)?;
-            if is_slow {
-                let found = next.as_ref().map_or(end.as_slice(), |(key, _)| key);
-                self.store.empty_ranges().add(self.current.version, &start, found);
-            }
-            let Some((key, value)) = next else { return Ok(()) };
-            if visit(&key[1..], &Bytes::from(value)) == ControlFlow::Break(()) {
-                return Ok(());
-            }
-            start.clear();
-            start.extend_from_slice(&key);
-            start.push(0); // the first key behind this one
-        }
-    }
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use std::thread;
-
-    use super::*;
-
-    /// The writes are large enough that fjall finishes SSTs meanwhile, which is when it exposes parts of a batch.
-    #[test]
-    fn a_view_shows_all_of_a_write_or_nothing() {
-        let directory = tempfile::tempdir().unwrap();
-        let store = StateStore::open(directory.path()).unwrap();
-        let write = |number: u32| {
-            let value = Some(Bytes::copy_from_slice(&number.to_be_bytes()));
-            let places = [Table::Settings, Table::Tags, Table::ManifestBytes].map(|table| (table, b"a".to_vec()));
-            let fill = ((Table::Events, number.to_be_bytes().to_vec()), Some(Bytes::from_static(&[0; 1000])));
-            let changes = places.map(|place| (place, value.clone())).into_iter().chain([fill]);
-            store.write(changes, &number.to_be_bytes(), OldestTimes::default()).unwrap();
-        };
-        write(0);
-        let is_over = AtomicBool::new(false);
-        let views = thread::scope(|scope| {
-            let reader = scope.spawn(|| {
-                let mut views = 0;
-                while !is_over.load(Ordering::Relaxed) {
-                    let view = store.view();
-                    let seen = [Table::Settings, Table::Tags, Table::ManifestBytes]
-                        .map(|table| view.get(table, b"a").unwrap());
-                    assert_eq!(seen, [view.applied(), view.applied(), view.applied()]);
-                    views += 1;
-                }
-                views
-            });
-            (1..10_000).for_each(write);
-            is_over.store(true, Ordering::Relaxed);
-            reader.join().unwrap()
-        });
-        assert!(views > 100, "{views} views");
-    }
 }

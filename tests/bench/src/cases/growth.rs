@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::{Case, Needs, Plan, Work, Workload};
 use crate::content::Content;
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Figures, Target};
 use crate::load::{Until, run};
 use crate::oci_client::Manifest;
 use crate::server::{Product, Server};
@@ -33,12 +33,7 @@ pub const CHUNKS: Case = Case {
         "finish, ms · 10 000",
         "first pull, ms · 10 000",
     ],
-    targets: &[Target {
-        figure: "chunk, µs · 10 000",
-        better: Better::Lower,
-        baseline: Baseline::OwnFigure("chunk, µs · 100"),
-        ratio: 1.2,
-    }],
+    targets: &[Target::flat("chunk, µs · 10 000", "chunk, µs · 100")],
     limit: None,
     work: Work::Registries(|| Box::new(Chunks)),
 };
@@ -75,33 +70,27 @@ pub const MOVES: Case = Case {
     id: "P23",
     title: "A tag that moves up to 100,000 times",
     description: "8 clients point one tag at another manifest, again and again. At each step, one client moves the tag, pulls by \
-                  it, and pushes a tag of another repository",
+                  it, pushes a tag of another repository, and lists the repositories by their last push",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
         "move p50, µs · 1000",
         "pull p50, µs · 1000",
         "tag of another p50, µs · 1000",
+        "by last push p50, µs · 1000",
         "move p50, µs · 10 000",
         "pull p50, µs · 10 000",
         "tag of another p50, µs · 10 000",
+        "by last push p50, µs · 10 000",
         "move p50, µs · 100 000",
         "pull p50, µs · 100 000",
         "tag of another p50, µs · 100 000",
+        "by last push p50, µs · 100 000",
     ],
     targets: &[
-        Target {
-            figure: "move p50, µs · 100 000",
-            better: Better::Lower,
-            baseline: Baseline::OwnFigure("move p50, µs · 1000"),
-            ratio: 1.2,
-        },
-        Target {
-            figure: "tag of another p50, µs · 100 000",
-            better: Better::Lower,
-            baseline: Baseline::OwnFigure("tag of another p50, µs · 1000"),
-            ratio: 1.2,
-        },
+        Target::flat("move p50, µs · 100 000", "move p50, µs · 1000"),
+        Target::flat("tag of another p50, µs · 100 000", "tag of another p50, µs · 1000"),
+        Target::flat("by last push p50, µs · 100 000", "by last push p50, µs · 1000"),
     ],
     limit: None,
     work: Work::Registries(|| Box::new(Moves::default())),
@@ -146,7 +135,12 @@ impl Workload for Moves {
                     it.put_manifest(OTHER, &format!("at-{count}-{turn}-{number}"), &other).await
                 })
                 .await?;
-                for (name, timings) in [("move", moves), ("pull", pulls), ("tag of another", others)] {
+                let latest = run(&mut one, Until::Started(plan.count(SAMPLES)), async |it, _| {
+                    it.page("/api/v1/repositories?sort=pushed").await.map(drop)
+                })
+                .await?;
+                let all = [("move", moves), ("pull", pulls), ("tag of another", others), ("by last push", latest)];
+                for (name, timings) in all {
                     seen.insert(format!("{name} p50, µs · {step}"), timings.quantile_micros(0.5));
                 }
             }

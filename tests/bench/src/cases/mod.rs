@@ -1,12 +1,14 @@
-//! The benchmark cases P1 to P27: what each does, its figures and its targets.
+//! The benchmark cases P1 to P29: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
 mod catalog;
+mod deletions;
 mod events;
 pub mod fill;
 mod growth;
 mod images;
+mod layers;
 mod manifests;
 mod mixed;
 mod neighbors;
@@ -135,6 +137,8 @@ pub fn all() -> Vec<Case> {
         neighbors::NEIGHBORS,
         events::CATCH_UP,
         pages::PAGES,
+        layers::LAYERS,
+        deletions::DELETIONS,
     ]
 }
 

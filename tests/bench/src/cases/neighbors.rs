@@ -4,23 +4,22 @@ use std::time::Instant;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures::future::{Either, select};
-use http::{Method, StatusCode};
 
-use super::{Case, Needs, Plan, Work, Workload, fill};
-use crate::content::{Content, digest};
+use super::layers::{LARGE, Layers};
+use super::{Case, Needs, Plan, Work, Workload, deletions};
+use crate::content::Content;
 use crate::figure::{Baseline, Better, Figures, Target};
-use crate::http::{Connection, RequestSpec};
+use crate::http::Connection;
 use crate::load::{Timings, Until, run};
-use crate::oci_client::{Blob, Manifest};
+use crate::oci_client::Manifest;
 use crate::server::{Product, Server};
 
 const SMALL: &str = "bench/small";
-const LARGE: &str = "bench/large";
 /// Clients that do something large.
 const CLIENTS: usize = 16;
-const LAYERS: usize = 24_000;
+/// New large manifests in each run. The index has much less to do for one that it knows.
+const LARGE_MANIFESTS: usize = 3 * CLIENTS;
 const DELETED_TAGS: usize = 20_000;
 
 /// A median of a neighbor may at most double.
@@ -46,7 +45,7 @@ macro_rules! at_most_double {
 pub const NEIGHBORS: Case = Case {
     id: "P25",
     title: "Beside large neighbors",
-    description: "one client pulls a manifest by tag, then pushes tags: beside nothing, beside 16 clients that push manifests of \
+    description: "one client pulls a manifest by tag, then pushes tags: beside nothing, beside 16 clients that push new manifests of \
                   24,000 layers, beside an upload in chunks of 1 KiB, and while 20,000 tags are deleted",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
@@ -72,7 +71,7 @@ pub const NEIGHBORS: Case = Case {
 #[derive(Default)]
 struct Neighbors {
     small: Option<Manifest>,
-    large: Vec<Manifest>,
+    layers: Layers,
 }
 
 #[async_trait(?Send)]
@@ -82,18 +81,7 @@ impl Workload for Neighbors {
         let small = connection.prepare(SMALL, 600).await?;
         connection.put_manifest(SMALL, "v1", &small).await?;
         self.small = Some(small);
-        let config = connection.push_bytes(LARGE, Bytes::from_static(b"{}")).await?;
-        let content = |number: usize| Bytes::from(format!("layer {number}"));
-        let layers: Vec<Blob> = (0..plan.count(LAYERS))
-            .map(|number| Blob { digest: digest(&content(number)), size: content(number).len() as u64 })
-            .collect();
-        let mut connections = server.endpoint.connect_many(CLIENTS).await?;
-        run(&mut connections, Until::Started(layers.len()), async |it, number| {
-            it.push_bytes(LARGE, content(number)).await.map(drop)
-        })
-        .await?;
-        self.large = (0..CLIENTS).map(|number| Manifest::of(&config, &layers, &format!("large {number}"), 0)).collect();
-        Ok(None)
+        self.layers.prepare(server, plan).await
     }
 
     async fn measure(&mut self, server: &mut Server, plan: &Plan, turn: usize) -> Result<Figures> {
@@ -107,9 +95,11 @@ impl Workload for Neighbors {
         };
         add("nothing", requests(&mut one, plan, small, &format!("a{turn}")).await?);
 
+        let new = |number| self.layers.manifest(usize::MAX, &format!("large {turn} {number}"));
+        let large: Vec<Manifest> = (0..LARGE_MANIFESTS).map(new).collect();
         let mut many = server.endpoint.connect_many(CLIENTS).await?;
         let load = run(&mut many, Until::Elapsed(plan.time * 10), async |it, number| {
-            it.put_manifest(LARGE, &format!("v{}", number % CLIENTS), &self.large[number % CLIENTS]).await
+            it.put_manifest(LARGE, &format!("v{}", number % CLIENTS), &large[number % LARGE_MANIFESTS]).await
         });
         add("large manifests", beside(load, requests(&mut one, plan, small, &format!("b{turn}"))).await?);
 
@@ -125,14 +115,8 @@ impl Workload for Neighbors {
         add("many chunks", beside(load, requests(&mut one, plan, small, &format!("c{turn}"))).await?);
 
         let repository = format!("bench/deleted-{turn}");
-        fill::repositories(server, plan, |_| repository.clone(), 0..1).await?;
-        fill::tags(server, plan, &repository, &fill::only_manifest(), 0..plan.count(DELETED_TAGS)).await?;
-        let mut many = server.endpoint.connect_many(CLIENTS).await?;
-        let load = run(&mut many, Until::Started(plan.count(DELETED_TAGS)), async |it, number| {
-            let path = format!("/v2/{repository}/manifests/{}", fill::tag(number));
-            it.call(RequestSpec::new(Method::DELETE, &path), Bytes::new()).await?.expect(StatusCode::ACCEPTED)?;
-            Ok(())
-        });
+        deletions::create_tags(server, plan, &repository, plan.count(DELETED_TAGS)).await?;
+        let load = deletions::delete_tags(server, &repository, plan.count(DELETED_TAGS));
         add("mass deletion", beside(load, requests(&mut one, plan, small, &format!("d{turn}"))).await?);
         Ok(seen)
     }

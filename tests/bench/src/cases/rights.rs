@@ -1,4 +1,4 @@
-//! P24: pulls and lists of a user under more and more access rules.
+//! P24: pulls and lists of a user under more and more access rules and repositories.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{Case, Needs, Plan, Work, Workload, fill};
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Figures, Target};
 use crate::http::Connection;
 use crate::load::{Until, run};
 use crate::oci_client::Manifest;
@@ -15,40 +15,35 @@ use crate::server::{Product, Server};
 
 /// The only repository that the user can see.
 const VISIBLE: &str = "zz/visible";
-const REPOSITORIES: usize = 10_000;
+const REPOSITORIES_PER_RULE: usize = 10;
 /// The groups of the user.
-const GROUPS: usize = 200;
+const GROUPS: usize = 1000;
 const RULES_PER_POLICY: usize = 100;
 const REQUESTS: usize = 2000;
 
 pub const RULES: Case = Case {
     id: "P24",
-    title: "Up to 10,000 access rules",
-    description: "a user in 200 groups may pull one of 10,001 repositories. At each step, there are more rules for other groups. One \
-                  client pulls by tag, and lists the repositories that it can see",
+    title: "Up to 10,000 access rules and 100,000 repositories",
+    description: "a user in 1,000 groups may pull one repository. At each step, there are more rules for other groups, \
+                  and ten repositories for each rule. One client pulls by tag, and lists the repositories that it can \
+                  see: in the catalog, and by the last push",
     needs: Needs { pinned: true, accounts: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
         "pull p50, µs · 100",
         "list p50, µs · 100",
+        "by last push p50, µs · 100",
         "pull p50, µs · 1000",
         "list p50, µs · 1000",
+        "by last push p50, µs · 1000",
         "pull p50, µs · 10 000",
         "list p50, µs · 10 000",
+        "by last push p50, µs · 10 000",
     ],
     targets: &[
-        Target {
-            figure: "pull p50, µs · 10 000",
-            better: Better::Lower,
-            baseline: Baseline::OwnFigure("pull p50, µs · 100"),
-            ratio: 1.2,
-        },
-        Target {
-            figure: "list p50, µs · 10 000",
-            better: Better::Lower,
-            baseline: Baseline::OwnFigure("list p50, µs · 100"),
-            ratio: 1.2,
-        },
+        Target::flat("pull p50, µs · 10 000", "pull p50, µs · 100"),
+        Target::flat("list p50, µs · 10 000", "list p50, µs · 100"),
+        Target::flat("by last push p50, µs · 10 000", "by last push p50, µs · 100"),
     ],
     limit: None,
     work: Work::Registries(|| Box::new(Rules::default())),
@@ -77,14 +72,14 @@ impl Workload for Rules {
         let authorize = |connection: &mut Connection| connection.authorization = Some(administrator.clone());
         let name = |number| if number == 0 { VISIBLE.to_owned() } else { format!("team-{number}/app") };
         let plan_of_fill = &Plan { fill_timeout: plan.fill_timeout * 10, ..*plan };
-        let (_, note) =
-            fill::repositories_with(server, plan_of_fill, name, 0..plan.count(REPOSITORIES) + 1, authorize).await?;
         let manifest: Manifest = fill::only_manifest();
         let mut one = server.endpoint.connect_many(1).await?;
         one[0].authorization = Some(reader);
         self.runs = vec![Figures::new(); plan.runs];
-        let mut rules = 0;
+        let (mut rules, mut repositories, mut note) = (0, 0, None);
         for (count, step) in [(100, "100"), (1000, "1000"), (10_000, "10 000")] {
+            let missing = repositories..plan.count(count * REPOSITORIES_PER_RULE);
+            (repositories, note) = fill::repositories_with(server, plan_of_fill, name, missing, authorize).await?;
             while rules < plan.count(count) {
                 let mut policy = "rules:\n".to_owned();
                 for number in rules..rules + RULES_PER_POLICY {
@@ -108,6 +103,11 @@ impl Workload for Rules {
                     Ok(())
                 })
                 .await?;
+                let latest = run(&mut one, Until::Started(plan.count(REQUESTS)), async |it, _| {
+                    it.page("/api/v1/repositories?sort=pushed").await.map(drop)
+                })
+                .await?;
+                seen.insert(format!("by last push p50, µs · {step}"), latest.quantile_micros(0.5));
                 seen.insert(format!("pull p50, µs · {step}"), pulls.quantile_micros(0.5));
                 seen.insert(format!("list p50, µs · {step}"), lists.quantile_micros(0.5));
             }

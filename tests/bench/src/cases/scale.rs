@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use async_trait::async_trait;
 
 use super::{Case, Needs, Plan, Work, Workload, fill};
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Figures, Target};
 use crate::load::{Until, run};
 use crate::oci_client::Manifest;
 use crate::server::{Product, Server};
@@ -39,18 +39,8 @@ macro_rules! step_figures {
 macro_rules! growth_targets {
     ($first:literal, $last:literal) => {
         &[
-            Target {
-                figure: concat!("new tag p50, µs · ", $last),
-                better: Better::Lower,
-                baseline: Baseline::OwnFigure(concat!("new tag p50, µs · ", $first)),
-                ratio: 1.2,
-            },
-            Target {
-                figure: concat!("new tag processor, µs · ", $last),
-                better: Better::Lower,
-                baseline: Baseline::OwnFigure(concat!("new tag processor, µs · ", $first)),
-                ratio: 1.2,
-            },
+            Target::flat(concat!("new tag p50, µs · ", $last), concat!("new tag p50, µs · ", $first)),
+            Target::flat(concat!("new tag processor, µs · ", $last), concat!("new tag processor, µs · ", $first)),
         ]
     };
 }

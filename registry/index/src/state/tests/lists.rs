@@ -5,6 +5,9 @@ use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{Caller, TokenLimits};
 use roadstead_protocol::access::messages::VisibleRepositories;
 use roadstead_protocol::access::policy::{Grant, Role};
+use roadstead_protocol::browse::{ListOrder, ListRepositoryDetails};
+use roadstead_protocol::command::RaiseLevel;
+use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 
 fn may_read(pattern: &str) -> Vec<Grant> {
     vec![Grant { repositories: pattern.parse().unwrap(), verbs: Role::Pull.verbs() }]
@@ -64,4 +67,28 @@ fn a_list_in_steps_examines_a_bounded_number_of_repositories_and_finds_the_same(
         }
     }
     assert_eq!((found.len(), found[0].as_str(), steps), (6, "team-007/mine", 3));
+}
+
+#[test]
+fn a_list_by_the_last_push_does_not_scan_all_repositories_for_a_few() {
+    let mut world = World::new();
+    world.ok(Command::RaiseLevel(RaiseLevel { level: SESSIONS_LEVEL }));
+    let others = (0..100).map(|number| format!("many/{number:02}"));
+    for repository in ["few/b", "few/c", "few/a"].map(str::to_owned).into_iter().chain(others) {
+        world.push_image(&repository, b"content", &["v1"]);
+    }
+    // The names, where the list goes on, and the number of scanned records.
+    let list = |pattern: &str, last: Option<String>| {
+        let caller =
+            Caller { grants: may_read(pattern), ..Caller::anonymous(AnonymousAccess::Nothing, None, world.now) };
+        let (records, contains) = (Counting::new(&world.records), String::new());
+        let ask = ListRepositoryDetails { caller: Some(caller), contains, order: ListOrder::Pushed, last, limit: 2 };
+        let part = ask.answer(&records).unwrap().unwrap();
+        let names: Vec<_> = part.items.iter().map(|details| details.name.as_str()).collect();
+        (names.join(" "), part.next, records.seen.take().len())
+    };
+    let (names, next, seen) = list("few/*", None);
+    assert_eq!((names.as_str(), seen), ("few/a few/c", 3));
+    assert_eq!(list("few/*", next), ("few/b".to_owned(), None, 3));
+    assert_eq!(list("many/*", None).0, "many/99 many/98");
 }

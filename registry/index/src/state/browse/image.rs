@@ -1,0 +1,106 @@
+//! One image with its platforms, tags and attachments.
+
+use crate::state::image_summary::ManifestReader;
+use crate::state::query::Query;
+use crate::state::records::{Records, RecordsError};
+use crate::state::{images, manifests, queries, referrers, tags};
+use roadstead_protocol::browse::{GetImage, Image, PlatformImage, SelectedManifest};
+use roadstead_protocol::query::{ListReferrers, Lookup, Referrer};
+use roadstead_types::digest::Digest;
+use roadstead_types::image_document::ImageDocument;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The most tags and attachments that are shown with an image.
+const MAX_SHOWN_TAGS: usize = 100;
+const MAX_SHOWN_ATTACHMENTS: usize = 100;
+
+/// The platform that is shown first.
+const USUAL_PLATFORM: &str = "linux/amd64";
+
+impl Query for GetImage {
+    type Answer = Lookup<Image>;
+    const NAME: &'static str = "get_image";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let name = &self.repository;
+        let digest = match &self.reference {
+            Reference::Digest(digest) => Some(*digest),
+            Reference::Tag(tag) => tags::get(records, name, tag)?.map(|record| record.digest),
+        };
+        let found = digest.map(|digest| Ok((digest, manifests::get(records, name, &digest)?))).transpose()?;
+        let Some((digest, Some(record))) = found else { return queries::not_found(records, name) };
+        let mut reader = ManifestReader::new(records, name);
+        let Some(summary) = reader.summarize(&digest)? else { return Ok(Lookup::Nothing) };
+        let bytes = reader.read(&digest)?;
+        let platforms = reader.platforms(&ImageDocument::read(&bytes))?;
+        let selected = if platforms.is_empty() {
+            let is_wanted = self.platform.as_ref().is_none_or(|wanted| summary.platforms.contains(wanted));
+            is_wanted.then_some((digest, bytes))
+        } else {
+            let chosen = select(&platforms, self.platform.as_deref());
+            chosen.map(|image| Ok((image.digest, reader.read(&image.digest)?))).transpose()?
+        };
+        let selected = selected.map(|(digest, bytes)| {
+            Ok(SelectedManifest { digest, config: reader.config(&ImageDocument::read(&bytes))?, bytes })
+        });
+        let mut tags = tags::tags_of(records, name, &digest, MAX_SHOWN_TAGS + 1)?;
+        let has_more_tags = tags.len() > MAX_SHOWN_TAGS;
+        tags.truncate(MAX_SHOWN_TAGS);
+        let (attachments, has_more_attachments) = attachments(records, name, &digest)?;
+        let (time, who) = (record.time, record.who);
+        Ok(Lookup::Here(Image {
+            summary,
+            time,
+            who,
+            tags,
+            has_more_tags,
+            platforms,
+            selected: selected.transpose()?,
+            attachments,
+            has_more_attachments,
+        }))
+    }
+}
+
+/// The image for a platform. Without a wanted one, the usual platform or else the first.
+fn select<'p>(platforms: &'p [PlatformImage], wanted: Option<&str>) -> Option<&'p PlatformImage> {
+    let of = |platform: &str| platforms.iter().find(|image| image.platform == platform && image.size.is_some());
+    match wanted {
+        Some(wanted) => of(wanted),
+        None => of(USUAL_PLATFORM).or_else(|| platforms.iter().find(|image| image.size.is_some())),
+    }
+}
+
+/// The attachments of a manifest: its referrers, and what older clients stored under a tag. The latter have no artifact type.
+fn attachments(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(Vec<Referrer>, bool), RecordsError> {
+    let list = ListReferrers {
+        repository: name.clone(),
+        subject: *digest,
+        artifact_type: None,
+        last: None,
+        limit: MAX_SHOWN_ATTACHMENTS,
+    };
+    let page = referrers::list(records, &list)?;
+    let mut found = page.items;
+    for (tag, attached) in images::attached_tags(records, name, digest)? {
+        let is_new = found.iter().all(|known| known.digest != attached);
+        if let Some(record) = manifests::get(records, name, &attached)?.filter(|_| is_new) {
+            let annotations = std::iter::once((TAG_ANNOTATION.to_owned(), tag.to_string())).collect();
+            let (media_type, size, artifact_type) = (record.media_type, record.size, None);
+            found.push(Referrer { digest: attached, media_type, size, artifact_type, annotations });
+        }
+    }
+    Ok((found, page.more))
+}
+
+/// The annotation with the tag of an attachment that has no subject (OCI image specification, "Pre-Defined Annotation Keys").
+const TAG_ANNOTATION: &str = "org.opencontainers.image.ref.name";
