@@ -55,11 +55,36 @@ pub async fn collect(client: &Client) -> Result<UsedImages, kube::Error> {
     })
     .await?;
     visit_all::<Job>(client, |workload| {
-        // A finished Job stays for its logs, and never starts its image again.
-        let is_finished = workload.status.as_ref().is_some_and(|status| status.completion_time.is_some());
-        let spec = workload.spec.as_ref().filter(|_| !is_finished).and_then(|spec| spec.template.spec.as_ref());
+        let spec =
+            workload.spec.as_ref().filter(|_| !is_finished(workload)).and_then(|spec| spec.template.spec.as_ref());
         images.add_template("Job", &workload.metadata, spec);
     })
     .await?;
     Ok(images)
+}
+
+/// A finished Job stays for its logs, and never starts its image again. `completionTime` would miss those that failed
+/// (Kubernetes API reference, `JobStatus`).
+fn is_finished(job: &Job) -> bool {
+    let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|condition| matches!(condition.type_.as_str(), "Complete" | "Failed") && condition.status == "True")
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_uses_its_image_until_it_has_completed_or_failed() {
+        for (kind, status, expected) in [
+            ("Complete", "True", true),
+            ("Failed", "True", true),
+            ("Failed", "False", false),
+            ("Suspended", "True", false),
+        ] {
+            let job = serde_json::json!({ "status": { "conditions": [{ "type": kind, "status": status }] } });
+            assert_eq!(is_finished(&serde_json::from_value(job).unwrap()), expected, "{kind}={status}");
+        }
+    }
 }

@@ -18,10 +18,10 @@ use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
 use crate::runtime::operator::Operator;
 
-/// How often the workloads are read. A pod that is younger runs an image that was pulled just now, which counts as well.
+/// How often the workloads are read. The image of a younger pod may not be reported yet.
 const COLLECT_INTERVAL: Duration = Duration::from_mins(2);
 
-/// How often an unchanged list is sent again, so that the registry shows that the reporter lives.
+/// How often an unchanged list is sent again, as a heartbeat.
 const REPORT_INTERVAL: Duration = Duration::from_mins(15);
 
 const REPORT_TIMEOUT: Duration = Duration::from_mins(1);

@@ -20,7 +20,12 @@ forget_mirror() { for node in $(nodes); do docker exec "$node" rm -rf $certs/doc
 trap forget_mirror EXIT
 for node in $(nodes); do docker exec "$node" cp -r $certs/$host $certs/docker.io; done
 run_app mirrored docker.io/team/app:1 1
-for app in app mirrored; do k rollout status deployment/$app --timeout=90s; done
+# A Pod runs one platform of an image index.
+crane mutate --label platform=true --tag $host/team/multi:platform $host/team/app:1 >/dev/null
+crane index append --manifest $host/team/multi:platform --tag $host/team/multi:1 >/dev/null
+image_index=$(crane digest $host/team/multi:1)
+run_app multi $host/team/multi:1 1
+for app in app mirrored multi; do k rollout status deployment/$app --timeout=90s; done
 # The tag moves on, and the Pod goes on with the image from before.
 crane mutate --label moved=true --tag $host/team/app:1 $host/team/app:1 >/dev/null
 # A CronJob without Pods names an image by a host that leads here by the configuration of the nodes.
@@ -40,14 +45,15 @@ chart --set uses.enabled=true --set uses.cluster=test
 used_by() { as_alice uses "$1" 2>/dev/null | grep -qE "^test .*$ns/$2[, ]"; }
 wait_for 180 used_by "team/app@$running" Deployment/app
 wait_for 60 used_by "team/app@$running" Deployment/mirrored
+wait_for 60 used_by "team/multi@$image_index" Deployment/multi
 wait_for 60 used_by team/report:1 CronJob/report
 if cli $host uses team/report:1 | grep -q CronJob; then echo "callers without an account see workloads"; exit 1; fi
 note "the images are reported after $((SECONDS - began)) s"
-for used in "team/app@$running" team/report:1; do
+for used in "team/app@$running" "team/multi@$image_index" team/report:1; do
     if answer=$(as_alice image delete "$used" </dev/null 2>&1); then echo "$used was deleted: $answer"; exit 1; fi
     grep -q 'is in use; to delete it all the same, add --yes' <<<"$answer"
 done
-# Who insists can delete it, and take that back.
+# With --yes it is deleted, and undo restores it.
 answer=$(as_alice image delete "team/app@$running" --yes)
 if crane manifest "$host/team/app@$running" >/dev/null 2>&1; then echo "it is still there"; exit 1; fi
 position=$(sed -n 's/.*`roadstead undo \([0-9]*\)`.*/\1/p' <<<"$answer")
