@@ -46,6 +46,34 @@ export async function open(options = {}) {
   return page;
 }
 
+/** Uses a page with the mouse. `press` follows a link or sends a form, and waits for the next page. */
+export function mouse(page) {
+  return {
+    press: (selector) => Promise.all([page.waitForEvent("load"), page.click(selector)]),
+    type: (selector, text) => page.fill(selector, text),
+  };
+}
+
+/** Like `mouse`, with keys only. What gets the focus must be visible. */
+export function keyboard(page) {
+  const tabTo = async (selector) => {
+    for (let presses = 0; presses < 100; presses += 1) {
+      const state = await page.evaluate((wanted) => {
+        const box = document.activeElement.getBoundingClientRect();
+        const isSeen = box.top >= 0 && box.bottom <= innerHeight + 1 && box.width > 0;
+        return { isThere: document.activeElement.matches(wanted), isSeen };
+      }, selector);
+      if (state.isThere) return check(state.isSeen, `${selector} has the focus outside of the window`);
+      await page.keyboard.press("Tab");
+    }
+    throw new Error(`no key leads to ${selector}`);
+  };
+  return {
+    press: (selector) => tabTo(selector).then(() => Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")])),
+    type: (selector, text) => tabTo(selector).then(() => page.keyboard.type(text)),
+  };
+}
+
 /** Checks the page that is open now, and takes a picture of it. */
 export async function look(page, name) {
   check(page.problems.length === 0, `${name}: ${page.problems.join("; ")}`);

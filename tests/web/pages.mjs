@@ -1,6 +1,8 @@
 // Uses the pages of a registry in a real browser, as people do. tests/web/run starts the registry and pushes images with real clients.
 import { execFileSync } from "node:child_process";
-import { browser, check, look, open, url } from "./browser.mjs";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { browser, check, keyboard, look, mouse, open, url } from "./browser.mjs";
 
 const host = new URL(url).host;
 const password = process.env.PASSWORD;
@@ -54,25 +56,6 @@ await test("somebody finds an image, and the copied command pulls it", async () 
   await page.context().close();
 });
 
-await test("a deleted tag comes back, and a moved one is pointed back", async () => {
-  const page = await open();
-  await logIn(page, "/team/app:1.4");
-  await page.click("main a.danger");
-  await look(page, "delete");
-  await page.click("button.danger");
-  await page.waitForURL(`${url}/team/app`);
-  check(!(await page.textContent("table")).includes("1.4"), "the tag is still there");
-  await page.click(".notice button");
-  await page.waitForSelector("text=1.4");
-  await page.goto(`${url}/-/history/team/app:latest`);
-  await look(page, "history");
-  const before = await page.textContent("tbody tr:first-child code");
-  await page.click("tbody .actions button");
-  await page.waitForSelector(".notice");
-  check((await page.textContent("tbody tr:first-child code")) !== before, "the tag was not moved");
-  await page.context().close();
-});
-
 await test("an image is promoted, and an undo that is too late says so", async () => {
   const page = await open();
   await logIn(page, "/team/app:1.3");
@@ -105,56 +88,71 @@ await test("access is given to two people and taken from one", async () => {
   await page.context().close();
 });
 
-await test("a CI system gets access to one repository", async () => {
-  const page = await open();
-  await logIn(page, "/team/app");
-  await page.click("main >> text=Access");
-  await look(page, "access");
-  await page.fill("form[action='/-/access/robot'] input[name=name]", "ci");
-  await page.click("form[action='/-/access/robot'] button");
-  await look(page, "token");
+/** A working day: log in, find an image, pull it, delete and restore a tag, move one back, make a robot, log out. */
+async function journey(page, { press, type }, robot, inspect) {
+  const digest = (image) => execFileSync("crane", ["digest", "--insecure", `${host}/${image}`], { encoding: "utf8" });
+  const find = async (image) => {
+    await type("#search", `${host}/${image}`);
+    await press("form[role=search] button");
+    check(page.url() === `${url}/${image}`, `the search led to ${page.url()}`);
+  };
+  await page.goto(url);
+  await press("header .person a");
+  await type("main input[name=name]", "root");
+  await type("main input[name=password]", password);
+  await press("button.main");
+
+  await find("team/app:1.4");
+  runCopied(await page.textContent("main .command code"));
+  const deleted = digest("team/app:1.4");
+  await press("main a.danger");
+  await inspect(page, "delete");
+  await press("button.danger");
+  check((await page.locator("td.name a[href$=':1.4']").count()) === 0, "the tag is still there");
+  await press(".notice button");
+  check(digest("team/app:1.4") === deleted, "the tag was not restored");
+
+  await find("team/app:latest");
+  await press("main a[href^='/-/history/']");
+  await inspect(page, "history");
+  const before = digest("team/app:latest");
+  await press("tbody .actions button");
+  check(digest("team/app:latest") !== before, "the tag was not moved");
+
+  await find("team/app");
+  await press("main a[href^='/-/access/']");
+  await inspect(page, "access");
+  await type("form[action='/-/access/robot'] input[name=name]", robot);
+  await press("form[action='/-/access/robot'] button");
+  await inspect(page, "token");
   const token = await page.textContent("main .command code");
-  execFileSync("crane", ["auth", "login", "--insecure", host, "-u", "ci", "-p", token]);
-  execFileSync("crane", ["ls", "--insecure", `${host}/team/app`]);
-  await page.click("header >> text=Log out");
-  await page.waitForSelector("header >> text=Log in");
+  const asRobot = { env: { ...process.env, DOCKER_CONFIG: `${process.env.DOCKER_CONFIG}-${robot}` }, stdio: "pipe" };
+  execFileSync("crane", ["auth", "login", "--insecure", host, "-u", robot, "-p", token], asRobot);
+  execFileSync("crane", ["ls", "--insecure", `${host}/team/app`], asRobot);
+
+  await press("header .person button");
   await page.goto(`${url}/-/account`);
   await page.waitForSelector("main >> text=Log in");
+  check(page.problems.length === 0, page.problems.join("; "));
   await page.context().close();
-});
+}
 
-await test("everything works by keyboard alone", async () => {
+await test("a working day with the mouse", async () => {
   const page = await open();
-  await page.goto(`${url}/-/login?next=/team/app`);
-  const tabTo = async (selector) => {
-    for (let presses = 0; presses < 60; presses += 1) {
-      await page.keyboard.press("Tab");
-      const state = await page.evaluate((wanted) => {
-        const { activeElement: active } = document;
-        const box = active?.getBoundingClientRect();
-        const isSeen = box && box.top >= 0 && box.bottom <= innerHeight + 1 && box.width > 0;
-        return { isThere: active?.matches(wanted), isSeen };
-      }, selector);
-      if (state.isThere) {
-        check(state.isSeen, `${selector} has the focus outside of the window`);
-        return;
-      }
-    }
-    throw new Error(`no key leads to ${selector}`);
-  };
-  await tabTo("main input[name=name]");
-  await page.keyboard.type("root");
-  await page.keyboard.press("Tab");
-  await page.keyboard.type(password);
-  await page.keyboard.press("Enter");
-  await page.waitForURL(`${url}/team/app`);
-  await tabTo("td.name a");
-  await page.keyboard.press("Enter");
-  await page.waitForSelector("h1");
-  await page.context().close();
+  await journey(page, mouse(page), "ci", look);
 });
 
-await test("everything works without scripts", async () => {
+await test("a working day by keyboard alone", async () => {
+  const page = await open();
+  await journey(page, keyboard(page), "build", () => {});
+});
+
+await test("a working day without scripts", async () => {
+  const page = await open({ javaScriptEnabled: false });
+  await journey(page, mouse(page), "deploy", () => {});
+});
+
+await test("without scripts, the colors can be changed and no button is dead", async () => {
   const page = await open({ javaScriptEnabled: false });
   await logIn(page, "/team/app");
   await page.click("td.name a");
@@ -173,23 +171,27 @@ await test("text of strangers is shown as it was written", async () => {
   await page.context().close();
 });
 
-await test("no other page can contain or post to these", async () => {
-  const page = await open();
-  await logIn(page);
-  // The same address under another name is another site.
-  const other = url.replace("127.0.0.1", "localhost");
-  if (other === url) {
-    console.log("skipped: the registry has only one name here");
+await test("a page on another port can neither frame these pages nor send their forms", async () => {
+  if (process.env.HTTPS_PROXY) {
+    console.log("skipped: behind the proxy, the browser reaches only the registry");
     return;
   }
-  page.problems.length = 0;
-  await page.goto(`${other}/-/login`);
-  const status = await page.evaluate(async (target) => {
-    const answer = await fetch(target, { method: "POST", mode: "no-cors", credentials: "include" }).catch(() => null);
-    return answer?.type ?? "refused";
-  }, `${url}/-/users/root/delete`);
-  check(status === "refused", `a page of another site could send a form: ${status}`);
+  // Another port is the same site, so the browser sends the cookie.
+  const frames = ["/", "/team/app", "/-/users", "/-/delete/team/app"].map((path) => `<iframe src="${url}${path}"></iframe>`);
+  const form = `<form method="post" action="${url}/-/delete"><button name="image" value="team/app">Send</button></form>`;
+  const other = createServer((_, response) => response.setHeader("content-type", "text/html").end(form + frames.join("")));
+  await once(other.listen(0, "127.0.0.1"), "listening");
+  const page = await open();
+  await logIn(page);
+  await page.goto(`http://127.0.0.1:${other.address().port}/`);
+  const framed = page.mainFrame().childFrames().map((frame) => frame.url());
+  check(framed.length === frames.length && !framed.some((address) => address.startsWith(url)), `framed: ${framed}`);
+  const [answer] = await Promise.all([page.waitForResponse(`${url}/-/delete`), page.click("button")]);
+  check(await answer.request().headerValue("cookie"), "the browser sent no cookie, so the test shows nothing");
+  check(answer.status() === 403, `the form got ${answer.status()}`);
+  execFileSync("crane", ["digest", "--insecure", `${host}/team/app:1.4`]);
   await page.context().close();
+  other.close();
 });
 
 const pages = [

@@ -2,6 +2,7 @@
 
 use crate::large_commands::LARGE_COMMAND_BYTES;
 use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::command::Command;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
@@ -65,15 +66,8 @@ fn access(change: &AccessChange) -> usize {
         AccessChange::PutSession(put) => {
             put.refresh.as_ref().map_or(0, bytes::Bytes::len) + 64 * put.identity.groups.len() + COMMAND_OVERHEAD_BYTES
         }
-        AccessChange::PutPolicy { policy, .. } => policy
-            .rules
-            .iter()
-            .map(|rule| {
-                let subjects: usize = rule.subjects.iter().map(|subjects| subjects.as_str().len() + 8).sum();
-                let patterns: usize = rule.repositories.iter().map(|pattern| pattern.as_str().len() + 8).sum();
-                subjects + patterns + 64
-            })
-            .sum(),
+        AccessChange::PutPolicy { policy, .. } => policy_bytes(policy),
+        AccessChange::EditPolicy(edit) => edit.before.iter().chain(&edit.after).map(policy_bytes).sum(),
         AccessChange::DeleteAccount { .. }
         | AccessChange::SetPassword { .. }
         | AccessChange::DeleteToken { .. }
@@ -94,4 +88,16 @@ fn segment(segment: &Segment) -> usize {
         SegmentLocation::Object(key) => key.0.len(),
     };
     inline + (segment.length >> 18) as usize // a checksum of four bytes for each MiB
+}
+
+fn policy_bytes(policy: &Policy) -> usize {
+    policy
+        .rules
+        .iter()
+        .map(|rule| {
+            let subjects: usize = rule.subjects.iter().map(|subjects| subjects.as_str().len() + 8).sum();
+            let patterns: usize = rule.repositories.iter().map(|pattern| pattern.as_str().len() + 8).sum();
+            subjects + patterns + 64
+        })
+        .sum()
 }

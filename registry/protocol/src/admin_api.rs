@@ -300,7 +300,10 @@ pub struct AuditRecord {
     pub tags: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// The name of the account, group, policy, quota or issuer.
+    /// What the same step changed in other repositories: `repository:tag`, or the repository alone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<String>,
+    /// The name of the account, group, policy, quota or issuer, or the position that was undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// A description of the change. Absent in records from before feature level 4.
@@ -311,6 +314,9 @@ pub struct AuditRecord {
 
 impl From<AuditEntry> for AuditRecord {
     fn from(audited: AuditEntry) -> Self {
+        let others = audited.others.iter().flat_map(|(name, tags)| {
+            tags.iter().map(move |tag| format!("{name}:{tag}")).chain(tags.is_empty().then(|| name.to_string()))
+        });
         Self {
             position: audited.position,
             time: time::rfc3339(audited.time),
@@ -320,6 +326,7 @@ impl From<AuditEntry> for AuditRecord {
             repository: audited.repository.map(|name| name.to_string()),
             tags: audited.tags.iter().map(|tag| tag.as_str().to_owned()).collect(),
             digest: audited.digest.map(|digest| digest.to_string()),
+            others: others.collect(),
             subject: audited.subject,
             detail: audited.change.as_deref().and_then(super::admin_api::audit_detail::describe_change),
             allowed: audited.refused.is_none(),

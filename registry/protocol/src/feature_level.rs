@@ -31,7 +31,7 @@ pub const SCALE_LEVEL: u32 = 5;
 /// Moves of several tags in one entry, undo, events with their cause, and what uses an image.
 pub const CHANGES_LEVEL: u32 = 6;
 
-/// Sessions of browsers, owners of repositories, and lists by the time of the last push.
+/// Sessions of browsers, managers of repositories, conditional edits of policies, and lists by the time of the last push.
 pub const SESSIONS_LEVEL: u32 = 7;
 
 /// The level of a new cluster.
@@ -88,7 +88,9 @@ impl Command {
                 AccessChange::PutIssuer { .. } | AccessChange::DeleteIssuer { .. } => ISSUERS_LEVEL,
                 AccessChange::TakeFirst { from: Some(_), .. } => AUDIT_LEVEL,
                 AccessChange::PutKey { ref key, .. } if key.encrypted_with.is_some() => CHANGES_LEVEL,
-                AccessChange::PutSession(_) | AccessChange::DeleteSession { .. } => SESSIONS_LEVEL,
+                AccessChange::PutSession(_) | AccessChange::DeleteSession { .. } | AccessChange::EditPolicy(_) => {
+                    SESSIONS_LEVEL
+                }
                 _ => ACCESS_LEVEL,
             },
             Self::OnBehalf(on_behalf) => {

@@ -200,7 +200,7 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .layer(DefaultBodyLimit::max(MAX_FORM_BYTES))
 });
 
-/// The session in the cookie of a browser. It counts only for the pages and their API: what a browser sends by itself must not push.
+/// The session in the cookie of a browser. It counts only for the pages and their API: a cookie never authenticates `/v2/`.
 pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Option<SessionSecret> {
     let is_for_people = match action {
         Action::OpenPage(request) => !request.is_asset(),
@@ -210,8 +210,8 @@ pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Optio
     if is_for_people { cookies::session(headers, is_https) } else { None }
 }
 
-/// Refuses changes that a page of another site sends. Old browsers and plain HTTP have only `Origin`.
-pub fn check_site(headers: &HeaderMap) -> Result<(), ApiError> {
+/// CSRF protection: rejects cross-origin requests by `Sec-Fetch-Site`. Old browsers and plain HTTP have only `Origin`.
+pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
     let is_same = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
         (Some(site), _) => site == "same-origin",
         (None, Some(origin)) => {
@@ -238,7 +238,7 @@ pub async fn respond(
     let visit =
         Arc::new(Visit { session: session.fork(), headers: Arc::clone(headers), request: request.clone(), manager });
     let checked = if !request.method.is_safe() {
-        check_site(headers)
+        check_same_origin(headers)
     } else if !request.is_for_all() && session.lacks_loopback_default() {
         Err(ApiError::unknown_host())
     } else {
@@ -278,7 +278,7 @@ pub async fn respond(
     Ok(Response::from_parts(parts, Body::full(content)))
 }
 
-/// What the reader administers. Readers without a login are not asked for.
+/// What the user administers. Skips the query for anonymous users.
 async fn manager(session: &RequestContext) -> Result<Manager, ApiError> {
     if session.caller.subject.is_none() {
         return Ok(Manager::default());
@@ -372,7 +372,7 @@ mod tests {
             (headers([(ORIGIN, "null"), (HOST, "r:5000")]), false),
             (headers([(HOST, "r:5000")]), false),
         ] {
-            assert_eq!(check_site(&sent).is_ok(), is_allowed, "{sent:?}");
+            assert_eq!(check_same_origin(&sent).is_ok(), is_allowed, "{sent:?}");
         }
     }
 }

@@ -68,7 +68,7 @@ impl Manifest {
 pub enum ManifestError {
     #[error("the manifest is empty")]
     Empty,
-    #[error("invalid manifest: {0}")]
+    #[error("invalid manifest: {}{}", if .0.is_syntax() { "it is not JSON: " } else { "" }, .0)]
     Json(#[from] serde_json::Error),
     #[error(
         "the manifest begins with a byte-order mark, which clients cannot read; save it as UTF-8 without one and push it again"

@@ -36,6 +36,11 @@ pub fn parse(text: &str) -> Option<Time> {
     u64::try_from(date.unix_timestamp_nanos() / 1_000_000).ok().map(Time)
 }
 
+/// Like [`parse`], for the end of a period. Times are printed in whole seconds, so such a time includes all of its second.
+pub fn parse_end(text: &str) -> Option<Time> {
+    parse(text).map(|time| if text.contains('.') { time } else { time.after(999) })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use super::access::guard::{self, ResolvedCaller};
 use super::image_summary::ManifestReader;
-use super::latest::{Place, VisitPlace};
+use super::latest::{PushCursor, VisitCursor};
 use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::query::Query;
 use super::records::{Records, RecordsError, Table, decode, prefix_end};
@@ -51,16 +51,16 @@ impl Visible {
     fn by_last_push(
         &self,
         records: &dyn Records,
-        after: Option<&Place>,
-        visit: &mut VisitPlace<'_>,
+        after: Option<&PushCursor>,
+        visit: &mut VisitCursor<'_>,
     ) -> Result<(), RecordsError> {
-        let Some(mut places) = self.few_places(records)? else {
+        let Some(mut cursors) = self.few_cursors(records)? else {
             return latest::visit_repositories(records, after, visit);
         };
-        places.retain(|place| place.position > 0 && after.is_none_or(|after| place < after));
-        places.sort_unstable();
-        for place in places.into_iter().rev() {
-            if visit(place)?.is_break() {
+        cursors.retain(|cursor| cursor.position > 0 && after.is_none_or(|after| cursor < after));
+        cursors.sort_unstable();
+        for cursor in cursors.into_iter().rev() {
+            if visit(cursor)?.is_break() {
                 break;
             }
         }
@@ -68,22 +68,22 @@ impl Visible {
     }
 
     /// The repositories under the visible prefixes. `None` if there are too many to sort them.
-    fn few_places(&self, records: &dyn Records) -> Result<Option<Vec<Place>>, RecordsError> {
+    fn few_cursors(&self, records: &dyn Records) -> Result<Option<Vec<PushCursor>>, RecordsError> {
         let prefixes = self.prefixes();
         if prefixes == VisiblePrefixes::all() {
             return Ok(None);
         }
-        let mut places = Vec::new();
+        let mut cursors = Vec::new();
         for prefix in prefixes.iter() {
             repositories::visit_records(records, prefix.as_bytes(), prefix, &mut |name, record| {
-                places.push(Place { position: record.push_position, name: name.to_string() });
-                if places.len() > MAX_SORTED_REPOSITORIES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                cursors.push(PushCursor { position: record.push_position, name: name.to_string() });
+                if cursors.len() > MAX_SORTED_REPOSITORIES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
-            if places.len() > MAX_SORTED_REPOSITORIES {
+            if cursors.len() > MAX_SORTED_REPOSITORIES {
                 return Ok(None);
             }
         }
-        Ok(Some(places))
+        Ok(Some(cursors))
     }
 
     /// Visits the repositories after `last` that the caller can list, until `visit` breaks. Returns the last one that was examined if
@@ -144,11 +144,11 @@ impl Query for ListRepositoryDetails {
         };
         if let Some(after) = sorted_after(records, self.order, self.last.as_deref())? {
             let mut items = Vec::new();
-            let next = sorted_part(self.limit, &mut |part| {
-                visible.by_last_push(records, after.as_ref(), &mut |place| {
+            let next = sorted_page(self.limit, &mut |part| {
+                visible.by_last_push(records, after.as_ref(), &mut |cursor| {
                     let name: RepositoryName =
-                        queries::parse_key_text(Table::RepositoriesByPush, place.name.as_bytes())?;
-                    part.visit(&place, || {
+                        queries::parse_key_text(Table::RepositoriesByPush, cursor.name.as_bytes())?;
+                    part.visit(&cursor, || {
                         if !name.as_str().contains(&contains) || !visible.has(&name) {
                             return Ok(false);
                         }
@@ -184,46 +184,46 @@ fn sorted_after(
     records: &dyn Records,
     order: ListOrder,
     last: Option<&str>,
-) -> Result<Option<Option<Place>>, RecordsError> {
+) -> Result<Option<Option<PushCursor>>, RecordsError> {
     Ok(match last {
-        Some(last) => Place::parse(last).map(Some),
+        Some(last) => PushCursor::parse(last).map(Some),
         None if order == ListOrder::Pushed && latest::is_sorted(records)? => Some(None),
         None => None,
     })
 }
 
-/// Counts what a part of a list by the last push has examined and found.
-struct SortedPart {
+/// Counts what one page of a list sorted by the last push has examined and found.
+struct SortedPage {
     limit: usize,
     found: usize,
     examined: usize,
     last: Option<String>,
-    /// The part ends before the list.
-    ends: bool,
+    /// More results may follow.
+    has_more: bool,
 }
 
-impl SortedPart {
-    /// Visits a place. `add` adds it if it belongs to the list.
-    fn visit(&mut self, place: &Place, add: impl FnOnce() -> Result<bool, RecordsError>) -> Visited {
+impl SortedPage {
+    /// Visits a cursor. `add` adds it if it belongs to the list.
+    fn visit(&mut self, cursor: &PushCursor, add: impl FnOnce() -> Result<bool, RecordsError>) -> Visited {
         if self.found == self.limit || self.examined == MAX_SCANNED_RECORDS {
-            self.ends = true;
+            self.has_more = true;
             return Ok(ControlFlow::Break(()));
         }
         self.examined += 1;
         self.found += usize::from(add()?);
-        self.last = Some(place.to_string());
+        self.last = Some(cursor.to_string());
         Ok(ControlFlow::Continue(()))
     }
 }
 
 /// Runs a scan, and returns where the next part starts.
-fn sorted_part(
+fn sorted_page(
     limit: usize,
-    scan: &mut dyn FnMut(&mut SortedPart) -> Result<(), RecordsError>,
+    scan: &mut dyn FnMut(&mut SortedPage) -> Result<(), RecordsError>,
 ) -> Result<Option<String>, RecordsError> {
-    let mut part = SortedPart { limit, found: 0, examined: 0, last: None, ends: false };
+    let mut part = SortedPage { limit, found: 0, examined: 0, last: None, has_more: false };
     scan(&mut part)?;
-    Ok(part.last.filter(|_| part.ends))
+    Ok(part.last.filter(|_| part.has_more))
 }
 
 /// Whether a tag was made by a client for the attachments of an image, see [`super::images::attached_tags`].
@@ -251,18 +251,18 @@ impl Query for ListTagDetails {
         let is_wanted = |tag: &str| !is_of_attachment(tag) && tag.to_ascii_lowercase().contains(&contains);
         if let Some(after) = sorted_after(records, self.order, self.last.as_deref())? {
             let (mut items, mut reader) = (Vec::new(), ManifestReader::new(records, name));
-            let next = sorted_part(self.limit, &mut |part| {
-                latest::visit_tags(records, name, after.as_ref(), &mut |place| {
+            let next = sorted_page(self.limit, &mut |part| {
+                latest::visit_tags(records, name, after.as_ref(), &mut |cursor| {
                     if reader.bytes > MAX_PART_MANIFEST_BYTES {
                         part.limit = part.found;
                     }
-                    part.visit(&place, || {
-                        if !is_wanted(&place.name) {
+                    part.visit(&cursor, || {
+                        if !is_wanted(&cursor.name) {
                             return Ok(false);
                         }
-                        let key = [keys::repository(name).as_slice(), place.name.as_bytes()].concat();
+                        let key = [keys::repository(name).as_slice(), cursor.name.as_bytes()].concat();
                         let Some(value) = records.get(Table::Tags, &key)? else { return Ok(false) };
-                        items.extend(tag_details(&mut reader, &place.name, &value)?);
+                        items.extend(tag_details(&mut reader, &cursor.name, &value)?);
                         Ok(true)
                     })
                 })

@@ -145,7 +145,7 @@ pub fn expire(
     Ok(())
 }
 
-/// Adds a manifest with the manifests that it lists to those that have to be restored. Returns a part that is lost, if there is one.
+/// Adds a deleted manifest and its children to the manifests to restore, recursively. Returns a part that is lost, if there is one.
 fn collect(
     records: &dyn Records,
     name: &RepositoryName,

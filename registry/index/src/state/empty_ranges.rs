@@ -98,14 +98,14 @@ impl EmptyRanges {
             }
             let next = self.unsplit.range::<[u8], _>((Unbounded, Excluded(rest.end.as_slice()))).next_back();
             let cut = next.and_then(|start| self.ranges.get(start)).map(|range| &range.end);
-            let cut = cut.filter(|cut| rest.contains(cut)).unwrap_or(&rest.start).clone();
+            let cut = cut.filter(|cut| rest.contains(*cut)).unwrap_or(&rest.start).clone();
             cut.clone()..mem::replace(&mut rest.end, cut)
         } else {
             if let Some((_, range)) = self.containing(&rest.start).filter(is_valid) {
                 rest.start.clone_from(&range.end);
             }
             let cut = self.unsplit.range::<[u8], _>((Excluded(rest.start.as_slice()), Unbounded)).next();
-            let cut = cut.filter(|cut| rest.contains(cut)).unwrap_or(&rest.end).clone();
+            let cut = cut.filter(|cut| rest.contains(*cut)).unwrap_or(&rest.end).clone();
             mem::replace(&mut rest.start, cut.clone())..cut
         };
         (!part.is_empty()).then_some(part)
@@ -117,7 +117,7 @@ impl EmptyRanges {
             return;
         }
         let later = self.recent_keys.iter().rev().take_while(|(written, _)| *written > version);
-        let written: Vec<Vec<u8>> = later.map(|(_, key)| key).filter(|key| empty.contains(key)).cloned().collect();
+        let written: Vec<Vec<u8>> = later.map(|(_, key)| key).filter(|key| empty.contains(*key)).cloned().collect();
         // Ranges that overlap or touch this one become a part of it, so that a scan skips them at once.
         let Range { mut start, mut end } = empty;
         if let Some((before, _)) = self.leading_to(&start) {

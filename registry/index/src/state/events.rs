@@ -1,5 +1,5 @@
-//! Events: changes of manifests and tags, in log order, for watchers, webhooks and undo. They expire after
-//! [`RetentionSettings::events_age`], and earlier if there are many.
+//! Events: changes of manifests and tags, in log order, for watchers and undo. They expire after
+//! [`RetentionSettings::events_age`], and earlier if there are many. `change_queries` lists them and computes their cursors.
 
 use std::ops::ControlFlow;
 
@@ -41,6 +41,15 @@ pub enum Change {
     ManifestDeleted { digest: Digest },
     TagSet { tag: Tag, digest: Digest },
     TagDeleted { tag: Tag },
+}
+
+impl Change {
+    pub const fn tag(&self) -> Option<&Tag> {
+        match self {
+            Self::TagSet { tag, .. } | Self::TagDeleted { tag } => Some(tag),
+            Self::ManifestPushed { .. } | Self::ManifestDeleted { .. } => None,
+        }
+    }
 }
 
 /// The key of an event: the log position, then the changed item and its repository, because one entry may change several items in

@@ -15,7 +15,7 @@ use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
-/// The key of the setting that all tags are sorted.
+/// The key of the flag that marks the backfill as complete.
 const SORTED_KEY: &[u8] = b"sorted";
 /// The tags that one step adds.
 const TAGS_PER_STEP: usize = 500;
@@ -126,64 +126,64 @@ pub fn remove_repository(transaction: &mut Transaction<'_>, name: &RepositoryNam
     }
 }
 
-/// A place in a sorted list. Its text is `<position>:<name>`, and no name contains a colon.
+/// A pagination cursor. Its text is `<position>:<name>`, and no name contains a colon.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct PushCursor {
     pub position: u64,
     pub name: String,
 }
 
-impl Place {
+impl PushCursor {
     pub fn parse(text: &str) -> Option<Self> {
         let (position, name) = text.split_once(':')?;
         Some(Self { position: position.parse().ok()?, name: name.to_owned() })
     }
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for PushCursor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}", self.position, self.name)
     }
 }
 
-pub type VisitPlace<'v> = dyn FnMut(Place) -> Result<ControlFlow<()>, RecordsError> + 'v;
+pub type VisitCursor<'v> = dyn FnMut(PushCursor) -> Result<ControlFlow<()>, RecordsError> + 'v;
 
-/// Visits the tags of a repository, the latest first, after a place.
+/// Visits the tags of a repository, the latest first, after a cursor.
 pub fn visit_tags(
     records: &dyn Records,
     name: &RepositoryName,
-    after: Option<&Place>,
-    visit: &mut VisitPlace<'_>,
+    after: Option<&PushCursor>,
+    visit: &mut VisitCursor<'_>,
 ) -> Result<(), RecordsError> {
-    visit_places(records, Table::TagsByPush, &keys::repository(name), after, visit)
+    visit_cursors(records, Table::TagsByPush, &keys::repository(name), after, visit)
 }
 
-/// Visits all repositories, the one with the latest push first, after a place.
+/// Visits all repositories, the one with the latest push first, after a cursor.
 pub fn visit_repositories(
     records: &dyn Records,
-    after: Option<&Place>,
-    visit: &mut VisitPlace<'_>,
+    after: Option<&PushCursor>,
+    visit: &mut VisitCursor<'_>,
 ) -> Result<(), RecordsError> {
-    visit_places(records, Table::RepositoriesByPush, &[], after, visit)
+    visit_cursors(records, Table::RepositoriesByPush, &[], after, visit)
 }
 
-fn visit_places(
+fn visit_cursors(
     records: &dyn Records,
     table: Table,
     prefix: &[u8],
-    after: Option<&Place>,
-    visit: &mut VisitPlace<'_>,
+    after: Option<&PushCursor>,
+    visit: &mut VisitCursor<'_>,
 ) -> Result<(), RecordsError> {
     let to = match after {
-        Some(Place { position, name }) => [prefix, &keys::position(*position), name.as_bytes()].concat(),
+        Some(PushCursor { position, name }) => [prefix, &keys::position(*position), name.as_bytes()].concat(),
         None => super::records::prefix_end(prefix),
     };
     let mut result = Ok(());
     records.scan(table, prefix, &to, true, &mut |key, _| {
-        let place = key.get(prefix.len()..).and_then(|rest| rest.split_first_chunk::<8>());
-        let visited = match place {
+        let cursor = key.get(prefix.len()..).and_then(|rest| rest.split_first_chunk::<8>());
+        let visited = match cursor {
             Some((position, name)) => queries::parse_key_text(table, name)
-                .and_then(|name| visit(Place { position: u64::from_be_bytes(*position), name })),
+                .and_then(|name| visit(PushCursor { position: u64::from_be_bytes(*position), name })),
             None => Err(RecordsError::Damaged { table, reason: "short key".into() }),
         };
         visited.unwrap_or_else(|error| {

@@ -13,7 +13,7 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
-/// A change that reverts one of the entry.
+/// A step that reverts one of the entry's changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     pub repository: RepositoryName,
@@ -72,7 +72,7 @@ fn restore_tag(
     if before.is_some() || (!is_deleted && position > clock.events_counted_since) {
         return Ok(Action::PointTag { tag, to: before });
     }
-    // Events from before the feature level do not have the earlier manifest, but the history does, unless it is too long ago.
+    // Events from below `CHANGES_LEVEL` do not have the earlier manifest, but the history does, unless it is too long ago.
     Ok(match history.get(1) {
         Some((_, to)) => Action::PointTag { tag, to: *to },
         None => skip(tag, SkipReason::BeforeUnknown),

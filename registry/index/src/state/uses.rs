@@ -14,7 +14,7 @@ use roadstead_protocol::uses::{
 };
 use roadstead_types::time::Time;
 
-/// The first byte of the keys in [`Table::Uses`]: clusters; image, cluster; and cluster, image.
+/// The first byte of the keys in [`Table::Uses`]: `c` + cluster, `i` + image + cluster, `l` + cluster + image.
 pub const CLUSTER_KEY: u8 = b'c';
 pub const IMAGE_KEY: u8 = b'i';
 const LIST_KEY: u8 = b'l';
@@ -123,7 +123,7 @@ pub fn report(
     if cluster.images > MAX_USED_IMAGES {
         return Ok(Err(Refusal::TooManyChanges { what: "images of a cluster".into(), most: MAX_USED_IMAGES }));
     }
-    // A forgotten cluster that reports again has no revision twice.
+    // Log positions never repeat, even if a cluster is removed and reports again.
     cluster.revision = entry.position;
     if report.is_complete {
         cluster.reported = Some(entry.time);

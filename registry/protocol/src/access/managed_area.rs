@@ -1,7 +1,7 @@
 //! [`ManagedArea`]: the repositories that somebody manages, because the verb `admin` is allowed there. Pure.
 //!
 //! Whoever manages repositories can give others access to them. So a pattern that a manager writes must not match any other repository:
-//! the comparison of patterns may say no too often, but never yes.
+//! the comparison of patterns may reject a safe pattern, but never accepts an unsafe one.
 
 use std::collections::BTreeSet;
 

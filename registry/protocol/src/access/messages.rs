@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::caller::{Caller, Denial};
 use crate::access::issuer::Issuer;
-use crate::access::policy::{Grant, Policy, Verb};
+use crate::access::policy::{Grant, Policy, PolicyEdit, Verb};
 use crate::access::quota::Quota;
 use crate::access::secret::PasswordHash;
 use crate::command::Command;
@@ -70,6 +70,7 @@ pub enum AccessChange {
     DeletePolicy {
         name: String,
     },
+    EditPolicy(Box<PolicyEdit>),
     PutQuota {
         name: String,
         quota: Quota,
@@ -123,7 +124,8 @@ impl AccessChange {
             Self::DeleteToken { .. } => "delete_token",
             Self::NoteUse { .. } => "note_use",
             Self::ChangeGroup { .. } => "change_group",
-            Self::PutPolicy { .. } => "put_policy",
+            Self::EditPolicy(edit) if edit.after.is_none() => "delete_policy",
+            Self::PutPolicy { .. } | Self::EditPolicy(_) => "put_policy",
             Self::DeletePolicy { .. } => "delete_policy",
             Self::PutQuota { .. } => "put_quota",
             Self::DeleteQuota { .. } => "delete_quota",

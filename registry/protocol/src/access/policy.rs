@@ -270,6 +270,16 @@ pub struct Policy {
     pub write_once: Vec<WriteOnce>,
 }
 
+/// A change of a policy that is refused if another request has changed the policy since it was read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyEdit {
+    pub name: String,
+    /// The policy as it was read. `None` means that it did not exist.
+    pub before: Option<Policy>,
+    /// `None` deletes the policy.
+    pub after: Option<Policy>,
+}
+
 /// The most rules of one policy, the most subjects and patterns of one rule, and the most bytes of its description.
 const MAX_POLICY_RULES: usize = 200;
 const MAX_RULE_ITEMS: usize = 100;

@@ -23,6 +23,7 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
             .map(|(what, names)| format!("{what} {}", names.join(", ")))
             .collect(),
         AccessChange::PutPolicy { policy, .. } => vec![json(policy)],
+        AccessChange::EditPolicy(edit) => edit.after.iter().map(json).collect(),
         AccessChange::PutQuota { quota, .. } => {
             let repositories = quota.repositories.as_str().to_owned();
             vec![json(&QuotaBody { repositories, bytes: quota.bytes, tags: quota.tags })]

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::operation::{AuditOrder, AuditQuery};
 use super::{ApiContext, ApiResult, json as reply};
 use crate::api_error::ApiError;
-use roadstead_protocol::access::messages::{AccountKind, AuditEntry, GetAccount, ListAudit, ListLatestAudit};
+use roadstead_protocol::access::messages::{AccountKind, GetAccount, ListAudit, ListLatestAudit};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::admin_api::AuditRecord;
 
@@ -33,9 +33,10 @@ pub async fn list(context: ApiContext<'_>, query: AuditQuery) -> ApiResult {
             context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
         }
     };
-    let is_shown =
-        |audited: &AuditEntry| audited.repository.as_ref().is_some_and(|name| context.shows(&Pattern::exactly(name)));
-    let shown = page.items.into_iter().filter(|audited| context.area.is_none() || is_shown(audited));
+    let shown = page.items.into_iter().filter_map(|audited| match context.area {
+        Some(_) => audited.restricted_to(|name| context.shows(&Pattern::exactly(name))),
+        None => Some(audited),
+    });
     let records: Vec<_> = shown.map(AuditRecord::from).collect();
     reply(StatusCode::OK, &json!({ "records": records, "next": page.next }))
 }

@@ -143,7 +143,7 @@ impl ImageOperation {
         };
         let at = match at.parse() {
             Ok(position) => Moment::Position(position),
-            Err(_) => Moment::Time(time::parse(&at).ok_or(ActionError::Moment)?),
+            Err(_) => Moment::Time(time::parse_end(&at).ok_or(ActionError::Moment)?),
         };
         let last = parameter(query, "last");
         Ok(Self::ListTagsAt { repository: repository(query)?, at, last, limit: limit(query)? })
@@ -282,7 +282,8 @@ mod tests {
             Err(error) => Err(error),
         };
         assert_eq!(at("8123"), Ok(Moment::Position(8123)));
-        assert_eq!(at("1970-01-01T00:00:01Z"), Ok(Moment::Time(time::Time(1000))));
+        assert_eq!(at("1970-01-01T00:00:01Z"), Ok(Moment::Time(time::Time(1999))));
+        assert_eq!(at("1970-01-01T00:00:01.000Z"), Ok(Moment::Time(time::Time(1000))));
         assert_eq!(at("yesterday"), Err(ActionError::Moment));
     }
 }

@@ -9,15 +9,17 @@ use serde_json::{Value, json};
 use super::{ApiContext, ApiResult, bad, check_name, done, json as reply, missing, read};
 use crate::api_error::{ApiError, Code};
 use roadstead_config::AnonymousAccess;
+use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::{
     AccessChange, Explain, GetAccount, ListAccounts, ListIssuers, ListPolicies,
 };
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::{Policy, SubjectPattern, Verb};
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern, Verb};
 use roadstead_protocol::access::unknown_names::{
     SUBJECT_PREFIXES, assigned_groups, group_problem, policy_name_problems,
 };
 use roadstead_protocol::admin_api::NamedPolicy;
+use roadstead_protocol::command::{Command, Refusal};
 use roadstead_types::repository_name::RepositoryName;
 
 /// The warning when `access.anonymous` allows everything that policies could restrict.
@@ -68,10 +70,7 @@ pub async fn put(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResu
     check_name("policy", name)?;
     let issuers = context.index.query(ListIssuers).await?;
     let issuer_groups = assigned_groups(issuers.iter().map(|view| &view.issuer));
-    let problems = policy_name_problems(&policy, &issuer_groups);
-    if !problems.is_empty() {
-        return Err(bad(problems.join("; ")));
-    }
+    check_names(&policy, &issuer_groups)?;
     let subjects: BTreeSet<_> =
         policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect();
     let warnings: Vec<_> = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind))
@@ -94,6 +93,28 @@ pub async fn put(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResu
         .collect();
     context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
     reply(StatusCode::OK, &NamedPolicy { name: name.to_owned(), policy, warnings })
+}
+
+/// Changes a policy that was read before, without reverting what another request has changed since.
+pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<(), ApiError> {
+    if let Some(policy) = &edit.after {
+        let issuers = context.index.query(ListIssuers).await?;
+        check_names(policy, &assigned_groups(issuers.iter().map(|view| &view.issuer)))?;
+    }
+    match context.submit(Command::Access(Box::new(AccessChange::EditPolicy(Box::new(edit))))).await {
+        Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
+        submitted => Ok(submitted.map(drop)?),
+    }
+}
+
+pub fn changed_meanwhile() -> ApiError {
+    let text = "nothing was changed, because another request has just changed the policy; open the page again";
+    ApiError::new(StatusCode::CONFLICT, Code::Denied, text)
+}
+
+fn check_names(policy: &Policy, issuer_groups: &BTreeSet<String>) -> Result<(), ApiError> {
+    let problems = policy_name_problems(policy, issuer_groups);
+    if problems.is_empty() { Ok(()) } else { Err(bad(problems.join("; "))) }
 }
 
 /// Subjects whose prefix is unknown: probably a typo, or their issuer does not exist yet.

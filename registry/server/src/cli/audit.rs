@@ -44,7 +44,7 @@ pub(super) struct AuditArgs {
     api: ApiArgs,
 }
 
-fn time_or_age(text: &str) -> Result<Time, String> {
+pub(super) fn time_or_age(text: &str) -> Result<Time, String> {
     let parsed = time::parse(text).or_else(|| {
         let age = u64::try_from(parse_duration(text).ok()?.as_millis()).ok()?;
         Some(now().before(age))
@@ -115,7 +115,8 @@ fn line(record: &AuditRecord) -> String {
     if let Some(digest) = &record.digest {
         what = format!("{what}@{digest}");
     }
-    what.push_str(&record.subject.as_deref().map(quote_name).unwrap_or_default());
+    let objects = record.subject.as_deref().map(quote_name).into_iter().chain([what]).chain(record.others.clone());
+    let what = objects.filter(|object| !object.is_empty()).collect::<Vec<_>>().join(" ");
     let who = record.who.as_deref().map_or_else(|| "anonymous".to_owned(), quote_name);
     let from = record.from.as_deref().unwrap_or("-");
     let allowed = if record.allowed { "" } else { "REFUSED " };

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
 use super::terminal::{confirm, escape_invisible, print_line};
-use super::{Failure, browse, events, uses};
+use super::{Failure, audit, browse, events, uses};
 use roadstead_protocol::admin_api::browse::ImageBody;
 use roadstead_protocol::admin_api::images::{
     Changes, DeletedManifestBody, PastTag, TagChangeBody, TagMoveBody, TagMoves, UndoBody,
@@ -59,9 +59,9 @@ pub(super) enum TagCommand {
     /// List the tags of a repository with their images, or as they were at a moment.
     List {
         repository: ImageName,
-        /// Show where the tags pointed at this position, as in the output of `roadstead events`, or at this time, such as
-        /// 2026-01-31T23:59:59Z.
-        #[arg(long, value_name = "MOMENT")]
+        /// Show where the tags pointed at this position, as in the output of `roadstead events`, at a time such as
+        /// 2026-01-31T23:59:59Z, or at an age such as 2h.
+        #[arg(long, value_name = "MOMENT", value_parser = moment)]
         at: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -130,6 +130,15 @@ pub(super) struct UndoArgs {
     api: ApiArgs,
 }
 
+/// A position or a time, as the API takes it.
+fn moment(text: &str) -> Result<String, String> {
+    if text.parse::<u64>().is_ok() || time::parse(text).is_some() {
+        Ok(text.to_owned())
+    } else {
+        audit::time_or_age(text).map(time::rfc3339)
+    }
+}
+
 /// The query of a request about an image.
 pub(super) fn image_query(image: &ImageName) -> String {
     let mut query = format!("repository={}", percent_encode(image.repository.as_str()));
@@ -150,7 +159,8 @@ fn print_changes(json: bool, what: &str, changes: &Changes) -> anyhow::Result<()
     let undo = changes.positions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let hint = if undo.is_empty() { String::new() } else { format!("; `roadstead undo {undo}` reverts it") };
     if changes.tags + changes.manifests > 0 || changes.skipped == 0 {
-        print_line(&format!("{what}: {} tags, {} manifests{hint}", changes.tags, changes.manifests));
+        let count = |number: u64, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
+        print_line(&format!("{what}: {}, {}{hint}", count(changes.tags, "tag"), count(changes.manifests, "manifest")));
     }
     for skipped in &changes.skips {
         eprintln!(
@@ -205,6 +215,9 @@ pub(super) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             print_changes(api.json, &format!("restored {tag}"), &send_moves(&client, moves, None).await?)
         }),
         TagCommand::History { tag, api } => api.run(|client| async move {
+            if tag.tag.is_none() {
+                bail!("{tag} names no tag; write it as {}:latest", tag.repository);
+            }
             let mut found: Value = client.get(&format!("history?{}", image_query(&tag))).await?;
             let changes: Vec<TagChangeBody> = serde_json::from_value(found["changes"].take())?;
             if api.json {
@@ -276,7 +289,7 @@ async fn time_of_push(client: &ApiClient, image: &ImageName) -> Option<Time> {
     time::parse(&found.pushed)
 }
 
-/// Names the backups that still contain what was deleted for good, and offers to delete them. `pushed` is when the image came.
+/// Names the backups that may still contain what was deleted for good, and offers to delete them. `pushed` is when the image came.
 async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Result<()> {
     let ApiClient::Admin(admin) = client else {
         let Ok(status) = client.get::<StatusBody>("status").await else {
@@ -288,7 +301,7 @@ async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Resu
             status.backups.iter().filter(is_later).map(|backup| escape_invisible(&backup.name)).collect();
         if !names.is_empty() {
             eprintln!(
-                "roadstead: these backups still contain it, and keep its space in use: {}; delete them with `roadstead backup delete NAME` on \
+                "roadstead: these backups may still contain it, and keep its space in use: {}; delete them with `roadstead backup delete NAME` on \
                  a host of the registry",
                 names.join(" ")
             );
@@ -307,7 +320,7 @@ async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Resu
     if backups.is_empty() {
         return Ok(());
     }
-    eprintln!("roadstead: these backups still contain it, and keep its space in use: {}", names(&backups));
+    eprintln!("roadstead: these backups may still contain it, and keep its space in use: {}", names(&backups));
     if !std::io::stdin().is_terminal() {
         eprintln!("roadstead: `roadstead backup delete NAME` deletes one");
         return Ok(());

@@ -67,7 +67,9 @@ pub(super) fn run(arguments: UsesArgs) -> Result<(), Failure> {
         }
         match (&found.pulled, &found.pulls_since) {
             (Some(pulled), _) => print_line(&format!("last pulled: {pulled}, to within a day")),
-            (None, Some(since)) => print_line(&format!("not pulled since {since}, when recording began")),
+            (None, Some(since)) => {
+                print_line(&format!("not pulled since {since}, when recording began; deleted images do not count"));
+            }
             (None, None) => {}
         }
         Ok(())

@@ -93,6 +93,7 @@ impl From<AuthError> for ApiError {
                     .header(RETRY_AFTER, HeaderValue::from_static("5"))
             }
             AuthError::Index(error) => error.into(),
+            AuthError::UnreadableKey => super::error_mapping::temporary_failure(&error.to_string(), error),
             AuthError::Provider(error) => error.into(),
             error @ (AuthError::Issuer(_) | AuthError::Kubernetes(_)) => super::error_mapping::unavailable(error),
             AuthError::Ldap(error) => super::error_mapping::ldap_unavailable(error),

@@ -32,7 +32,7 @@ pub fn ldap_unavailable(error: LdapError) -> ApiError {
     temporary_failure("the LDAP server does not answer; try again", error)
 }
 
-fn temporary_failure(text: &str, error: impl Into<anyhow::Error>) -> ApiError {
+pub fn temporary_failure(text: &str, error: impl Into<anyhow::Error>) -> ApiError {
     ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, text)
         .header(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_SECONDS))
         .cause(error)

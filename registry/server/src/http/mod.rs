@@ -264,7 +264,7 @@ async fn answer(
     let mut credentials = parse_credentials(headers)?;
     if let (Credentials::None, Some(session)) = (&credentials, page::session_of(action, headers, source.is_https)) {
         if !source.is_safe {
-            page::check_site(headers)?;
+            page::check_same_origin(headers)?;
         }
         credentials = Credentials::Session(session);
     }

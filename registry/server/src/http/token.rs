@@ -158,7 +158,11 @@ pub async fn issue(
     }
     let key = match app.auth.signing_key(&app.index).await {
         Ok(key) => Some(key),
-        Err(AuthError::Index(IndexError::Unavailable { .. })) if authentication.caller.subject.is_none() => None,
+        Err(AuthError::Index(IndexError::Unavailable { .. }) | AuthError::UnreadableKey)
+            if authentication.caller.subject.is_none() =>
+        {
+            None
+        }
         Err(error) => return Err(error.into()),
     };
     let now = app.index.time();

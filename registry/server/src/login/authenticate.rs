@@ -57,6 +57,8 @@ pub enum AuthError {
     TooMany,
     #[error("too many passwords are waiting to be checked; try again in a few seconds")]
     Busy,
+    #[error("could not decrypt the key that signs tokens; set access.encryption_keys, or wait a minute for a new key")]
+    UnreadableKey,
     #[error(transparent)]
     Index(#[from] IndexError),
     #[error("could not get the keys of the token's issuer")]

@@ -38,6 +38,10 @@ impl SecretCipher {
         Self(keys.decode().unwrap_or_default().into_iter().filter_map(named).collect())
     }
 
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Encrypts a secret with the first key. `context` must be the same when it is decrypted, so that a secret cannot take the place of
     /// another one. `None` without keys.
     pub fn encrypt(&self, context: &str, secret: &[u8]) -> Result<Option<EncryptedSecret>, RandomError> {

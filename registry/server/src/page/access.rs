@@ -16,13 +16,15 @@ use super::frame::{Done, Frame};
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::operation::Operation;
+use crate::admin_api::policies::{changed_meanwhile, edit};
 use crate::api_error::{ApiError, Code};
 use http::StatusCode;
 use roadstead_config::AnonymousAccess;
-use roadstead_protocol::access::messages::AccountKind;
+use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::{Policy, Role, Rule, SubjectPattern, Verb, Verbs};
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, Role, Rule, SubjectPattern, Verb, Verbs};
 use roadstead_protocol::admin_api::{ChangeAccountFields, GrantBody, IssuedToken, NamedPolicy, NewAccount};
+use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
 
 pub fn routes() -> Router {
@@ -97,6 +99,7 @@ const MAX_ACCESS_ROWS: usize = 500;
 struct RuleNumber {
     policy: String,
     number: usize,
+    denies: bool,
 }
 
 /// The answer to "may X do Y?".
@@ -174,9 +177,9 @@ async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Res
                     is_disabled: disabled.contains(subject.as_str()),
                     repositories: known.as_str().to_owned(),
                     may: rule_text(t, rule),
-                    source: fill(t.policy_of, &name),
+                    source: format!("{}, {}", fill(t.policy_of, &name), fill(t.rule_number, &(number + 1).to_string())),
                     address: Some(format!("/-/policies/{name}")),
-                    rule: Some(RuleNumber { policy: name.clone(), number }),
+                    rule: Some(RuleNumber { policy: name.clone(), number, denies: !rule.deny.is_empty() }),
                 }));
             }
         }
@@ -238,18 +241,23 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<Question>) -> Pag
     let Question { subject, verb, repository } = question;
     let Some(verb) = verb else { return access_page(&visit, "", subject, None).await };
     let subject = complete(&subject);
-    let name = repository.trim().parse::<RepositoryName>().map_err(|error| bad(error.to_string()))?;
+    let frame = Frame::new(&visit);
+    // People paste the image that was refused.
+    let image = repository.trim();
+    let image = image.strip_prefix(&format!("{}/", frame.host)).unwrap_or(image);
+    let repository = image.parse::<ImageName>().map_err(|error| bad(error.to_string()))?.repository;
     let known = Some(subject.clone()).filter(|subject| subject != "anonymous");
-    let operation = Operation::Explain { subject: known, groups: BTreeSet::new(), verb, repository: name };
+    let operation =
+        Operation::Explain { subject: known, groups: BTreeSet::new(), verb, repository: repository.clone() };
     let answer: Value = visit.run(&operation, &()).await?;
-    let t = Frame::new(&visit).language.texts();
+    let t = frame.language.texts();
     let verdict = Verdict {
         question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
         verb,
         is_allowed: answer["allowed"] == Value::Bool(true),
         reason: answer["reason"].as_str().unwrap_or_default().to_owned(),
     };
-    access_page(&visit, repository.trim(), subject, Some(verdict)).await
+    access_page(&visit, repository.as_str(), subject, Some(verdict)).await
 }
 
 /// A name without a kind is that of a user.
@@ -281,8 +289,14 @@ async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResu
             && named.policy.rules.iter().all(|rule| rule.repositories == [pattern.clone()])
     };
     let before = known.iter().find(is_about);
-    let name = before.map_or_else(|| policy_name(pattern.as_str(), &known), |named| named.name.clone());
-    let mut policy = before.map(|named| named.policy.clone()).unwrap_or_default();
+    let (name, before) = match before {
+        Some(named) => (named.name.clone(), Some(named.policy.clone())),
+        // A name may be taken by a policy that a manager cannot see.
+        None => {
+            (policy_name(pattern.as_str(), &visit.api().index.query(ListPolicies).await.map_err(ApiError::from)?), None)
+        }
+    };
+    let mut policy = before.clone().unwrap_or_default();
     for rule in &mut policy.rules {
         if rule.role.is_some() {
             rule.subjects.retain(|known| *known != subject);
@@ -300,18 +314,18 @@ async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResu
             deny: Verbs::NONE,
         }),
     }
-    visit.run::<Value>(&Operation::PutPolicy { name }, &policy).await?;
+    edit(visit.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
     go_to(&format!("/-/access/{pattern}"), Done::Saved.cookie(subject.as_str(), None))
 }
 
 /// A free name for the policy of a pattern.
-fn policy_name(pattern: &str, known: &[NamedPolicy]) -> String {
+fn policy_name(pattern: &str, known: &[(String, Policy)]) -> String {
     let words = pattern.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut base = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
     base.truncate(50);
     let base = base.trim_end_matches('-');
     let base = if base.is_empty() { "all" } else { base };
-    let is_free = |name: &String| known.iter().all(|named| named.name != *name);
+    let is_free = |name: &String| known.iter().all(|(taken, _)| taken != name);
     let others = (2..).map(|number| format!("{base}-{number}"));
     std::iter::once(base.to_owned()).chain(others).find(is_free).unwrap_or_default()
 }
@@ -325,7 +339,7 @@ struct TakeForm {
     next: String,
 }
 
-/// Takes from a subject what a rule says of some repositories. The rule keeps its other subjects, and the subject its other repositories.
+/// Removes a subject from a rule, for these repositories only. The rule keeps its other subjects, and the subject its other repositories.
 fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories: &str) -> Option<()> {
     let rule = policy.rules.get_mut(number)?;
     let subject = rule.subjects.iter().find(|known| known.as_str() == subject)?.clone();
@@ -347,14 +361,10 @@ fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories
 async fn take(Extension(visit): Visitor, Form(form): Form<TakeForm>) -> PageResult {
     let TakeForm { policy: name, rule, subject, repositories, next } = form;
     let named: NamedPolicy = visit.run(&Operation::GetPolicy { name: name.clone() }, &()).await?;
-    let mut policy: Policy = named.policy;
-    remove_access(&mut policy, rule, &subject, &repositories)
-        .ok_or_else(|| bad("the policy has changed in the meantime; look at it again"))?;
-    if policy.rules.is_empty() && policy.write_once.is_empty() {
-        visit.run::<Value>(&Operation::DeletePolicy { name }, &()).await?;
-    } else {
-        visit.run::<Value>(&Operation::PutPolicy { name }, &policy).await?;
-    }
+    let mut policy = named.policy.clone();
+    remove_access(&mut policy, rule, &subject, &repositories).ok_or_else(changed_meanwhile)?;
+    let after = (!policy.rules.is_empty() || !policy.write_once.is_empty()).then_some(policy);
+    edit(visit.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
     go_to(&next, Done::Gone.cookie(&subject, None))
 }
 
@@ -387,7 +397,7 @@ mod tests {
 
     #[test]
     fn the_policy_of_a_pattern_gets_a_free_name() {
-        let named = |name: &str| NamedPolicy { name: name.into(), policy: Policy::default(), warnings: Vec::new() };
+        let named = |name: &str| (name.to_owned(), Policy::default());
         assert_eq!(policy_name("team/app", &[]), "team-app");
         assert_eq!(policy_name("team/**", &[named("team")]), "team-2");
         assert_eq!(policy_name("**", &[]), "all");

@@ -83,7 +83,7 @@ struct AccountPage {
     tokens: Option<Vec<TokenRow>>,
     /// Whether new tokens need the password again.
     has_password: bool,
-    /// Whether a person of a provider must log in again first.
+    /// Whether an OIDC user must log in again first.
     is_login_old: bool,
     login: String,
     sessions: Vec<SessionRow>,
@@ -92,7 +92,7 @@ struct AccountPage {
 /// Who has logged in to this browser.
 struct Reader {
     session: SessionView,
-    /// The account with the tokens: that of the registry, or the person of a provider.
+    /// The account with the tokens: that of the registry, or that of an OIDC user.
     account: Option<String>,
     has_password: bool,
 }
@@ -205,7 +205,7 @@ struct TokenPage {
 /// Shows a new token. It is never shown again.
 pub fn show_token(visit: &Visit, issued: IssuedToken, next: &str) -> PageResult {
     let frame = Frame::new(visit);
-    // Any name can be given for a person of a provider.
+    // Any name can be given for an OIDC user.
     let name = if issued.account.contains(':') { "token" } else { &issued.account };
     page(&TokenPage {
         t: frame.language.texts(),
@@ -245,7 +245,7 @@ struct IdForm {
 async fn delete_token(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
     let reader = reader(&visit).await?;
     let Some(name) = reader.account else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
-    // Whoever holds the session can only lose something by it.
+    // Needs no password: revoking a token grants nothing.
     tokens::delete(visit.api(), &name, &form.id).await?;
     go_to("/-/account", Done::Gone.cookie(&form.id, None))
 }

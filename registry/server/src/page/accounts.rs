@@ -33,7 +33,7 @@ pub fn routes() -> Router {
         .route("/-/users/{name}/delete", post(delete_user))
         .route("/-/users/{name}/sessions/delete", post(end_session))
         .route("/-/users/{name}/tokens/delete", post(delete_user_token))
-        .route("/-/robots", get(robots).post(create_robot))
+        .route("/-/robots", get(robots))
         .route("/-/robots/{name}", get(robot).post(change_robot))
         .route("/-/robots/{name}/delete", post(delete_robot))
         .route("/-/robots/{name}/tokens", post(create_robot_token))
@@ -249,7 +249,8 @@ impl AccountForm {
     }
 }
 
-async fn create(visit: &Visit, kind: AccountKind, form: AccountForm) -> PageResult {
+async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -> PageResult {
+    let kind = AccountKind::User;
     let name = form.name.trim().to_owned();
     let change = form.change(kind)?;
     let new = NewAccount {
@@ -259,14 +260,6 @@ async fn create(visit: &Visit, kind: AccountKind, form: AccountForm) -> PageResu
     };
     visit.run::<Value>(&Operation::CreateAccount { kind }, &new).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
-}
-
-async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -> PageResult {
-    create(&visit, AccountKind::User, form).await
-}
-
-async fn create_robot(Extension(visit): Visitor, Form(form): Form<AccountForm>) -> PageResult {
-    create(&visit, AccountKind::Robot, form).await
 }
 
 async fn change(visit: &Visit, kind: AccountKind, name: String, form: AccountForm) -> PageResult {

@@ -13,6 +13,7 @@ use super::{PageResult, Visit, Visitor, not_found, page};
 use crate::admin_api::browse::ListQuery;
 use crate::api_error::ApiError;
 use crate::display_size::display_size;
+use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::admin_api::browse::{
@@ -79,6 +80,8 @@ struct RepositoriesPage {
     other_order: String,
     /// Whether the reader can see no repository at all.
     is_empty: bool,
+    /// Whether the reader cannot push without logging in.
+    needs_login: bool,
     first_push: Vec<String>,
     rows: Vec<RepositoryRow>,
     next: Option<String>,
@@ -112,6 +115,7 @@ pub async fn repositories(Extension(visit): Visitor, Query(query): Query<ListPar
     page(&RepositoriesPage {
         t: frame.language.texts(),
         first_push,
+        needs_login: frame.person.is_none() && visit.api().everyone < AnonymousAccess::Push,
         is_empty: rows.is_empty() && query.q.is_empty() && query.last.is_none(),
         next: query.next(found.next),
         by_name: query.order() == ListOrder::Name,
@@ -236,7 +240,7 @@ struct ImagePage {
     repository_address: String,
     commands: Vec<String>,
     size: String,
-    /// The platform of an image that is none of several.
+    /// The platform of a single-platform image.
     platform: Option<String>,
     pulled: Option<Moment>,
     uses: Vec<String>,
@@ -356,7 +360,7 @@ pub async fn image(
     })
 }
 
-/// When an image was built. Reproducible builds state the earliest time that there is.
+/// When an image was built. Reproducible builds use a zero timestamp.
 fn build_time(image: &SelectedImage) -> Option<String> {
     let created = image.config.as_ref()?.created.clone()?;
     (!["0001-", "1970-01-01"].iter().any(|unknown| created.starts_with(unknown))).then_some(created)

@@ -66,7 +66,7 @@ pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameter
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
     let names = tag_names(&visit, &found.items).await;
-    // What reverted a change comes later, so it stands before it.
+    // Newest first, so an undo is listed above the change that it reverted.
     let cause = |event: &EventBody| event.cause.as_deref()?.strip_prefix("undo:")?.parse().ok();
     let reverted: BTreeSet<u64> = found.items.iter().filter_map(cause).collect();
     let mut rows = Vec::new();
@@ -144,7 +144,7 @@ fn change_row(
         Some(name) if tag.as_ref() != Some(name) => format!("{name} ({})", short(digest)),
         _ => short(digest),
     };
-    // The events of its tags say the same to people.
+    // Hidden: the events of its tags already show this push.
     if kind == "manifest.pushed" {
         return None;
     }

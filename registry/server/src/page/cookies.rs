@@ -37,7 +37,7 @@ const fn session_cookie(is_https: bool) -> &'static str {
     if is_https { SECURE_SESSION_COOKIE } else { SESSION_COOKIE }
 }
 
-/// The cookie that starts a session, or ends it without a secret.
+/// Sets the session cookie, or clears it if there is no secret.
 pub fn set_session(secret: Option<&SessionSecret>, is_https: bool) -> Option<HeaderValue> {
     let seconds = if secret.is_some() { SESSION_LIFETIME_MS / 1000 } else { 0 };
     let value = secret.map(SessionSecret::text).unwrap_or_default();

@@ -22,7 +22,7 @@ use roadstead_types::image_name::ImageName;
 /// How long a browser remembers the language and the colors, in seconds.
 const DISPLAY_SECONDS: u64 = 365 * 24 * 3600;
 
-/// A path of this registry, to which a form may lead. Other sites could follow after `//` and `/\`.
+/// Prevents open redirects: returns a local path, or `/`. Other sites could follow after `//` and `/\`.
 pub fn own_path(text: &str) -> &str {
     let is_own = text.starts_with('/')
         && !text[1..].starts_with(['/', '\\'])

@@ -139,7 +139,7 @@ fn session_of(caller: Caller, visit: &Visit) -> NewSession {
     NewSession { identity, ends: None, refresh_token: None, from: visit.session.client_address() }
 }
 
-/// Starts a session and leads on.
+/// Starts a session and redirects to `next`.
 async fn start(visit: &Visit, session: NewSession, next: &str) -> PageResult {
     let app = &visit.session.app;
     let secret = app.auth.start_session(&app.index, session).await.map_err(ApiError::from)?;
@@ -158,7 +158,7 @@ fn callback(visit: &Visit) -> String {
     format!("{}/-/callback", visit.request.origin)
 }
 
-/// Leads to a provider.
+/// Redirects to the OIDC provider.
 async fn begin(Extension(visit): Visitor, Path(name): Path<String>, Query(Next { next }): Query<Next>) -> PageResult {
     let app = &visit.session.app;
     let next = own_path(&next).to_owned();

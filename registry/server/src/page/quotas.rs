@@ -170,9 +170,14 @@ async fn audit(Extension(visit): Visitor, Query(parameters): Query<AuditParamete
         format!("?{}", query.finish())
     });
     let row = |record: AuditRecord| AuditRow {
-        object: object(&record),
+        object: [vec![object(&record)], record.others].concat().join(", "),
         time: record.time.into(),
-        who: record.who.unwrap_or_else(|| t.anonymous.to_owned()),
+        who: match record.who.as_deref() {
+            None => t.anonymous,
+            Some("machine") => t.on_the_host,
+            Some(who) => who,
+        }
+        .to_owned(),
         from: record.from,
         action: t.action_name(&record.action),
         detail: record.detail,
@@ -189,6 +194,9 @@ impl Texts {
             "move_tags" => self.change_moved,
             "delete_tag" | "delete_manifest" | "delete_images" => self.change_deleted,
             "undo" => self.undo,
+            "put_account" => self.account,
+            "put_policy" => self.rules,
+            "put_token" => self.new_token,
             "put_session" => self.log_in,
             _ => return action.replace('_', " "),
         };

@@ -1,14 +1,13 @@
 //! The audit log: changes that were made or denied, in the order of the log entries. Records are kept for 90 days.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
 use super::super::records::{self, Records, RecordsError, Table, Transaction, decode, load};
-use super::super::{Entry, keys, settings};
+use super::super::{Entry, events, keys, settings};
 use roadstead_protocol::access::caller::Caller;
-use roadstead_protocol::access::messages::{AccessChange, AuditEntry, OnBehalf};
+use roadstead_protocol::access::messages::{AccessChange, AuditEntry};
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_types::time::Time;
@@ -39,7 +38,17 @@ pub fn record_command(
         // Other refusals are no access decisions, and nothing was changed.
         Err(_) => return Ok(()),
     };
-    let Some(mut audited) = audited(command) else { return Ok(()) };
+    let (command, caller) = match command {
+        Command::OnBehalf(on_behalf) => (&on_behalf.command, Some(&on_behalf.caller)),
+        command => (command, None),
+    };
+    let Some(mut audited) = audited(command, caller) else { return Ok(()) };
+    // An undo names only a position. Its events say what it changed.
+    if matches!(command, Command::Undo(_)) {
+        for event in events::of_entry(transaction, &settings::clock(transaction)?, entry.position)? {
+            audited.add_change(&event.repository, event.change.tag());
+        }
+    }
     // Members of an older version do not store this field, and all states must be equal.
     if audited.change.is_some() && settings::level(transaction)? < AUDIT_LEVEL {
         audited.change = None;
@@ -75,14 +84,7 @@ pub fn position_after(records: &dyn Records, time: Time) -> Result<Option<u64>, 
     Ok(first_from(low)?.map(|audited| audited.position))
 }
 
-fn audited(command: &Command) -> Option<AuditEntry> {
-    let (command, caller): (&Command, Option<&Caller>) = match command {
-        Command::OnBehalf(on_behalf) => {
-            let OnBehalf { caller, command } = &**on_behalf;
-            (command, Some(caller))
-        }
-        command => (command, None),
-    };
+fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
     let mut audited = AuditEntry {
         action: command.name().to_owned(),
         from: caller.and_then(|caller| caller.from),
@@ -107,18 +109,13 @@ fn audited(command: &Command) -> Option<AuditEntry> {
             audited.digest = Some(link.digest);
         }
         Command::MoveTags(moves) => {
-            audited.repository = moves.moves.first().map(|first| first.repository.clone());
-            let in_first =
-                moves.moves.iter().filter(|tag_move| Some(&tag_move.repository) == audited.repository.as_ref());
-            audited.tags = in_first.map(|tag_move| tag_move.tag.clone()).collect();
-            let others: BTreeSet<_> = moves.moves.iter().map(|tag_move| &tag_move.repository).collect();
-            audited.others =
-                others.into_iter().filter(|name| Some(*name) != audited.repository.as_ref()).cloned().collect();
+            for tag_move in &moves.moves {
+                audited.add_change(&tag_move.repository, Some(&tag_move.tag));
+            }
         }
         Command::MountManifest(mount) => {
             audited.repository = Some(mount.repository.clone());
             audited.digest = Some(mount.digest);
-            audited.others = vec![mount.from.clone()];
         }
         Command::DeleteImages(delete) => {
             audited.repository = Some(delete.repository.clone());

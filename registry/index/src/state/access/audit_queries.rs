@@ -60,7 +60,7 @@ impl<'q> AuditCollector<'q> {
         self.bytes += value.len();
         let is_wanted = self
             .repository
-            .is_none_or(|name| audited.repository.as_ref() == Some(name) || audited.others.contains(name))
+            .is_none_or(|name| audited.repository.as_ref() == Some(name) || audited.others.contains_key(name))
             && self.who.is_none_or(|who| audited.who.as_deref().unwrap_or("anonymous") == who);
         if is_wanted {
             self.page.items.push(audited);

@@ -427,6 +427,7 @@ fn may_change(
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutPolicy { .. }
         | AccessChange::DeletePolicy { .. }
+        | AccessChange::EditPolicy(_)
         | AccessChange::PutQuota { .. }
         | AccessChange::DeleteQuota { .. }
         | AccessChange::PutIssuer { .. }

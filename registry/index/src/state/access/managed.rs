@@ -1,4 +1,4 @@
-//! What managers may change: those who have the verb `admin` on repositories, but do not administer the registry. They give access to
+//! What managers (team owners) may change. They have the verb `admin` on repositories, but do not administer the registry. They give access to
 //! these repositories, by policies and robots that are about nothing else.
 
 use std::collections::BTreeSet;
@@ -27,17 +27,20 @@ pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessCh
     Ok(match change {
         AccessChange::PutPolicy { name, policy } => area.contains_policy(policy) && manages_policy(name)?,
         AccessChange::DeletePolicy { name } => manages_policy(name)?,
+        AccessChange::EditPolicy(edit) => {
+            edit.after.iter().all(|policy| area.contains_policy(policy)) && manages_policy(&edit.name)?
+        }
         AccessChange::PutAccount(put) => {
-            let is_modest = put.kind == AccountKind::Robot
+            let is_unprivileged_robot = put.kind == AccountKind::Robot
                 && put.groups.as_ref().is_none_or(BTreeSet::is_empty)
                 && put.is_administrator != Some(true);
             let grants = put.grants.as_deref();
             let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants));
             let may_exist = match put {
-                PutAccount { is_new: true, name, .. } => grants.is_some() && has_only(manager, name),
+                PutAccount { is_new: true, name, .. } => grants.is_some() && covers_robot_permissions(manager, name),
                 PutAccount { name, .. } => manages_robot(name)?,
             };
-            is_modest && has_good_grants && may_exist
+            is_unprivileged_robot && has_good_grants && may_exist
         }
         AccessChange::DeleteAccount { name } => manages_robot(name)?,
         AccessChange::PutToken(put) => manages_robot(&put.account)?,
@@ -51,7 +54,7 @@ pub fn is_managed(manager: &ResolvedCaller, area: &ManagedArea, name: &str, acco
     account.kind == AccountKind::Robot
         && account.groups.is_empty()
         && are_in(area, &account.grants)
-        && has_only(manager, name)
+        && covers_robot_permissions(manager, name)
 }
 
 fn are_in(area: &ManagedArea, grants: &[Grant]) -> bool {
@@ -59,7 +62,7 @@ fn are_in(area: &ManagedArea, grants: &[Grant]) -> bool {
 }
 
 /// Whether the manager has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get more.
-fn has_only(manager: &ResolvedCaller, name: &str) -> bool {
+fn covers_robot_permissions(manager: &ResolvedCaller, name: &str) -> bool {
     let allowed = manager.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.as_str()));
     allowed.iter().all(|(verbs, pattern)| verbs.iter().all(|verb| manager.area(verb).contains(pattern)))
 }

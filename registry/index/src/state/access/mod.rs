@@ -101,6 +101,7 @@ pub fn change(
         AccessChange::ChangeGroup { group, add, remove } => accounts::change_group(transaction, group, add, remove),
         AccessChange::PutPolicy { name, policy } => policies::put(transaction, name, policy),
         AccessChange::DeletePolicy { name } => policies::delete(transaction, name),
+        AccessChange::EditPolicy(edit) => policies::edit(transaction, edit),
         AccessChange::PutQuota { name, quota } => quotas::put(transaction, entry, name, quota),
         AccessChange::DeleteQuota { name } => quotas::delete(transaction, entry, name),
         AccessChange::PutIssuer { name, issuer } => issuers::put(transaction, entry, name, issuer),
@@ -132,6 +133,7 @@ fn names(change: &AccessChange) -> Vec<&String> {
         | AccessChange::PutIssuer { name, .. }
         | AccessChange::DeleteIssuer { name }
         | AccessChange::TakeFirst { name, .. } => vec![name],
+        AccessChange::EditPolicy(edit) => vec![&edit.name],
         AccessChange::PutKey { key, .. } => vec![&key.id],
         AccessChange::PutSession(put) => vec![&put.identity.subject, &put.id],
         AccessChange::DeleteSession { id } => vec![id],

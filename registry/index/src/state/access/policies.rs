@@ -12,7 +12,7 @@ use super::content_hash::{ContentHash, HashCache};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
-use roadstead_protocol::access::policy::{Policy, Verb};
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, Verb};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 
@@ -134,6 +134,16 @@ pub fn put(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Re
         return Ok(invalid(problems.join("; ")));
     }
     Ok(replace(transaction, name, Some(encode(policy)))?.map(|()| Outcome::Done))
+}
+
+pub fn edit(transaction: &mut Transaction<'_>, edit: &PolicyEdit) -> Result<Reply, RecordsError> {
+    if get(transaction, &edit.name)? != edit.before {
+        return Ok(Err(Refusal::Outdated));
+    }
+    match &edit.after {
+        Some(policy) => put(transaction, &edit.name, policy),
+        None => delete(transaction, &edit.name),
+    }
 }
 
 pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Reply, RecordsError> {

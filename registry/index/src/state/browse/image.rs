@@ -16,7 +16,7 @@ const MAX_SHOWN_TAGS: usize = 100;
 const MAX_SHOWN_ATTACHMENTS: usize = 100;
 
 /// The platform that is shown first.
-const USUAL_PLATFORM: &str = "linux/amd64";
+const DEFAULT_PLATFORM: &str = "linux/amd64";
 
 impl Query for GetImage {
     type Answer = Lookup<Image>;
@@ -67,12 +67,12 @@ impl Query for GetImage {
     }
 }
 
-/// The image for a platform. Without a wanted one, the usual platform or else the first.
+/// The image for a platform. Without a wanted one, the default platform or else the first.
 fn select<'p>(platforms: &'p [PlatformImage], wanted: Option<&str>) -> Option<&'p PlatformImage> {
     let of = |platform: &str| platforms.iter().find(|image| image.platform == platform && image.size.is_some());
     match wanted {
         Some(wanted) => of(wanted),
-        None => of(USUAL_PLATFORM).or_else(|| platforms.iter().find(|image| image.size.is_some())),
+        None => of(DEFAULT_PLATFORM).or_else(|| platforms.iter().find(|image| image.size.is_some())),
     }
 }
 

@@ -96,7 +96,7 @@ proptest! {
                 }
                 Step::Scan { range, age } => {
                     let (version, keys) = &versions[versions.len().saturating_sub(1 + age)];
-                    let expected: Vec<_> = keys.iter().filter(|key| range.contains(key)).collect();
+                    let expected: Vec<_> = keys.iter().filter(|key| range.contains(*key)).collect();
                     for descending in [false, true] {
                         let mut read = parts(&ranges, *version, range.clone(), descending);
                         if descending {

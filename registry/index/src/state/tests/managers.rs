@@ -4,7 +4,7 @@ use super::*;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, TokenLimits};
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetManager, OnBehalf, PutAccount, PutToken};
-use roadstead_protocol::access::policy::{Grant, Policy, Role, Rule, Verbs};
+use roadstead_protocol::access::policy::{Grant, Policy, PolicyEdit, Role, Rule, Verbs};
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, SESSIONS_LEVEL};
 
@@ -25,6 +25,10 @@ fn policy(subject: &str, repositories: &str, role: Role) -> Policy {
 
 fn put_policy(name: &str, policy: Policy) -> AccessChange {
     AccessChange::PutPolicy { name: name.into(), policy }
+}
+
+fn edit_policy(name: &str, before: Option<Policy>, after: Option<Policy>) -> AccessChange {
+    AccessChange::EditPolicy(Box::new(PolicyEdit { name: name.into(), before, after }))
 }
 
 fn robot(name: &str, repositories: &str, is_new: bool) -> PutAccount {
@@ -74,6 +78,19 @@ fn may(world: &mut World, caller: Caller, change: AccessChange) -> bool {
 }
 
 #[test]
+fn an_edit_of_a_policy_that_has_changed_since_it_was_read_is_refused() {
+    let mut world = world(SESSIONS_LEVEL);
+    let of = |subject| Some(policy(subject, "team/app", Role::Pull));
+    world.ok(access(edit_policy("app", None, of("user:bob"))));
+    world.ok(access(edit_policy("app", of("user:bob"), of("user:carol"))));
+    for (before, after) in [(None, of("user:dave")), (of("user:bob"), of("user:dave")), (of("user:bob"), None)] {
+        assert_eq!(world.run(access(edit_policy("app", before, after))), Err(Refusal::Outdated));
+    }
+    world.ok(access(edit_policy("app", of("user:carol"), None)));
+    world.ok(access(edit_policy("app", None, of("user:dave"))));
+}
+
+#[test]
 fn a_manager_gives_access_to_nothing_but_the_own_repositories() {
     let mut world = world(SESSIONS_LEVEL);
     let everything = Policy { rules: vec![], ..Policy::default() };
@@ -85,6 +102,9 @@ fn a_manager_gives_access_to_nothing_but_the_own_repositories() {
         (put_policy("more", policy("user:bob", "team/secret/x", Role::Pull)), false),
         (put_policy("production", policy("user:bob", "team/app", Role::Pull)), false),
         (AccessChange::DeletePolicy { name: "production".into() }, false),
+        (edit_policy("production", Some(policy("robot:deploy", "prod/**", Role::Push)), None), false),
+        (edit_policy("more", None, Some(policy("user:bob", "**", Role::Pull))), false),
+        (edit_policy("more", None, Some(policy("user:bob", "team/app", Role::Pull))), true),
         (put_policy("nothing", everything), false),
         (AccessChange::DeletePolicy { name: "app".into() }, true),
     ] {

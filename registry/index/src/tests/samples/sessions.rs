@@ -12,6 +12,7 @@ use roadstead_protocol::access::issuer::{Issuer, IssuerRule};
 use roadstead_protocol::access::messages::{
     AccessChange, GetSession, GetToken, ListSessions, OnBehalf, PutSession, PutToken, SessionIdentity,
 };
+use roadstead_protocol::access::policy::{Policy, PolicyEdit};
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::browse::{ListOrder, ListTagDetails};
 use roadstead_protocol::command::{Command, CommitBlob, ManifestPart, PutManifest, RaiseLevel};
@@ -102,6 +103,7 @@ pub fn session_commands(first: u64) -> Vec<Command> {
         condition: None,
         sparse: false,
     };
+    let edit = PolicyEdit { name: "edited".into(), before: None, after: Some(Policy::default()) };
     vec![
         Command::RaiseLevel(RaiseLevel { level: SESSIONS_LEVEL }),
         access(AccessChange::PutIssuer { name: "google".into(), issuer }),
@@ -117,6 +119,7 @@ pub fn session_commands(first: u64) -> Vec<Command> {
             segment: Some(segment),
         }),
         Command::PutManifest(Box::new(put)),
+        access(AccessChange::EditPolicy(Box::new(edit))),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! The records of the audit log, and the query that lists them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -31,9 +32,9 @@ pub struct AuditEntry {
     pub tags: Vec<Tag>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Digest>,
-    /// Other repositories that the change concerns.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub others: Vec<RepositoryName>,
+    /// Other repositories that the entry changed, with their tags.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub others: BTreeMap<RepositoryName, Vec<Tag>>,
     /// The account, group, policy, quota or issuer that was changed, or the log position that was undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
@@ -43,6 +44,25 @@ pub struct AuditEntry {
     /// Why the change was denied. `None` means that it was applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Denial>,
+}
+
+impl AuditEntry {
+    /// Adds a changed repository, or one of its tags.
+    pub fn add_change(&mut self, repository: &RepositoryName, tag: Option<&Tag>) {
+        let is_first = self.repository.get_or_insert_with(|| repository.clone()) == repository;
+        let tags = if is_first { &mut self.tags } else { self.others.entry(repository.clone()).or_default() };
+        tags.extend(tag.cloned());
+    }
+
+    /// The part of the record that is about some repositories. `None` if it is about none of them.
+    pub fn restricted_to(mut self, is_shown: impl Fn(&RepositoryName) -> bool) -> Option<Self> {
+        self.others.retain(|name, _| is_shown(name));
+        if !is_shown(self.repository.as_ref()?) {
+            let (name, tags) = self.others.pop_first()?;
+            (self.repository, self.tags) = (Some(name), tags);
+        }
+        Some(self)
+    }
 }
 
 /// Lists the records after a position, the oldest first.
@@ -101,6 +121,7 @@ impl AccessChange {
             | Self::ChangeGroup { .. }
             | Self::PutPolicy { .. }
             | Self::DeletePolicy { .. }
+            | Self::EditPolicy(_)
             | Self::PutQuota { .. }
             | Self::DeleteQuota { .. }
             | Self::PutIssuer { .. }

@@ -1,5 +1,6 @@
 //! The keys that sign the registry's own bearer tokens. The index stores them, and this process caches them.
 
+use std::mem;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
@@ -21,6 +22,8 @@ const SIGNING_KEY_QUERY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct SigningKeyCache {
     keys: Vec<SigningKey>,
     queried_at: Option<Instant>,
+    /// Whether this process has tried to replace a key that is stored without encryption.
+    is_encryption_checked: bool,
 }
 
 impl Authenticator {
@@ -49,7 +52,8 @@ impl Authenticator {
                 key.private = self.cipher.decrypt(&key.id, key_id, &key.private).unwrap_or_default();
             }
         }
-        *self.keys() = SigningKeyCache { keys, queried_at: Some(Instant::now()) };
+        let mut cache = self.keys();
+        (cache.keys, cache.queried_at) = (keys, Some(Instant::now()));
         Ok(())
     }
 
@@ -57,8 +61,29 @@ impl Authenticator {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The key that signs new tokens. Creates one if the newest is older than a day.
+    /// The key that signs new tokens. The first call replaces one that was stored before encryption was configured.
     pub async fn signing_key(&self, index: &Index) -> Result<SigningKey, AuthError> {
+        let key = self.newest_key(index).await?;
+        if key.encrypted_with.is_some()
+            || self.cipher.is_empty()
+            || mem::replace(&mut self.keys().is_encryption_checked, true)
+        {
+            return Ok(key);
+        }
+        let replaced = async {
+            let _guard = self.key_query.lock().await;
+            // Less than the age of this key, so that only the first of several processes replaces it.
+            self.add_key(index, index.time().0.saturating_sub(key.created.0) / 2).await?;
+            self.query_keys(index).await
+        };
+        if let Err(error) = replaced.await {
+            tracing::warn!(%error, "could not replace the unencrypted key that signs tokens; it expires within a day");
+        }
+        self.newest_key(index).await
+    }
+
+    /// The newest key that this process can read. Creates one if that is older than a day.
+    async fn newest_key(&self, index: &Index) -> Result<SigningKey, AuthError> {
         let newest = || self.keys().keys.iter().find(|key| !key.private.is_empty()).cloned();
         // Another process may have replaced the newest key that this one can read. Tokens must be accepted for their whole lifetime.
         let is_accepted = |key: &SigningKey| {
@@ -78,29 +103,26 @@ impl Authenticator {
             return last.ok_or(error);
         }
         if fresh().is_none() {
-            self.add_key(index).await?;
+            // If other processes encrypt keys and this one cannot decrypt them, it needs one of its own.
+            let is_unreadable = self.keys().keys.first().is_some_and(|key| key.private.is_empty());
+            let unless_younger = if is_unreadable { UNREADABLE_KEY_ROTATION_MS } else { SIGNING_KEY_ROTATION_MS };
+            self.add_key(index, unless_younger).await?;
             self.query_keys(index).await?;
         }
         // If the clock here runs ahead of the index, even the new key seems too old. It is used all the same.
-        newest().ok_or_else(|| {
-            let reason = "no key to sign tokens with can be read: they are encrypted with access.encryption_keys, which this process \
-                          lacks. A new one is created within a minute";
-            AuthError::Index(IndexError::Unavailable { reason: reason.into() })
-        })
+        newest().ok_or(AuthError::UnreadableKey)
     }
 
     /// Adds a key that signs new tokens, encrypted if the configuration has a key for that.
-    async fn add_key(&self, index: &Index) -> Result<(), AuthError> {
-        // If other processes encrypt keys and this one cannot decrypt them, it needs one of its own.
-        let is_unreadable = self.keys().keys.first().is_some_and(|key| key.private.is_empty());
-        let unless_younger = if is_unreadable { UNREADABLE_KEY_ROTATION_MS } else { SIGNING_KEY_ROTATION_MS };
+    async fn add_key(&self, index: &Index, unless_younger: u64) -> Result<(), AuthError> {
         let key = new_key(index.time())?;
         let put = |key| Command::Access(Box::new(AccessChange::PutKey { key, unless_younger }));
         if let Some(EncryptedSecret { key_id, bytes }) = self.cipher.encrypt(&key.id, &key.private)? {
             let encrypted = SigningKey { private: bytes, encrypted_with: Some(key_id), ..key.clone() };
             match index.submit(None, put(encrypted)).await {
-                // It is stored as before until the feature level is raised.
-                Err(IndexError::Refused { refusal: Refusal::LevelNotInForce { .. }, .. }) => {}
+                Err(IndexError::Refused { refusal: refusal @ Refusal::LevelNotInForce { .. }, .. }) => {
+                    tracing::warn!(%refusal, "the key that signs tokens is stored without encryption");
+                }
                 result => return Ok(result.map(drop)?),
             }
         }

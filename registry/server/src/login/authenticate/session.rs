@@ -27,9 +27,9 @@ pub const RECENT_LOGIN_MS: u64 = 10 * 60_000;
 #[derive(Debug)]
 pub struct NewSession {
     pub identity: SessionIdentity,
-    /// When the statement of an issuer expires.
+    /// When the ID token of an issuer expires.
     pub ends: Option<Time>,
-    /// What gets a new statement from the issuer.
+    /// The refresh token of the issuer.
     pub refresh_token: Option<String>,
     pub from: IpAddr,
 }
@@ -89,7 +89,7 @@ impl Authenticator {
         let plain = |identity| NewSession { identity, ends: None, refresh_token: None, from };
         let (age, now) =
             (if is_from_ldap || refresh.is_some() { GROUPS_TTL_MS } else { SESSION_USE_RESOLUTION_MS }, index.time());
-        // Without a new statement, the session ends with the one that the issuer made.
+        // Without a refresh token, the session ends when the ID token expires.
         let cannot_change = identity.vouched.is_some() && refresh.is_none();
         if now < confirmed.after(age) || cannot_change {
             return Ok(identity);
@@ -135,7 +135,7 @@ async fn put(index: &Index, secret: &SessionSecret, is_new: bool, session: NewSe
     let NewSession { identity, ends, refresh_token, from } = session;
     let refresh = refresh_token.map(|token| encrypt_for_session(&secret.key(), &token)).transpose()?.flatten();
     let (id, hash) = (secret.id.clone(), secret.hash());
-    // With a new statement from time to time, the session goes on.
+    // A refresh token lets the session outlive the ID token.
     let ends = ends.filter(|_| refresh.is_none());
     let put = PutSession { id, hash, is_new, identity, ends, refresh, from: Some(from) };
     let who = put.identity.subject.clone();

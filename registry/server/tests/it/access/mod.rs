@@ -4,7 +4,7 @@
 mod admin_api;
 mod anonymous;
 mod client_urls;
-mod cluster;
+pub mod cluster;
 mod cors;
 mod credentials;
 mod hidden_repositories;

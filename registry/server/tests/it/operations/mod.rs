@@ -3,6 +3,7 @@
 mod configuration;
 mod process;
 mod readiness;
+mod released_data;
 mod shutdown;
 
 use crate::support::server::roadstead;

@@ -82,7 +82,7 @@ async fn a_manager_gives_a_ci_system_access_to_one_repository() {
     api(&team.root, "GET", "policies/team-app", &Value::Null).await.expect(404);
 
     // And sees why somebody is refused.
-    let answer = browser.read("/-/access?subject=bob&verb=delete&repository=team/app").await;
+    let answer = browser.read("/-/access?subject=bob&verb=delete&repository=team/app:v1").await;
     assert!(answer.contains("no rule, grant or configuration allows it"), "{answer}");
     browser.get("/-/access?subject=bob&verb=pull&repository=team/other").await.expect(403);
     let audit = browser.read("/-/audit").await;

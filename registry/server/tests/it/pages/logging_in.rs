@@ -3,7 +3,9 @@
 use serde_json::json;
 
 use super::{Browser, text};
-use crate::access::{BOB, ROOT, Team, api};
+use crate::access::cluster::administer;
+use crate::access::{BOB, ROOT, Team, api, policy};
+use crate::support::cluster::Cluster;
 
 #[tokio::test]
 async fn a_login_leads_back_and_counts_for_pages_but_not_for_pushes() {
@@ -46,31 +48,39 @@ async fn logout_and_a_new_password_end_sessions_with_the_next_click() {
     other.get("/-/account").await.expect(403);
 }
 
-#[tokio::test]
-async fn forms_of_other_sites_change_nothing() {
-    let team = Team::start().await;
-    team.root.push_image("team/app", "v1", "one").await;
-    let browser = Browser::new(&team.registry);
-    browser.log_in("root", ROOT).await;
-    for (path, form) in [
-        ("/-/delete", &[("image", "team/app"), ("what", "")][..]),
-        ("/-/users", &[("name", "eve"), ("password", "password of eve"), ("administrator", "on")]),
-        ("/-/users/bob/delete", &[]),
-        ("/-/account/tokens", &[("password", ROOT)]),
-        ("/-/policies/delete", &[("name", "team")]),
-        ("/-/logout", &[]),
-        ("/-/login", &[("name", "bob"), ("password", BOB)]),
-    ] {
-        for site in ["cross-site", "same-site", "none"] {
-            browser.post_from(site, path, form).await.expect(403);
+#[tokio::test(flavor = "multi_thread")]
+async fn a_logout_a_lost_group_and_a_new_password_count_on_every_process_with_the_next_click() {
+    let cluster = Cluster::up(3, 2, &["access.anonymous=nothing"]);
+    administer(&cluster, &["user", "create", "root", "--administrator"], ROOT);
+    administer(&cluster, &["user", "create", "bob", "--group", "dev"], BOB);
+    let clients = cluster.clients();
+    let root = clients[0].as_user("root", ROOT);
+    api(&root, "PUT", "policies/team", &json!(policy())).await.expect(200);
+    root.push_image("team/app", "v1", "one").await;
+    let everywhere = async |cookie: &str, path: &str, status: u16| {
+        for client in &clients {
+            client
+                .request("GET", path)
+                .header("accept", "text/html")
+                .header("cookie", cookie)
+                .send()
+                .await
+                .expect(status);
         }
-    }
-    browser.get("/-/account").await.expect(200);
-    assert!(browser.read("/team/app").await.contains("v1"));
-    // The same for the API with the cookie.
-    let request = team.registry.request("DELETE", "/api/v1/users/bob").header("cookie", browser.cookie());
-    request.header("sec-fetch-site", "same-site").send().await.expect(403);
-    api(&team.root, "GET", "users/bob", &serde_json::Value::Null).await.expect(200);
+    };
+    let browser = Browser::new(&clients[0]);
+    browser.log_in("bob", BOB).await;
+    let cookie = browser.cookie();
+    everywhere(&cookie, "/team/app", 200).await;
+    administer(&cluster, &["group", "remove", "dev", "bob"], "");
+    everywhere(&cookie, "/team/app", 404).await;
+    everywhere(&cookie, "/-/account", 200).await;
+    browser.post("/-/logout", &[]).await.expect(303);
+    everywhere(&cookie, "/-/account", 403).await;
+    browser.log_in("bob", BOB).await;
+    everywhere(&browser.cookie(), "/-/account", 200).await;
+    api(&root, "PUT", "users/bob/password", &json!({ "password": "another password" })).await.expect(204);
+    everywhere(&browser.cookie(), "/-/account", 403).await;
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! The pages that people open in a browser, as a browser requests them. `tests/web` looks at them in a real one.
 
 mod administering;
+mod forms;
 mod logging_in;
 mod looking;
 mod providers;

@@ -58,3 +58,18 @@ async fn tokens_stay_valid_when_the_encryption_key_is_replaced_or_lost() {
         server.terminate().await;
     }
 }
+
+#[tokio::test]
+async fn an_unencrypted_key_is_replaced_once_when_encryption_is_turned_on() {
+    let data = tempfile::tempdir().unwrap();
+    // The header of a token names its key.
+    let mut headers = Vec::new();
+    for keys in [[].as_slice(), &[1], &[1]] {
+        let mut server = serve(&data, keys).await;
+        let token = bearer(server.client(), &["repository:a:pull"]).await;
+        headers.push(token.split_once('.').unwrap().0.to_owned());
+        server.terminate().await;
+    }
+    assert_ne!(headers[0], headers[1]);
+    assert_eq!(headers[1], headers[2]);
+}

@@ -250,7 +250,7 @@ async fn a_moved_tag_is_found_and_put_back_with_two_commands() {
     assert!(line.ends_with("; used in main by shop/CronJob/report"), "{line}");
     let position = line.split(' ').next().unwrap();
     let (code, text) = run(&["undo", position]);
-    assert!(code == Some(0) && text.contains("1 tags"), "{text}");
+    assert!(code == Some(0) && text.contains("1 tag,"), "{text}");
     assert_eq!(target(server.client(), "team/app:latest").await, Some(old.to_string()));
 
     // Without a terminal to ask on, the deletion of a used image is refused.
@@ -264,4 +264,34 @@ async fn a_moved_tag_is_found_and_put_back_with_two_commands() {
     let positions = text.split("roadstead undo ").nth(1).unwrap().split('`').next().unwrap();
     let (code, text) = run(&[&["undo"], positions.split(' ').collect::<Vec<_>>().as_slice()].concat());
     assert_eq!((code, target(server.client(), "team/app:latest").await), (Some(0), Some(old.to_string())), "{text}");
+}
+
+#[tokio::test]
+async fn a_move_and_its_undo_are_in_the_audit_of_each_repository_and_managers_see_only_their_part() {
+    let team = Team::start().await;
+    let policy = json!({ "rules": [{ "subjects": ["user:carol"], "repositories": ["shop/**"], "role": "admin" }] });
+    api(&team.root, "PUT", "policies/owners", &policy).await.expect(200);
+    team.root.push_image("build/app", "1", "one").await;
+    let moves = ["bank/app:a", "shop/app:b"].map(|tag| json!({ "tag": tag, "to": "build/app:1" }));
+    let moved = api(&team.root, "POST", "moves", &json!({ "moves": moves })).await.expect(200).json();
+    api(&team.root, "POST", "undo", &json!({ "position": moved["positions"][0] })).await.expect(200);
+    for (client, expected) in
+        [(&team.root, json!(["bank/app", ["a"], ["shop/app:b"]])), (&team.carol, json!(["shop/app", ["b"], null]))]
+    {
+        let audit = api(client, "GET", "audit?order=desc&repository=shop/app", &NONE).await.expect(200).json();
+        for (number, action) in ["undo", "move_tags"].into_iter().enumerate() {
+            let record = &audit["records"][number];
+            assert_eq!(record["action"], action);
+            assert_eq!(json!([record["repository"], record["tags"], record["others"]]), expected, "{action}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_list_at_the_printed_time_of_a_change_has_that_change() {
+    let registry = start().await;
+    let digest = registry.push_image("app", "v1", "one").await;
+    let history = api(&registry, "GET", "history?repository=app&tag=v1", &NONE).await.expect(200).json();
+    let path = format!("tags?repository=app&at={}", history["changes"][0]["time"].as_str().unwrap());
+    assert_eq!(api(&registry, "GET", &path, &NONE).await.expect(200).json()["tags"][0]["digest"], digest.to_string());
 }
