@@ -109,6 +109,9 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.digest = Some(link.digest);
         }
         Command::MoveTags(moves) => {
+            if moves.moves.iter().all(|tag_move| tag_move.to.is_none()) {
+                "delete_tag".clone_into(&mut audited.action);
+            }
             for tag_move in &moves.moves {
                 audited.add_change(&tag_move.repository, Some(&tag_move.tag));
             }

@@ -13,7 +13,7 @@ pub static TEXTS: Texts = Texts {
     actions: "操作",
 
     search: "搜尋",
-    search_hint: "名稱、標籤、摘要，或貼上映像檔名稱",
+    search_hint: "名稱、標籤、摘要或映像檔",
     search_help: "請輸入名稱的一部分，或標籤、摘要的開頭。",
     filter: "篩選",
     filter_tags: "篩選標籤",

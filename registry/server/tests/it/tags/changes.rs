@@ -285,6 +285,8 @@ async fn a_move_and_its_undo_are_in_the_audit_of_each_repository_and_managers_se
             assert_eq!(json!([record["repository"], record["tags"], record["others"]]), expected, "{action}");
         }
     }
+    api(&team.root, "POST", "moves", &json!({ "moves": [{ "tag": "build/app:1" }] })).await.expect(200);
+    assert_eq!(api(&team.root, "GET", "audit?order=desc", &NONE).await.json()["records"][0]["action"], "delete_tag");
 }
 
 #[tokio::test]
