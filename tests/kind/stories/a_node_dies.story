@@ -34,7 +34,10 @@ if [ "$(index_pods_on_node | wc -l)" = 1 ]; then
 else
     kubectl wait --for=condition=Ready=Unknown "node/$node" --timeout=120s >/dev/null
     note "the node had a majority of the index: waiting for it to return"
+    before=$(pushed)
     restore_node
+    # The status may still be the one from before the node died, so only pushes show that the quorum is back.
+    wait_for 300 pushes_continue "$before"
     wait_ready images 300
 fi
 stop_traffic
