@@ -2517,7 +2517,9 @@ spec:
                 description: "Where image layers are stored: `s3://bucket/prefix`, or `claim`."
                 type: string
               version:
-                description: Version of the index nodes; on `storage.claim`, the tag of the image. While an upgrade is rolled out, all versions in use.
+                description: >-
+                  Version of the index nodes; on `storage.claim`, the tag of the image. While an
+                  upgrade is rolled out, all versions in use.
                 type: string
             type: object
         required:
