@@ -73,8 +73,6 @@ impl Workload for Rules {
         let name = |number| if number == 0 { VISIBLE.to_owned() } else { format!("team-{number}/app") };
         let plan_of_fill = &Plan { fill_timeout: plan.fill_timeout * 10, ..*plan };
         let manifest: Manifest = fill::only_manifest();
-        let mut one = server.endpoint.connect_many(1).await?;
-        one[0].authorization = Some(reader);
         self.runs = vec![Figures::new(); plan.runs];
         let (mut rules, mut repositories, mut note) = (0, 0, None);
         for (count, step) in [(100, "100"), (1000, "1000"), (10_000, "10 000")] {
@@ -91,6 +89,9 @@ impl Workload for Rules {
                 server.administer(&["policy", "apply", &format!("teams-{rules}"), "-"], &policy).await?;
                 rules += RULES_PER_POLICY;
             }
+            // A new connection, since filling takes longer than the server keeps an idle one.
+            let mut one = server.endpoint.connect_many(1).await?;
+            one[0].authorization = Some(reader.clone());
             for seen in &mut self.runs {
                 let pulls = run(&mut one, Until::Started(plan.count(REQUESTS)), async |it, _| {
                     it.get_manifest(&format!("/v2/{VISIBLE}/manifests/v1"), &manifest).await
