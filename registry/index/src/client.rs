@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use super::clock;
 use super::free_space::FreeSpace;
 use super::local::{self, LocalIndex, new_request_id};
@@ -179,7 +181,12 @@ impl Index {
     /// The status of each index node, or why it does not answer.
     pub async fn node_statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
         match &self.inner.backend {
-            Backend::Local(local) => vec![("self".to_owned(), Ok(local.status("self")))],
+            Backend::Local(local) => {
+                let mut members = local.node().members();
+                members.sort_by(|one, other| one.name.cmp(&other.name));
+                let statuses = join_all(members.iter().map(|member| local.member_status(member))).await;
+                members.into_iter().map(|member| member.name).zip(statuses).collect()
+            }
             Backend::Remote(remote) => remote.node_statuses().await,
         }
     }
@@ -213,9 +220,10 @@ impl Index {
         command: Command,
     ) -> Result<Outcome, IndexError> {
         let name = command.name();
+        // Boxed, since these futures hold several copies of the command, and would be a part of every request.
         let reply = match &self.inner.backend {
-            Backend::Local(local) => local.submit(request, who, command).await?,
-            Backend::Remote(remote) => remote.submit(request, who, command).await?,
+            Backend::Local(local) => Box::pin(local.submit(request, who, command)).await?,
+            Backend::Remote(remote) => Box::pin(remote.submit(request, who, command)).await?,
         };
         reply.map_err(|refusal| IndexError::Refused { command: name, refusal })
     }
@@ -232,7 +240,7 @@ impl Index {
     pub async fn query_allow_stale<Q: Query>(&self, query: Q) -> Result<QueryAnswer<Q::Answer>, IndexError> {
         let (answer, stale) = match &self.inner.backend {
             Backend::Local(local) => local.query(query).await?,
-            Backend::Remote(remote) => remote.query(query).await?,
+            Backend::Remote(remote) => Box::pin(remote.query(query)).await?,
         };
         Ok(QueryAnswer { answer, stale })
     }

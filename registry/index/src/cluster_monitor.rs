@@ -13,7 +13,6 @@ use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection::{self, RollbackCheck};
 use super::state::checksums::{self, Verdict};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
-use roadstead_protocol::rpc::paths::STATUS_PATH;
 use roadstead_protocol::rpc::volume_progress::VolumeProgress;
 use roadstead_types::time::Time;
 
@@ -21,7 +20,6 @@ const MONITOR_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a leader checks whether its clock is in doubt: anything that is created before the clock is confirmed may
 /// expire at once.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(200);
-const MEMBER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A disk hangs if it has made nothing durable for this long, although entries wait for it.
 const DISK_HANG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -76,13 +74,8 @@ pub async fn is_clock_in_doubt(local: &LocalIndex) -> bool {
 
 /// The status of each other member that answers.
 async fn member_statuses(local: &LocalIndex, members: &[Member]) -> Vec<NodeStatus> {
-    let node = local.node();
-    let asked = members.iter().filter(|member| member.id != node.id()).map(|member| async {
-        let peer = node.network().peer(&member.name)?;
-        let status = peer.call::<(), NodeStatus>(STATUS_PATH, &(), MEMBER_STATUS_TIMEOUT).await.ok()?;
-        (status.id == member.id).then_some(status)
-    });
-    join_all(asked).await.into_iter().flatten().collect()
+    let others = members.iter().filter(|member| member.id != local.node().id());
+    join_all(others.map(|member| local.member_status(member))).await.into_iter().flatten().collect()
 }
 
 fn is_voter(members: &[Member], id: u64) -> bool {

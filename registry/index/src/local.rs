@@ -18,7 +18,8 @@ use super::{IndexError, blocking_threads, command_size, unavailable};
 use roadstead_protocol::command::{Command, Proposal, Reply, RequestId};
 use roadstead_protocol::feature_level::{FIRST_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::GetStatus;
-use roadstead_protocol::rpc::messages::NodeStatus;
+use roadstead_protocol::rpc::messages::{Member, NodeStatus};
+use roadstead_protocol::rpc::paths::STATUS_PATH;
 use roadstead_types::time::Time;
 
 /// The maximum number of commands in flight, and their approximate maximum size; more commands wait.
@@ -33,6 +34,7 @@ pub const INDEX_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub const FULL_BUT_UNCERTAIN: &str = "it has no space left, and an earlier attempt may have taken effect";
 /// After this long without contact to a leader the quorum counts as lost, and calls fail at once.
 const QUORUM_LOST_AFTER: Duration = Duration::from_secs(3);
+const MEMBER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The index in this process. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -123,6 +125,19 @@ impl LocalIndex {
         }
     }
 
+    /// The status of a member of the cluster, or why it does not answer.
+    pub async fn member_status(&self, member: &Member) -> Result<NodeStatus, String> {
+        if member.id == self.node().id() {
+            return Ok(self.status(&member.name));
+        }
+        let peer = self.node().network().peer(&member.name).ok_or("there is no connection to it")?;
+        match peer.call::<(), NodeStatus>(STATUS_PATH, &(), MEMBER_STATUS_TIMEOUT).await {
+            Ok(status) if status.id == member.id => Ok(status),
+            Ok(_) => Err("another node has its address".into()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
     pub fn node(&self) -> &Node {
         &self.inner.node
     }
@@ -199,7 +214,7 @@ impl LocalIndex {
         // The caller may disconnect. The command stays in memory, and keeps its permits, until its result is known.
         let node = inner.node.clone();
         let written = tokio::spawn(async move {
-            let written = node.propose(proposal).await;
+            let written = Box::pin(node.propose(proposal)).await;
             drop(permits);
             if let Some(turn) = turn {
                 turn.end();

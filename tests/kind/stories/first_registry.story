@@ -46,3 +46,4 @@ forward
 expect "the digest of the pushed image" "$(crane digest $app:1)" "$digest"
 crane validate --remote $app:1
 push_app app $app:2
+expect "tags in the status" "$("${program%-operator}" status --kubernetes "$ns/images" --json | jq .storage.tags)" 2

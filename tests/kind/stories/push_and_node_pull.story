@@ -21,6 +21,9 @@ if [ -z "${KUBECONFIG_ONLY:-}" ]; then
         expect "directories on $node" "$(docker exec "$node" ls /etc/containerd/certs.d)" registry.example.test
     done
 fi
+# The kubeconfig is enough to see the status.
+"${program%-operator}" status --kubernetes "$ns/images" | tee "$work/status"
+expect "the condition and the index nodes" "$(grep -cE '^(Ready=True|images-index-[0-2])' "$work/status")" 4
 # A support bundle contains all objects and logs, and no secret.
 "$program" report images --namespace "$ns" --output "$work/report.zip"
 python3 "$stories/report.py" "$work/report.zip" <<NAMES

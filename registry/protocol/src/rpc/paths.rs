@@ -4,6 +4,8 @@
 pub const COMMANDS_PATH: &str = "/index/commands";
 pub const QUERIES_PATH: &str = "/index/queries";
 pub const CLUSTER_INFO_PATH: &str = "/index/welcome";
+/// Asks the leader for what `roadstead status` shows. Every process may, since it could query each part by itself.
+pub const REGISTRY_STATUS_PATH: &str = "/index/status";
 
 /// Calls of index nodes.
 pub const STATUS_PATH: &str = "/node/status";

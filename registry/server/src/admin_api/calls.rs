@@ -13,7 +13,7 @@ use roadstead_index::Index;
 use roadstead_index::archive::admin_rpc::BackupRpcHandler;
 use roadstead_protocol::rpc::Caller;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply, Fault, decode, encode};
-use roadstead_protocol::rpc::paths::API_RPC_PATH;
+use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
 use roadstead_protocol::rpc::server::{CallHandler, read_message};
 
 /// Answers the RPCs of administrators: API requests and backups.
@@ -27,14 +27,20 @@ pub struct AdminRpcServer {
 #[async_trait]
 impl CallHandler for AdminRpcServer {
     async fn handle(&self, caller: &Caller, path: &str, body: Incoming) -> Result<Bytes, Fault> {
-        if path != API_RPC_PATH {
+        if path != API_RPC_PATH && path != REGISTRY_STATUS_PATH {
             return self.backups.handle(caller, path, body).await;
         }
         if !self.index.is_leader() {
             let leader = self.index.local().and_then(|local| local.node().leader());
             return Err(Fault::NotLeader { leader: leader.map(|(_, name)| name) });
         }
-        let call: ApiCall = decode(&read_message(body).await?).map_err(|reason| Fault::Unreadable { reason })?;
+        let message = read_message(body).await?;
+        let call = if path == API_RPC_PATH {
+            decode(&message).map_err(|reason| Fault::Unreadable { reason })?
+        } else {
+            // The caller need not be an administrator, so its message must not choose the operation.
+            ApiCall { method: "GET".into(), path: "status".into(), query: None, body: Bytes::new() }
+        };
         let (status, body) = match self.run(&call).await {
             Ok((status, value)) => (status, serde_json::to_vec(&value).unwrap_or_default()),
             Err(error) => (error.status, error_json(&error)),

@@ -52,7 +52,7 @@ fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> 
     let leader = leader.map(|status| status.id);
     let node = |(name, status): &(String, Result<NodeStatus, String>)| match status {
         Ok(status) => NodeBody {
-            name: if status.name == "self" { name.clone() } else { status.name.clone() },
+            name: status.name.clone(),
             leader: leader == Some(status.id),
             behind: Some(end.saturating_sub(status.applied)),
             version: Some(status.version.clone()),

@@ -21,7 +21,7 @@ use super::terminal::escape_invisible;
 use super::{ConfigArgs, Failure};
 use crate::login::external_token::http_client_with_ca;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
-use roadstead_protocol::rpc::paths::API_RPC_PATH;
+use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
 use secrets::{read_secret, secret_from_env};
 
 const API_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -172,6 +172,10 @@ impl ApiClient {
                     anyhow::Error::from(error).context(format!("could not reach {}{hint}", redact_url(base)))
                 })?;
                 (response.status().as_u16(), response.bytes().await.context("could not read the response")?)
+            }
+            Self::Admin(admin) if path == "status" => {
+                let reply: ApiReply = admin.call_leader(REGISTRY_STATUS_PATH, &()).await?;
+                (reply.status, reply.body)
             }
             Self::Admin(admin) => {
                 let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));

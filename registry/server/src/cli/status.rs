@@ -94,25 +94,18 @@ fn run_in_kubernetes(registry: &str, as_json: bool) -> anyhow::Result<()> {
     let kubectl = |arguments: &[&str]| {
         let mut command = Command::new("kubectl");
         command.args(namespace.map(|namespace| format!("--namespace={namespace}"))).args(arguments);
-        command
+        command.status().context("could not run kubectl; install it, or run `roadstead status --url`")
     };
     let conditions = "jsonpath={range .status.conditions[*]}{.type}={.status} {.message}{\"\\n\"}{end}";
     if !as_json {
-        let status = kubectl(&["get", "registries.roadstead.dev", name, "-o", conditions]).status();
-        let status = status.context("could not run kubectl; install it, or run `roadstead status --url`")?;
+        let status = kubectl(&["get", &format!("registries.roadstead.dev/{name}"), "-o", conditions])?;
         ensure!(status.success(), "could not read the Registry {name}");
         println!();
     }
-    // On `storage.claim`, the only Pod has another name.
-    for pod in [format!("{name}-index-0"), format!("{name}-0")] {
-        let found = kubectl(&["get", "pod", &pod, "-o", "name"]).output().context("could not run kubectl")?;
-        if found.status.success() {
-            let more: &[&str] = if as_json { &["--json"] } else { &[] };
-            let inner = [&["exec", &pod, "-c", "roadstead", "--", "roadstead", "status"], more].concat();
-            let status = kubectl(&inner).status().context("could not run kubectl")?;
-            ensure!(status.success(), "could not get the status from the Pod {pod}");
-            return Ok(());
-        }
-    }
-    anyhow::bail!("the Registry {name} has no Pod that can answer")
+    // kubectl chooses a Pod of the Service.
+    let service = format!("service/{name}");
+    let mut exec = vec!["exec", &service, "--pod-running-timeout=5s", "-c", "roadstead", "--", "roadstead", "status"];
+    exec.extend(as_json.then_some("--json"));
+    ensure!(kubectl(&exec)?.success(), "could not get the status from a Pod of the Registry {name}");
+    Ok(())
 }

@@ -8,6 +8,7 @@ mod leader_restart;
 mod membership;
 mod quorum;
 mod snapshots;
+mod status;
 mod upgrades;
 
 use crate::support::wait::{WAIT_TIMEOUT, within};
