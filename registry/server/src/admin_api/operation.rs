@@ -343,7 +343,6 @@ fn account(kind: AccountKind, method: &Method, rest: &[&str], query: Option<&str
 fn audit(query: &str) -> Result<Operation, ActionError> {
     let (mut after, mut limit, mut repository, mut who) = (0, MAX_API_PAGE_ITEMS, None, None);
     let (mut is_newest_first, mut before, mut since, mut until) = (false, None, None, None);
-    let time = |text: &str| time::parse(text).ok_or(ActionError::Time);
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         match name.as_ref() {
             "order" if value == "asc" => {}
@@ -351,8 +350,8 @@ fn audit(query: &str) -> Result<Operation, ActionError> {
             "order" => return Err(ActionError::Order),
             "after" => after = value.parse().map_err(|_| ActionError::Position)?,
             "before" => before = Some(value.parse().map_err(|_| ActionError::Position)?),
-            "since" => since = Some(time(&value)?),
-            "until" => until = Some(time(&value)?),
+            "since" => since = Some(time::parse(&value).ok_or(ActionError::Time)?),
+            "until" => until = Some(time::parse_end(&value).ok_or(ActionError::Time)?),
             "n" => limit = value.parse::<usize>().map_err(|_| ActionError::PageSize)?.clamp(1, MAX_API_PAGE_ITEMS),
             "repository" => repository = Some(value.parse()?),
             "who" => who = Some(value.into_owned()),

@@ -297,3 +297,16 @@ async fn a_list_at_the_printed_time_of_a_change_has_that_change() {
     let path = format!("tags?repository=app&at={}", history["changes"][0]["time"].as_str().unwrap());
     assert_eq!(api(&registry, "GET", &path, &NONE).await.expect(200).json()["tags"][0]["digest"], digest.to_string());
 }
+
+#[tokio::test]
+async fn the_audit_from_and_until_the_printed_time_of_a_record_has_that_record() {
+    let team = Team::start().await;
+    team.root.push_image("app", "v1", "one").await;
+    let newest = async |query: &str| {
+        api(&team.root, "GET", &format!("audit?{query}"), &NONE).await.expect(200).json()["records"][0].clone()
+    };
+    let record = newest("order=desc").await;
+    let time = record["time"].as_str().unwrap();
+    assert_eq!(newest(&format!("since={time}&until={time}")).await, record);
+    assert!(newest("until=2000-01-01T00:00:00Z").await.is_null());
+}
