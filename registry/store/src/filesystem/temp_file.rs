@@ -73,11 +73,12 @@ impl TempFile {
     /// together with the content. It is for objects that nobody looks for before they are durable: a crash may leave an incomplete one.
     pub fn publish_and_sync(&self, file: &File) -> io::Result<()> {
         self.rename()?;
-        let synced = file.sync_all().and_then(|()| sync_parent(&self.object));
-        if synced.is_err() {
-            let _ = super::remove(&self.object); // otherwise it is removed with the other orphans
-        }
-        synced
+        file.sync_all().and_then(|()| sync_parent(&self.object)).inspect_err(|_| self.unpublish())
+    }
+
+    /// Removes the object, which could not be made durable.
+    pub fn unpublish(&self) {
+        let _ = super::remove(&self.object); // otherwise it is removed with the other orphans
     }
 
     fn rename(&self) -> io::Result<()> {

@@ -14,7 +14,7 @@ use crate::{ObjectWriter, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
 /// After this many bytes the disk starts to write them, so that the final sync of a large file is short.
-const FLUSH_INTERVAL_BYTES: u64 = 4 << 20;
+const FLUSH_INTERVAL_BYTES: u64 = 1 << 20;
 
 /// Objects up to this size stay in memory until they are complete. Their file is then created, written and synced in one blocking task.
 const MAX_IN_MEMORY_OBJECT_BYTES: usize = 128 << 10;
@@ -68,10 +68,12 @@ impl ObjectWriter for Writer {
             Stage::Open(file) => (Some(file), Vec::new()),
             Stage::Failed | Stage::Complete => return Err(self.already_failed("finish")),
         };
-        self.flushed().await?;
         let unfinished = Arc::clone(&self.unfinished);
         // Blobs are found by the index, which learns of them only later. All other objects are found by listing the directory.
         let is_blob = self.key.day().is_some();
+        if !is_blob {
+            self.flushed().await?;
+        }
         blocking("finish", &self.key, move || {
             let file = append_pieces(&unfinished, open_file, &pieces)?;
             fail::fail_point!("blobs::directory::before_sync");
@@ -79,7 +81,8 @@ impl ObjectWriter for Writer {
         })
         .await?;
         self.stage = Stage::Complete;
-        Ok(())
+        // The last flush of a blob has run at the same time as its sync, and either may have got the error of a write.
+        self.flushed().await.inspect_err(|_| self.unfinished.unpublish())
     }
 
     async fn abort(mut self: Box<Self>) {
@@ -205,13 +208,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_object_with_a_failed_flush_never_becomes_visible() {
-        let directory = tempfile::tempdir().unwrap();
-        let mut writer = writer(directory.path());
-        writer.write(Bytes::from_static(b"a")).await.unwrap();
-        writer.flushing = Some(spawn_blocking(|| Err(io::Error::other("a sector"))));
-        assert!(matches!(Box::new(writer).finish().await, Err(StoreError::Unavailable { .. })));
-        assert_eq!(files(directory.path()), (vec![], 0));
+    async fn a_failed_flush_fails_the_object_and_leaves_no_file() {
+        for key in ["archive/a", "blobs/20260131/a"] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut writer = writer(directory.path());
+            writer.key = ObjectKey(key.into());
+            writer.write(Bytes::from_static(b"a")).await.unwrap();
+            writer.flushing = Some(spawn_blocking(|| Err(io::Error::other("a sector"))));
+            assert!(matches!(Box::new(writer).finish().await, Err(StoreError::Unavailable { .. })), "{key}");
+            assert_eq!(files(directory.path()), (vec![], 0), "{key}");
+        }
     }
 
     #[tokio::test]
