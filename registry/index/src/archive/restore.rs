@@ -182,8 +182,9 @@ impl Restore {
             backup_expiry::fill_in_expiry(&self.store, &source.cluster, &pins, &plan.snapshot, &mut found_backups)
                 .await;
         }
+        let adopted: Vec<_> = found_backups.into_iter().map(FoundBackup::into_adopted).collect();
         let change = |transaction: &mut state::records::Transaction<'_>| {
-            state::begin_restored_epoch(transaction, &new, &found_backups)
+            state::begin_restored_epoch(transaction, &new, &adopted)
         };
         let volume = volume.finish_state(&self.member, change)?;
         // The archive of the new epoch starts with a snapshot of the restored state, so that it can be restored again at once.
@@ -371,6 +372,13 @@ pub struct FoundBackup {
     pub snapshot: CompleteSnapshot,
     /// When the backup expires; `None` means never. [`super::backup_expiry`] reads it from the backups.
     pub keep_until: Option<Time>,
+}
+
+impl FoundBackup {
+    fn into_adopted(self) -> state::backups::AdoptedBackup {
+        let Self { name, epoch, snapshot, keep_until } = self;
+        state::backups::AdoptedBackup { name, epoch, snapshot: (&snapshot).into(), keep_until }
+    }
 }
 
 /// The complete backups of a cluster among `keys`, ordered by name.

@@ -10,6 +10,8 @@ use roadstead_protocol::feature_level::UnsupportedLevel;
 
 const FRAME_VERSION: u8 = 1;
 const FRAME_HEADER_BYTES: usize = 9;
+/// Enough for the push of a manifest with some layers.
+const USUAL_FRAME_BYTES: usize = 4 << 10;
 
 /// Why a frame cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,11 +31,14 @@ pub enum FrameError {
 /// Encodes an entry. `before` is the checksum of the previous frame, 0 for the first entry. Returns the frame and its
 /// checksum.
 pub fn encode_frame(entry: &StoredEntry, before: u32) -> Result<(Vec<u8>, u32), FrameError> {
-    let mut frame = vec![FRAME_VERSION, 0, 0, 0, 0];
+    let mut frame = Vec::with_capacity(USUAL_FRAME_BYTES);
+    frame.extend_from_slice(&[FRAME_VERSION, 0, 0, 0, 0]);
     frame.extend_from_slice(&before.to_le_bytes());
     rmp_serde::encode::write_named(&mut frame, entry).map_err(|error| FrameError::Entry(error.to_string()))?;
     let sum = crc32c::crc32c(&frame[5..]);
     frame[1..5].copy_from_slice(&sum.to_le_bytes());
+    // The frame stays in a memtable, which counts only its length.
+    frame.shrink_to_fit();
     Ok((frame, sum))
 }
 

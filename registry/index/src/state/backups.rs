@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::objects::Object;
 use super::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix_decoded};
 use super::{Entry, settings};
-use crate::archive::restore::FoundBackup;
 use roadstead_protocol::command::{ForgetBackup, Outcome, PinBackup, Refusal, Reply, StoredSnapshot};
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_types::time::Time;
@@ -125,11 +124,20 @@ impl ObjectHolds {
     }
 }
 
+/// A complete backup that a restored cluster takes over.
+#[derive(Clone, Debug)]
+pub struct AdoptedBackup {
+    pub name: String,
+    pub epoch: u64,
+    pub snapshot: StoredSnapshot,
+    pub keep_until: Option<Time>,
+}
+
 /// Records a backup that a restored cluster finds in its store. The restored state may have an outdated pin of that name: one whose
 /// snapshot was still incomplete, or one of a deleted backup. The store takes precedence.
-pub fn adopt(transaction: &mut Transaction<'_>, found: &FoundBackup) -> Result<(), RecordsError> {
-    let FoundBackup { name, epoch, snapshot, keep_until } = found;
-    let snapshot = StoredSnapshot::from(snapshot);
+pub fn adopt(transaction: &mut Transaction<'_>, found: &AdoptedBackup) -> Result<(), RecordsError> {
+    let AdoptedBackup { name, epoch, snapshot, keep_until } = found;
+    let snapshot = snapshot.clone();
     let known: Option<BackupPin> = load(transaction, Table::Backups, name.as_bytes())?;
     let known = known.filter(|known| known.epoch == *epoch && known.position <= snapshot.position);
     let backup = match known {
@@ -150,7 +158,7 @@ pub fn adopt(transaction: &mut Transaction<'_>, found: &FoundBackup) -> Result<(
 
 /// Removes the pins of backups that a restored cluster does not find in its store, because they were deleted after the restored
 /// position.
-pub fn remove_missing(transaction: &mut Transaction<'_>, found: &[FoundBackup]) -> Result<(), RecordsError> {
+pub fn remove_missing(transaction: &mut Transaction<'_>, found: &[AdoptedBackup]) -> Result<(), RecordsError> {
     for backup in all(transaction)? {
         if !found.iter().any(|found| found.name == backup.name) {
             transaction.remove(Table::Backups, backup.name.as_bytes());

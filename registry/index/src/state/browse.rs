@@ -94,7 +94,7 @@ impl Visible {
         last: Option<&str>,
         visit: &mut dyn FnMut(RepositoryName, &Repository) -> Visited,
     ) -> Result<Option<String>, RecordsError> {
-        let after = last.map_or_else(Vec::new, |last| [last.as_bytes(), &[0]].concat());
+        let after = last.map_or_else(Vec::new, |last| keys::successor(last.as_bytes()));
         let (mut visited, mut examined, mut ends, mut result) = (0, None, false, Ok(()));
         for prefix in self.prefixes().iter() {
             let from = after.as_slice().max(prefix.as_bytes());
@@ -270,7 +270,7 @@ impl Query for ListTagDetails {
             return Ok(Lookup::Here(Part { items, next }));
         }
         let prefix = keys::repository(name);
-        let after = self.last.as_ref().map_or_else(Vec::new, |last| [last.as_bytes(), &[0]].concat());
+        let after = self.last.as_ref().map_or_else(Vec::new, |last| keys::successor(last.as_bytes()));
         let from = [prefix.as_slice(), &after].concat();
         let mut reader = ManifestReader::new(records, name);
         let mut part = Part { items: Vec::new(), next: None };

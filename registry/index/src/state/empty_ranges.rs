@@ -10,6 +10,8 @@ use std::mem;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::Range;
 
+use super::keys::successor;
+
 /// The most ranges. They take about 300 bytes each.
 const MAX_EMPTY_RANGES: usize = 10_000;
 /// The most keys that may be written during a scan whose result is remembered.
@@ -37,11 +39,6 @@ struct EmptyRange {
     end: Vec<u8>,
     /// The range is empty in this version and in all later ones: keys that are written later are taken out of it.
     since: u64,
-}
-
-/// The first key after `key`.
-pub fn successor(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
 }
 
 impl EmptyRanges {

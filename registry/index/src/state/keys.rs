@@ -9,6 +9,11 @@ use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
+/// The first key after `key`.
+pub fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
 /// A digest: one byte for the algorithm, then the raw bytes. Sorts like the text form.
 pub fn digest(digest: &Digest) -> Vec<u8> {
     let mut key = Vec::with_capacity(65);

@@ -37,10 +37,7 @@ pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), Records
 
 /// Adds the tags after a key of the table of tags, at most [`TAGS_PER_STEP`].
 pub fn sort_step(transaction: &mut Transaction<'_>, now: Time, after: &Bytes) -> Result<(), RecordsError> {
-    let mut from = after.to_vec();
-    if !after.is_empty() {
-        from.push(0);
-    }
+    let from = keys::successor(after);
     let mut found = Vec::new();
     transaction.scan(Table::Tags, &from, &[], false, &mut |key, value| {
         found.push((key.to_vec(), value.clone()));

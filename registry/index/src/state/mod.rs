@@ -48,7 +48,6 @@ use dedup::RequestStatus;
 use records::{Records, RecordsError, Table, Transaction};
 pub use settings::level;
 
-use crate::archive::restore::FoundBackup;
 use roadstead_protocol::command::{Command, Proposal, Refusal, Reply, RetentionSettings};
 use roadstead_protocol::query::Cluster;
 use roadstead_types::object_key::ObjectKey;
@@ -131,7 +130,7 @@ pub fn time(records: &dyn Records) -> Result<Time, RecordsError> {
 pub fn begin_restored_epoch(
     transaction: &mut Transaction<'_>,
     cluster: &Cluster,
-    found_backups: &[FoundBackup],
+    found_backups: &[backups::AdoptedBackup],
 ) -> Result<(), RecordsError> {
     settings::begin_epoch(transaction, cluster);
     if cluster.claim.is_some() {
@@ -148,7 +147,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     if let Command::Bootstrap(bootstrap) = command {
         return settings::bootstrap(transaction, bootstrap);
     }
-    if settings::cluster(transaction)?.is_none() {
+    if !settings::is_bootstrapped(transaction)? {
         return Ok(Err(Refusal::NotBootstrapped));
     }
     if command.required_level() > entry.level {

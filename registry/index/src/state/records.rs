@@ -47,8 +47,10 @@ pub trait Records {
 
 /// Encodes a record.
 pub fn encode<T: Serialize>(record: &T) -> Bytes {
+    // Large enough for most records. The result is a copy without spare capacity, since it stays in a memtable.
+    let mut buffer = Vec::with_capacity(512);
     // This cannot fail: records consist of maps with text keys, numbers, text and bytes, and writing to a Vec always succeeds.
-    rmp_serde::to_vec_named(record).unwrap_or_default().into()
+    rmp_serde::encode::write_named(&mut buffer, record).map(|()| Bytes::copy_from_slice(&buffer)).unwrap_or_default()
 }
 
 /// Decodes a record of `table`.

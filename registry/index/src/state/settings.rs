@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
-use super::records::{Records, RecordsError, Table, Transaction, load};
+use super::records::{Records, RecordsError, Table, Transaction, exists, load};
 #[cfg(feature = "next-level")]
 use roadstead_protocol::command::Note;
 use roadstead_protocol::command::{Bootstrap, Outcome, RaiseLevel, Refusal, Reply, RetentionSettings};
@@ -60,6 +60,10 @@ fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
 
 pub fn cluster(records: &dyn Records) -> Result<Option<Cluster>, RecordsError> {
     load(records, Table::Settings, CLUSTER_KEY)
+}
+
+pub fn is_bootstrapped(records: &dyn Records) -> Result<bool, RecordsError> {
+    exists(records, Table::Settings, CLUSTER_KEY)
 }
 
 pub fn policy(records: &dyn Records) -> Result<RetentionSettings, RecordsError> {

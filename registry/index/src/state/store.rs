@@ -36,15 +36,17 @@ const STATE_JOURNAL_BYTES: u64 = 64 << 20;
 
 /// An open state database. Clones share it.
 #[derive(Clone)]
-pub struct StateStore {
+pub struct StateStore(Arc<OpenState>);
+
+struct OpenState {
     database: Database,
     records: Keyspace,
     /// The bytes of manifests. These values are large, so they have a keyspace of their own that compaction does not rewrite.
     bytes: Keyspace,
-    present: Arc<ArcSwap<CurrentState>>,
-    empty_ranges: Arc<Mutex<EmptyRanges>>,
+    present: ArcSwap<CurrentState>,
+    empty_ranges: Mutex<EmptyRanges>,
     /// The last field, so that the database is closed before its directory is removed.
-    location: Arc<StateDirectory>,
+    location: StateDirectory,
 }
 
 /// The state after the last complete write. All readers use it until the next write is complete.
@@ -99,7 +101,7 @@ impl Drop for StateDirectory {
 
 impl std::fmt::Debug for StateStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StateStore").field("directory", &self.location.directory).finish_non_exhaustive()
+        f.debug_struct("StateStore").field("directory", &self.0.location.directory).finish_non_exhaustive()
     }
 }
 
@@ -170,34 +172,34 @@ impl StateStore {
             let records = database.keyspace("records", options)?;
             let bytes = database.keyspace("bytes", large)?;
             let location = StateDirectory { directory: directory.to_owned(), is_retired: AtomicBool::new(false) };
-            let present = Arc::new(ArcSwap::from_pointee(CurrentState::read(&database, &records)?));
-            let empty_ranges = Arc::default();
-            Ok(Self { database, records, bytes, present, empty_ranges, location: Arc::new(location) })
+            let present = ArcSwap::from_pointee(CurrentState::read(&database, &records)?);
+            let empty_ranges = Mutex::default();
+            Ok(Self(Arc::new(OpenState { database, records, bytes, present, empty_ranges, location })))
         };
         let store: Self = open().map_err(|source| StoreError::Open { directory: directory.to_owned(), source })?;
         let applied_in = |keyspace: &Keyspace| keyspace.get(APPLIED_KEY).map_err(StoreError::Read);
-        if applied_in(&store.records)? != applied_in(&store.bytes)? {
+        if applied_in(&store.0.records)? != applied_in(&store.0.bytes)? {
             return Err(StoreError::PositionMismatch { directory: directory.to_owned() });
         }
         Ok(store)
     }
 
     pub fn directory(&self) -> &Path {
-        &self.location.directory
+        &self.0.location.directory
     }
 
     /// Removes the directory as soon as the last reader is done; another state has replaced this one.
     pub fn retire(&self) {
-        self.location.is_retired.store(true, Ordering::Relaxed);
+        self.0.location.is_retired.store(true, Ordering::Relaxed);
     }
 
     /// Revokes [`Self::retire`].
     pub fn cancel_retire(&self) {
-        self.location.is_retired.store(false, Ordering::Relaxed);
+        self.0.location.is_retired.store(false, Ordering::Relaxed);
     }
 
     fn keyspace(&self, table: Table) -> &Keyspace {
-        if table == Table::ManifestBytes { &self.bytes } else { &self.records }
+        if table == Table::ManifestBytes { &self.0.bytes } else { &self.0.records }
     }
 
     /// Writes changes and the applied position in one atomic batch. `oldest` is cached for the readers of the new state. There must be
@@ -223,8 +225,8 @@ impl StateStore {
         applied: Option<&[u8]>,
         oldest: OldestTimes,
     ) -> Result<(), StoreError> {
-        let mut settings = self.present.load().settings.clone();
-        let mut batch = self.database.batch();
+        let mut settings = self.0.present.load().settings.clone();
+        let mut batch = self.0.database.batch();
         let mut written = Vec::new();
         for ((table, key), value) in changes {
             match &value {
@@ -244,19 +246,19 @@ impl StateStore {
         }
         if let Some(applied) = applied {
             // In both keyspaces, so that opening can check that they are at the same position.
-            batch.insert(&self.records, APPLIED_KEY, applied);
-            batch.insert(&self.bytes, APPLIED_KEY, applied);
+            batch.insert(&self.0.records, APPLIED_KEY, applied);
+            batch.insert(&self.0.bytes, APPLIED_KEY, applied);
         }
         batch.commit().map_err(StoreError::Write)?;
         let applied = applied.map(Bytes::copy_from_slice);
         let version = self.empty_ranges().write(written);
-        let snapshot = self.database.snapshot();
-        self.present.store(Arc::new(CurrentState { snapshot, version, applied, settings, oldest }));
-        memtable::rotate_full_memtables([&self.records, &self.bytes]).map_err(StoreError::Write)
+        let snapshot = self.0.database.snapshot();
+        self.0.present.store(Arc::new(CurrentState { snapshot, version, applied, settings, oldest }));
+        memtable::rotate_full_memtables([&self.0.records, &self.0.bytes]).map_err(StoreError::Write)
     }
 
     fn empty_ranges(&self) -> MutexGuard<'_, EmptyRanges> {
-        self.empty_ranges.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.empty_ranges.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The applied position as given to the last [`StateStore::write`]; `None` for a new state.
@@ -267,17 +269,17 @@ impl StateStore {
     /// Makes everything written so far durable.
     pub fn sync(&self) -> Result<(), StoreError> {
         fail_points::fail_disk("index::state::sync_fails").map_err(StoreError::Sync)?;
-        self.database.persist(PersistMode::SyncAll).map_err(StoreError::Sync)
+        self.0.database.persist(PersistMode::SyncAll).map_err(StoreError::Sync)
     }
 
     /// A consistent view of the current state. It does not block the writer.
     pub fn view(&self) -> StateView {
-        StateView { store: self.clone(), current: self.present.load_full() }
+        StateView { store: self.clone(), current: self.0.present.load_full() }
     }
 
     /// The approximate size on disk, in bytes.
     pub fn disk_space(&self) -> u64 {
-        self.database.disk_space().unwrap_or_default()
+        self.0.database.disk_space().unwrap_or_default()
     }
 }
 

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use fjall::{Keyspace, Readable};
 
 use super::{CurrentState, StateStore, database_key};
-use crate::state::empty_ranges::{KeyRange, successor};
+use crate::state::empty_ranges::KeyRange;
+use crate::state::keys::successor;
 use crate::state::records::{OldestTimes, Records, RecordsError, Table, Visit};
 
 /// The longest key that is looked up, in bytes. fjall allows 65,535, including the byte of the table.

@@ -1,8 +1,7 @@
 //! Backups keep the objects that they refer to from being deleted.
 
 use super::*;
-use crate::archive::layout::{CompleteSnapshot, SnapshotName};
-use crate::archive::restore::FoundBackup;
+use crate::state::backups::AdoptedBackup;
 use roadstead_protocol::command::{ForgetBackup, ForgetObjects, PinBackup, StoredSnapshot};
 use roadstead_protocol::query::{Cluster, ListBackups};
 
@@ -151,9 +150,8 @@ fn only_the_backup_that_is_meant_is_forgotten() {
 
 #[test]
 fn a_restore_that_takes_over_adopts_the_backups_in_the_store_and_a_copy_has_none() {
-    let name = SnapshotName { position: 1000, term: 1, id: "x".into() };
-    let snapshot = CompleteSnapshot { name, length: 1, sum: 1 };
-    let found = FoundBackup { name: "newer".into(), epoch: 1, snapshot, keep_until: Some(Time(u64::MAX)) };
+    let snapshot = StoredSnapshot { position: 1000, term: 1, id: "x".into(), length: 1, sum: 1 };
+    let found = AdoptedBackup { name: "newer".into(), epoch: 1, snapshot, keep_until: Some(Time(u64::MAX)) };
     for copy in [false, true] {
         let mut world = World::new();
         world.ok(pin("known"));
@@ -184,9 +182,8 @@ fn a_restore_that_takes_over_adopts_the_backups_in_the_store_and_a_copy_has_none
 #[test]
 fn a_restore_that_takes_over_completes_a_pin_from_the_backup_in_the_store() {
     let found = |position| {
-        let name = SnapshotName { position, term: 1, id: "x".into() };
-        let snapshot = CompleteSnapshot { name, length: 1, sum: 1 };
-        FoundBackup { name: "own".into(), epoch: 1, snapshot, keep_until: Some(Time(position)) }
+        let snapshot = StoredSnapshot { position, term: 1, id: "x".into(), length: 1, sum: 1 };
+        AdoptedBackup { name: "own".into(), epoch: 1, snapshot, keep_until: Some(Time(position)) }
     };
     let mut world = World::new();
     world.ok(pin("own"));
@@ -200,7 +197,7 @@ fn a_restore_that_takes_over_completes_a_pin_from_the_backup_in_the_store() {
         let changes: Vec<_> = transaction.into_changes().collect();
         world.records.write(changes);
         let own = world.ask(ListBackups).remove(0);
-        assert_eq!((own.position, own.snapshot), (holds_since, Some((&backup.snapshot).into())));
+        assert_eq!((own.position, own.snapshot), (holds_since, Some(backup.snapshot)));
         assert_eq!(own.keep_until, backup.keep_until);
     }
 }
