@@ -46,7 +46,8 @@ pub struct ConnectionInfo {
 pub const MAX_HEAD_BYTES: usize = 64 << 10;
 /// The maximum size of a request target. Longer ones get status 414.
 pub const MAX_TARGET_BYTES: usize = 8 << 10;
-/// The maximum number of headers in a request. More get status 431.
+/// The maximum number of headers in a request. More get status 431. This is hyper's default, and is not set, since
+/// `http1::Builder::max_headers` makes each request slower.
 pub const MAX_HEADERS: usize = 100;
 
 /// Limits for each connection and for all of them together.

@@ -108,11 +108,26 @@ impl Digest {
     pub fn hex(&self) -> String {
         hex::encode(self.raw())
     }
+
+    /// Passes the text form to `read` without an allocation. Every request and most records have several digests.
+    fn with_text<T>(&self, read: impl FnOnce(&str) -> T) -> T {
+        let mut buffer = [b':'; "sha512:".len() + 128];
+        let name = self.algorithm.name().as_bytes();
+        let text = &mut buffer[..=name.len() + 2 * self.raw().len()];
+        text[..name.len()].copy_from_slice(name);
+        let _ = hex::encode_to_slice(self.raw(), &mut text[name.len() + 1..]); // the lengths fit
+        read(str::from_utf8(text).unwrap_or_default())
+    }
+}
+
+/// The value of a lower-case hexadecimal digit. Unlike the crate `hex`, this has no branches that depend on the digit.
+const fn digit_value(digit: u8) -> u8 {
+    (digit & 0xf) + 9 * (digit >> 6)
 }
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.algorithm.name(), self.hex())
+        self.with_text(|text| f.write_str(text))
     }
 }
 
@@ -135,14 +150,16 @@ impl FromStr for Digest {
             return Err(DigestError::Hex);
         }
         let mut bytes = [0; 64];
-        hex::decode_to_slice(hex, &mut bytes[..algorithm.digest_len()]).map_err(|_| DigestError::Hex)?;
+        for (byte, digits) in bytes.iter_mut().zip(hex.as_bytes().chunks_exact(2)) {
+            *byte = (digit_value(digits[0]) << 4) | digit_value(digits[1]);
+        }
         Ok(Self { algorithm, bytes })
     }
 }
 
 impl Serialize for Digest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
+        self.with_text(|text| serializer.serialize_str(text))
     }
 }
 

@@ -26,6 +26,8 @@ const SEND_INTERVAL: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct PullRecorder {
     hasher: RandomState,
+    /// The current day, at most [`SEND_INTERVAL`] late, so that a pull does not read the clock of the index.
+    day: AtomicU64,
     /// Hashes of pulls with their day, each at the place that its hash selects. A collision only records a pull again.
     remembered: Box<[AtomicU64]>,
     pending: Mutex<Vec<(RepositoryName, Digest)>>,
@@ -34,14 +36,14 @@ pub struct PullRecorder {
 impl Default for PullRecorder {
     fn default() -> Self {
         let remembered = std::iter::repeat_with(AtomicU64::default).take(REMEMBERED_PULLS).collect();
-        Self { hasher: RandomState::new(), remembered, pending: Mutex::default() }
+        Self { hasher: RandomState::new(), day: AtomicU64::new(0), remembered, pending: Mutex::default() }
     }
 }
 
 impl PullRecorder {
     /// Collects a pull, unless this process has done so on the same day.
-    pub fn record(&self, repository: &RepositoryName, digest: &Digest, now: Time) {
-        let day = now.0 / PULL_RESOLUTION_MS;
+    pub fn record(&self, repository: &RepositoryName, digest: &Digest) {
+        let day = self.day.load(Ordering::Relaxed);
         let hash = self.hasher.hash_one((repository.as_str(), digest.raw(), day));
         let Some(place) = usize::try_from(hash).ok().and_then(|hash| self.remembered.get(hash % REMEMBERED_PULLS))
         else {
@@ -55,6 +57,10 @@ impl PullRecorder {
             pending.push((repository.clone(), *digest));
             place.store(hash, Ordering::Relaxed);
         }
+    }
+
+    fn set_time(&self, now: Time) {
+        self.day.store(now.0 / PULL_RESOLUTION_MS, Ordering::Relaxed);
     }
 
     fn take(&self) -> Vec<(RepositoryName, Digest)> {
@@ -81,6 +87,7 @@ impl PullRecorder {
     /// Sends the collected pulls from time to time.
     pub async fn run(&self, index: &Index) {
         loop {
+            self.set_time(index.time());
             tokio::time::sleep(SEND_INTERVAL).await;
             if let Err(error) = self.send(index).await {
                 tracing::debug!(%error, "could not record pulls");
@@ -101,7 +108,8 @@ mod tests {
         let digest = Digest::of(b"");
         let day = |number| Time(number * PULL_RESOLUTION_MS);
         for (repository, now) in [(&app, day(1)), (&app, day(1).after(1000)), (&other, day(1)), (&app, day(2))] {
-            recorder.record(repository, &digest, now);
+            recorder.set_time(now);
+            recorder.record(repository, &digest);
         }
         let expected = [app.clone(), other, app].map(|repository| (repository, digest));
         assert_eq!(recorder.take(), expected);
@@ -112,7 +120,7 @@ mod tests {
     fn pulls_are_sent_in_parts_of_limited_size() {
         let recorder = PullRecorder::default();
         for number in 0..2500_u32 {
-            recorder.record(&"app".parse().unwrap(), &Digest::of(&number.to_le_bytes()), Time(0));
+            recorder.record(&"app".parse().unwrap(), &Digest::of(&number.to_le_bytes()));
         }
         assert_eq!([(); 4].map(|()| recorder.take().len()), [1000, 1000, 500, 0]);
     }

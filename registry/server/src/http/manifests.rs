@@ -35,7 +35,7 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
         GetManifest { repository: repository.clone(), reference, bytes: !head, held: None, as_it_stands: false };
     let answer = match call.session.query_any(query.clone()).await {
         Err(error @ IndexError::Unavailable { .. }) if call.session.app.config.manifests.stale_tags => {
-            last_known_manifest(call, query).await.ok_or(error)?
+            Box::pin(last_known_manifest(call, query)).await.ok_or(error)?
         }
         answer => answer?,
     };
@@ -54,8 +54,7 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
     match manifest.bytes {
         _ if head => response::empty(builder),
         Some(bytes) if bytes.len() as u64 == manifest.size => {
-            let app = &call.session.app;
-            app.pulls.record(&repository, &manifest.digest, app.index.time());
+            call.session.app.pulls.record(&repository, &manifest.digest);
             response::send(builder, Body::full(bytes))
         }
         _ => Err(response::internal_error()

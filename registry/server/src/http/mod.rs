@@ -29,6 +29,7 @@ mod tags;
 mod token;
 mod uploads;
 
+use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,7 +37,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http::header::{
-    CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HeaderName, HeaderValue, LOCATION, WWW_AUTHENTICATE,
+    CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, HeaderName, HeaderValue, LOCATION,
+    WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -57,6 +59,9 @@ use drain_body::UnreadBody;
 use origin::{Origin, OriginFacts};
 use response::HandlerResult;
 use roadstead_types::repository_name::RepositoryName;
+
+const API_VERSION: HeaderName = HeaderName::from_static("docker-distribution-api-version");
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 /// The connection of a request.
 #[derive(Clone, Debug)]
@@ -331,7 +336,7 @@ fn empty() -> RequestBody {
 }
 
 /// Every request reserves memory for the largest handler here, and moves it several times. The handlers
-/// that receive content are boxed, so that pulls do not pay for them.
+/// that can submit a command are boxed, so that pulls of manifests do not pay for them.
 async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> HandlerResult {
     match action {
         Action::OpenPage(request) => Box::pin(page::respond(&call.session, &call.headers, &request, body)).await,
@@ -340,22 +345,22 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
         }
         Action::CheckVersion => response::json(Response::builder(), "application/json", &serde_json::json!({})),
         Action::ListRepositories { page } => catalog::list(call, &page).await,
-        Action::GetBlob { repository, digest, head: false } => blobs::get(call, repository, digest).await,
-        Action::GetBlob { repository, digest, head: true } => blobs::head(call, repository, digest).await,
-        Action::DeleteBlob { repository, digest } => blobs::delete(call, repository, digest).await,
+        Action::GetBlob { repository, digest, head: false } => Box::pin(blobs::get(call, repository, digest)).await,
+        Action::GetBlob { repository, digest, head: true } => Box::pin(blobs::head(call, repository, digest)).await,
+        Action::DeleteBlob { repository, digest } => Box::pin(blobs::delete(call, repository, digest)).await,
         Action::StartUpload { repository, start } => Box::pin(uploads::start(call, body, repository, start)).await,
         Action::UploadStatus { repository, upload } => uploads::status(call, &repository, &upload).await,
         Action::AppendUpload { repository, upload } => Box::pin(uploads::append(call, body, repository, upload)).await,
         Action::FinishUpload { repository, upload, digest } => {
             Box::pin(uploads::finish(call, body, repository, upload, digest)).await
         }
-        Action::CancelUpload { repository, upload } => uploads::cancel(call, &repository, &upload).await,
+        Action::CancelUpload { repository, upload } => Box::pin(uploads::cancel(call, &repository, &upload)).await,
         Action::GetManifest { repository, reference, head } => manifests::get(call, repository, reference, head).await,
         Action::PutManifest { repository, reference, tags } => {
             Box::pin(manifests::put(call, body, repository, reference, tags)).await
         }
-        Action::DeleteManifest { repository, digest } => manifests::delete(call, repository, digest).await,
-        Action::DeleteTag { repository, tag } => manifests::delete_tag(call, repository, tag).await,
+        Action::DeleteManifest { repository, digest } => Box::pin(manifests::delete(call, repository, digest)).await,
+        Action::DeleteTag { repository, tag } => Box::pin(manifests::delete_tag(call, repository, tag)).await,
         Action::ListTags { repository, page } => tags::list(call, repository, &page).await,
         Action::TagHistory { repository, tag, page } => tags::history(call, repository, tag, &page).await,
         Action::ListReferrers { repository, subject, artifact_type, page } => {
@@ -374,13 +379,13 @@ fn complete_response(reply: HandlerResult, method: &Method, id: &str) -> Respons
         }
     };
     let headers = response.headers_mut();
-    headers.insert("docker-distribution-api-version", HeaderValue::from_static("registry/2.0"));
-    headers.insert("x-content-type-options", HeaderValue::from_static("nosniff"));
+    headers.insert(API_VERSION, HeaderValue::from_static("registry/2.0"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     // Browsers must never render pushed content as a page of this site. The pages have a policy of their own.
     let no_page = HeaderValue::from_static("default-src 'none'; sandbox");
-    headers.entry("content-security-policy").or_insert(no_page);
+    headers.entry(CONTENT_SECURITY_POLICY).or_insert(no_page);
     if let Ok(id) = HeaderValue::try_from(id) {
-        headers.insert(HeaderName::from_static("x-request-id"), id);
+        headers.insert(REQUEST_ID, id);
     }
     let (head, status) = (*method == Method::HEAD, response.status());
     // Errors have no body for HEAD, and these two statuses never have one (RFC 9110 §8.6).
@@ -416,10 +421,6 @@ fn log(error: &ApiError) {
 
 /// Creates an ID that identifies a request in the log and for its client.
 fn request_id() -> String {
-    let mut random = [0; 8];
-    // An ID that is not random still works, so the request does not fail.
-    if let Err(error) = roadstead_types::random::fill(&mut random) {
-        tracing::warn!(%error, "could not generate a random request ID");
-    }
-    hex::encode(random)
+    // The ID is no secret. Each new state has other keys, and needs no system call.
+    format!("{:016x}", RandomState::new().hash_one(()))
 }

@@ -16,7 +16,7 @@ use super::drain::Drain;
 use super::stream::{ClientStream, Socket, canonical_address};
 use super::timeouts::{CloseReason, ConnectionTimeouts};
 use super::tls::client_certificate_name;
-use super::{ConnectionInfo, ConnectionLimits, MAX_HEAD_BYTES, MAX_HEADERS, respond};
+use super::{ConnectionInfo, ConnectionLimits, MAX_HEAD_BYTES, respond};
 
 /// The first bytes of HTTP/2 without TLS. No method of HTTP/1.1 begins with them.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
@@ -205,7 +205,6 @@ fn http1_builder(limits: ConnectionLimits) -> http1::Builder {
         // Counts from the end of the last request. `ConnectionTimeouts` is more precise and fires first.
         .header_read_timeout(limits.idle + limits.head)
         .max_header_size(MAX_HEAD_BYTES)
-        .max_headers(MAX_HEADERS)
         .max_buf_size(HTTP1_BUFFER_BYTES);
     builder
 }

@@ -33,7 +33,8 @@ pub(super) async fn respond<H: Handler>(
     let request = request.map(|body| TimedRequestBody::new(body, service.limits, Arc::clone(&timeouts)));
     let safe = request.method().is_safe();
     let peer = connection.peer;
-    let handling = service.handler.handle(request, connection);
+    // The future has several kilobytes, which hyper and tokio would copy at each move.
+    let handling = Box::pin(service.handler.handle(request, connection));
     let handled = if safe {
         AssertUnwindSafe(handling).catch_unwind().await.map_err(drop)
     } else {

@@ -218,7 +218,7 @@ impl Authenticator {
         wanted: impl FnOnce() -> Vec<(Option<RepositoryName>, Verbs)>,
     ) -> Result<(), AuthError> {
         if let Some(kubernetes) = self.kubernetes.as_ref().filter(|kubernetes| kubernetes.applies_to(caller)) {
-            caller.grants = kubernetes.grants(caller, &wanted()).await?;
+            caller.grants = Box::pin(kubernetes.grants(caller, &wanted())).await?;
         }
         Ok(())
     }
