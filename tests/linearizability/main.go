@@ -56,6 +56,9 @@ func main() {
 			schedule.Firings = *firings
 		}
 	}
+	if *duration > 0 {
+		form.reclaim = *duration
+	}
 	if *images >= 0 {
 		form.push.Useful = *images
 	}

@@ -4,6 +4,7 @@
 
 use std::time::{Duration, Instant};
 
+use roadstead::listener::MAX_HEADERS;
 use roadstead_types::digest::Digest;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -226,6 +227,11 @@ async fn the_size_of_headers_and_urls_is_limited() {
     let fits =
         format!("GET /v2/ HTTP/1.1\r\nHost: localhost\r\nX: {}\r\nConnection: close\r\n\r\n", "x".repeat(12 << 10));
     assert_eq!(status(&raw::exchange(server.address(), fits.as_bytes()).await), 200);
+    for (headers, code) in [(MAX_HEADERS, 200), (MAX_HEADERS + 1, 431)] {
+        let others = "x: y\r\n".repeat(headers - 2);
+        let request = format!("GET /v2/ HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{others}\r\n");
+        assert_eq!(status(&raw::exchange(server.address(), request.as_bytes()).await), code);
+    }
 }
 
 #[tokio::test]
