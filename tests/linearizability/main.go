@@ -23,10 +23,11 @@ var modes = map[string]func(*Run) error{
 	"leader-kill":    runLeaderKill,
 	"watch":          runWatch,
 	"reclaim":        runReclaim,
+	"undo":           runUndo,
 }
 
 func main() {
-	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim")
+	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim, undo")
 	long := flag.Bool("long", false, "run the long form")
 	single := flag.Bool("single", false, "run one process instead of a cluster, as the baseline")
 	binary := flag.String("binary", "", "path of the roadstead binary")

@@ -20,10 +20,15 @@ const (
 	maxLoadFactor    = 3                // how many times longer the load may take on a slow machine
 )
 
+// eagerReclaiming are the settings with which a blob is deleted seconds after its last use.
+var eagerReclaiming = []string{
+	"reclaim.grace_seconds=2", "reclaim.undo_seconds=2", "reclaim.reader_pause_seconds=1", "reclaim.interval_seconds=1",
+	"blobs.inline_limit=0", "cluster.snapshot_entries=500",
+}
+
 // runReclaim pushes, mounts, retags, deletes and restores images while blobs are garbage-collected seconds after their last use.
 func runReclaim(r *Run) error {
-	cluster, err := r.cluster("reclaim.grace_seconds=2", "reclaim.undo_seconds=2", "reclaim.reader_pause_seconds=1", "reclaim.interval_seconds=1",
-		"blobs.inline_limit=0", "cluster.snapshot_entries=500")
+	cluster, err := r.cluster(eagerReclaiming...)
 	if err != nil {
 		return err
 	}

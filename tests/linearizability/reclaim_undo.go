@@ -16,19 +16,10 @@ func (w *reclaimWorker) undo(image Image, deleted time.Time) {
 	defer cancel()
 	time.Sleep(time.Duration(w.random.Int64N(int64(undoWindow + time.Second))))
 	client := w.client()
-	position, err := deletedAt(ctx, client, image)
+	got, err := restore(ctx, client, image)
 	if err != nil {
 		w.addFailure(&w.broken, "%v", err)
 		return
-	}
-	got := answer{}
-	if position > 0 {
-		body := []byte(fmt.Sprintf(`{"position":%d}`, position))
-		header := map[string]string{"Content-Type": "application/json"}
-		if got, err = client.retry(ctx, http.MethodPost, "/api/v1/undo", header, body); err != nil {
-			w.addFailure(&w.broken, "%v", err)
-			return
-		}
 	}
 	inTime := time.Since(deleted) < undoWindow
 	there, err := client.retry(ctx, http.MethodHead, manifestPath(image.Repository, image.Digest), nil, nil)
@@ -44,6 +35,16 @@ func (w *reclaimWorker) undo(image Image, deleted time.Time) {
 	default:
 		w.counts.add("too late for an undo")
 	}
+}
+
+// restore reverts the deletion of an image. The answer is empty if the image is no longer listed as deleted.
+func restore(ctx context.Context, client *Client, image Image) (answer, error) {
+	position, err := deletedAt(ctx, client, image)
+	if err != nil || position == 0 {
+		return answer{}, err
+	}
+	header := map[string]string{"Content-Type": "application/json"}
+	return client.retry(ctx, http.MethodPost, "/api/v1/undo", header, fmt.Appendf(nil, `{"position":%d}`, position))
 }
 
 // deletedAt returns the position of the deletion of an image, or 0 if it cannot be restored any more.
