@@ -78,7 +78,9 @@ fn access(change: &AccessChange) -> usize {
         | AccessChange::PutKey { .. }
         | AccessChange::OfferFirst { .. }
         | AccessChange::TakeFirst { .. }
-        | AccessChange::DeleteSession { .. } => 0,
+        | AccessChange::DeleteSession { .. }
+        | AccessChange::SuspendPerson { .. }
+        | AccessChange::DeletePerson { .. } => 0,
     }
 }
 

@@ -14,6 +14,7 @@ use super::large_commands::LargeCommands;
 use super::metrics::IndexMetrics;
 use super::raft::{Node, NodeError};
 use super::state::query::Query;
+use super::state::small_view;
 use super::{IndexError, blocking_threads, command_size, unavailable};
 use roadstead_protocol::command::{Command, Proposal, Reply, RequestId};
 use roadstead_protocol::feature_level::{FIRST_LEVEL, MAX_SUPPORTED_LEVEL};
@@ -287,6 +288,10 @@ impl LocalIndex {
             return Err(error);
         }
         if query.is_scan() {
+            if let Some(answer) = small_view::answer_if_small(&inner.node.view(), &query) {
+                let answer = answer.inspect_err(|error| inner.node.halt().records(error));
+                return Ok((answer.map_err(IndexError::State)?, false));
+            }
             // A caller that leaves while it waits costs nothing.
             let turn = Arc::clone(&inner.scans).acquire_owned().await.map_err(|error| unavailable(&error))?;
             let node = inner.node.clone();

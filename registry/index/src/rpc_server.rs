@@ -24,7 +24,7 @@ use super::state::query::Query;
 use super::{cluster_monitor, feature_level};
 use roadstead_protocol::access::messages;
 use roadstead_protocol::browse::{GetImage, ListRepositoryDetails, ListTagDetails, SearchImages};
-use roadstead_protocol::changes::{CheckUndo, GetLatestEvent, ListDeleted, ListEvents, ListTagsAt};
+use roadstead_protocol::changes::{CheckUndo, GetEventRange, GetLatestEvent, ListDeleted, ListEvents, ListTagsAt};
 use roadstead_protocol::command::Reply;
 use roadstead_protocol::query::{
     BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects, ListBackups,
@@ -148,6 +148,7 @@ impl NodeRpcServer {
             ListBlobs::NAME => self.answer_as::<ListBlobs>(encoded).await,
             GetStatus::NAME => self.answer_as::<GetStatus>(encoded).await,
             GetLatestEvent::NAME => self.answer_as::<GetLatestEvent>(encoded).await,
+            GetEventRange::NAME => self.answer_as::<GetEventRange>(encoded).await,
             ListClusters::NAME => self.answer_as::<ListClusters>(encoded).await,
             ListUsedImages::NAME => self.answer_as::<ListUsedImages>(encoded).await,
             name => match self.access(name, encoded).await {
@@ -207,6 +208,7 @@ impl NodeRpcServer {
             messages::GetCredentials::NAME => self.answer_as::<messages::GetCredentials>(encoded).await,
             messages::GetSession::NAME => self.answer_as::<messages::GetSession>(encoded).await,
             messages::ListSessions::NAME => self.answer_as::<messages::ListSessions>(encoded).await,
+            messages::ListPeople::NAME => self.answer_as::<messages::ListPeople>(encoded).await,
             messages::GetManager::NAME => self.answer_as::<messages::GetManager>(encoded).await,
             messages::GetToken::NAME => self.answer_as::<messages::GetToken>(encoded).await,
             messages::ListKeys::NAME => self.answer_as::<messages::ListKeys>(encoded).await,

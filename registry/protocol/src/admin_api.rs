@@ -10,7 +10,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::access::issuer::Issuer;
-use crate::access::messages::{AccountKind, AccountView, AuditEntry, IssuerView, QuotaView, SessionView, TokenView};
+use crate::access::messages::{
+    AccountKind, AccountView, AuditEntry, IssuerView, PersonView, QuotaView, SessionView, TokenView,
+};
 use crate::access::policy::{Grant, Policy, Role, Verb, Verbs};
 use crate::access::quota::{Quota, QuotaPatternError};
 use roadstead_types::time;
@@ -350,6 +352,28 @@ impl From<SessionView> for SessionBody {
     fn from(session: SessionView) -> Self {
         let SessionView { id, created, from, .. } = session;
         Self { id, created: time::rfc3339(created), from: from.map(|from| from.to_string()) }
+    }
+}
+
+/// A person from an issuer who has logged in to the pages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PersonBody {
+    /// Such as `corp:dora@example.com`.
+    pub subject: String,
+    pub groups: BTreeSet<String>,
+    /// When the issuer last confirmed the person.
+    pub seen: String,
+    /// The number of tokens.
+    pub tokens: usize,
+    /// The issuer has refused to confirm the person. The tokens do not work until the next login.
+    pub suspended: bool,
+}
+
+impl From<PersonView> for PersonBody {
+    fn from(person: PersonView) -> Self {
+        let PersonView { subject, groups, seen, tokens, is_suspended } = person;
+        Self { subject, groups, seen: time::rfc3339(seen), tokens, suspended: is_suspended }
     }
 }
 

@@ -111,6 +111,9 @@ pub struct Image {
     /// What is attached to the image, such as signatures.
     pub attachments: Vec<Referrer>,
     pub has_more_attachments: bool,
+    /// The annotations of the manifest or the image index itself.
+    #[serde(default)]
+    pub annotations: std::collections::BTreeMap<String, String>,
 }
 
 /// An image that an image index lists.
@@ -163,12 +166,19 @@ pub struct SearchHit {
 }
 
 /// The fewest characters with which digests are searched.
-pub const MIN_DIGEST_CHARS: usize = 6;
+const MIN_DIGEST_CHARS: usize = 6;
+
+/// The digits of a digest that is shortened as in lists and events: `sha256:5b1f0c9e22d7`.
+pub fn shortened_digest(text: &str) -> Option<String> {
+    let digits = text.strip_prefix("sha256:")?;
+    let is_part = (MIN_DIGEST_CHARS..64).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_part.then(|| digits.to_ascii_lowercase())
+}
 
 impl SearchText {
     /// Reads what somebody typed or pasted: a part of a name, a tag, a digest, or an image with or without a host.
     pub fn parse(text: &str) -> Self {
-        let text = text.trim();
+        let text = pasted_image(text);
         let text = text.split_once("://").map_or(text, |(_, rest)| rest).trim_matches('/');
         if let Some((_, digest)) =
             text.rsplit_once('@').or_else(|| text.split_once("sha256:").or(text.split_once("sha512:")))
@@ -197,6 +207,18 @@ impl SearchText {
     }
 }
 
+/// The image in a pasted command or line of YAML: `docker pull --platform linux/arm64 IMAGE`, `image: "IMAGE"`.
+fn pasted_image(text: &str) -> &str {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let text = match words.as_slice() {
+        [.., "image:" | "FROM", image] | [_, "pull" | "push" | "run", .., image] if !text.contains("--version") => {
+            image
+        }
+        _ => text.trim(),
+    };
+    text.trim_matches(['"', '\''])
+}
+
 /// An image name without its host, such as `registry.example.com:5000`.
 fn without_host(text: &str) -> &str {
     match text.split_once('/') {
@@ -222,6 +244,11 @@ mod tests {
         assert_eq!(parse("1.4"), owned("1.4", "1.4", "", false));
         assert_eq!(parse("team/app:1.4"), owned("team/app", "1.4", "", true));
         assert_eq!(parse("team/app 1.4"), owned("team/app", "1.4", "", true));
+        for pasted in
+            ["docker pull --platform linux/arm64 localhost:5000/team/app:1.4", "- image: \"r.example/team/app:1.4\""]
+        {
+            assert_eq!(parse(pasted), owned("team/app", "1.4", "", true), "{pasted}");
+        }
         assert_eq!(parse(":RC1"), owned("", "RC1", "", false));
         assert_eq!(parse("https://registry.example.com:5000/team/app:1.4"), owned("team/app", "1.4", "", true));
         assert_eq!(parse("localhost/app"), owned("app", "app", "", false));

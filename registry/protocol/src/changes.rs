@@ -271,6 +271,10 @@ pub enum EventPage {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetLatestEvent;
 
+/// The cursors before all stored events and of the newest one. Unlike [`GetLatestEvent`], it is never answered from a stale state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetEventRange;
+
 /// The tags of a repository as they were right after a log position, in byte order, after `last`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListTagsAt {

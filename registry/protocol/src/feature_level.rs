@@ -34,11 +34,15 @@ pub const CHANGES_LEVEL: u32 = 6;
 /// Sessions of browsers, managers of repositories, conditional edits of policies, and lists by the time of the last push.
 pub const SESSIONS_LEVEL: u32 = 7;
 
+/// Deletions for good keep what other deleted images need, signatures under tags are restored with their images, several moves of a tag
+/// can be undone in a row, and people from an issuer can be suspended and deleted.
+pub const RESTORE_LEVEL: u32 = 8;
+
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = SESSIONS_LEVEL;
+pub const INITIAL_LEVEL: u32 = RESTORE_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { SESSIONS_LEVEL + 1 } else { SESSIONS_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { RESTORE_LEVEL + 1 } else { RESTORE_LEVEL };
 
 /// An entry or a snapshot needs a level that this version does not support. It is not damaged, and a newer version can read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,6 +95,7 @@ impl Command {
                 AccessChange::PutSession(_) | AccessChange::DeleteSession { .. } | AccessChange::EditPolicy(_) => {
                     SESSIONS_LEVEL
                 }
+                AccessChange::SuspendPerson { .. } | AccessChange::DeletePerson { .. } => RESTORE_LEVEL,
                 _ => ACCESS_LEVEL,
             },
             Self::OnBehalf(on_behalf) => {

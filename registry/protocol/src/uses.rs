@@ -116,6 +116,9 @@ pub struct GetUses {
 /// The answer to [`GetUses`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uses {
+    /// The repository has no images, and no deleted ones either.
+    #[serde(default)]
+    pub is_repository_unknown: bool,
     pub uses: Vec<FoundUse>,
     /// Whether there are more than these.
     pub more: bool,

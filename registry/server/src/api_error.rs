@@ -161,6 +161,10 @@ pub enum ActionError {
     Cursor(roadstead_protocol::changes::EventCursorError),
     #[error(transparent)]
     Pattern(roadstead_protocol::access::pattern::PatternError),
+    #[error("nothing was deleted; a deletion takes only the parameters repository, tag, digest and now, each once")]
+    DeletionParameter,
+    #[error("nothing was deleted; now must be true or false")]
+    Now,
     #[error("wait must be a number of seconds")]
     Wait,
     #[error("n must be a non-negative integer")]

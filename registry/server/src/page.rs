@@ -11,13 +11,16 @@ mod assets;
 mod browse;
 mod changes;
 mod cookies;
+mod deleted;
 mod documents;
 mod forms;
 mod frame;
 mod login;
+mod people;
 mod pull_command;
 mod quotas;
 mod registry;
+mod releases;
 mod texts;
 
 use std::io::Write;
@@ -180,7 +183,7 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .route("/-/image/{*image}", get(browse::image))
         .route("/-/changes", get(changes::list))
         .route("/-/history/{*tag}", get(changes::history))
-        .route("/-/deleted/{*repository}", get(changes::deleted))
+        .route("/-/deleted/{*repository}", get(deleted::list))
         .route("/-/delete/{*image}", get(forms::confirm_deletion))
         .route("/-/delete", post(forms::delete))
         .route("/-/move", post(forms::move_tag))
@@ -191,7 +194,9 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .merge(access::routes())
         .merge(accounts::routes())
         .merge(documents::routes())
+        .merge(people::routes())
         .merge(quotas::routes())
+        .merge(releases::routes())
         .merge(registry::routes())
         .route("/-/page.css", get(assets::style))
         .route("/-/page.js", get(assets::script))

@@ -32,6 +32,7 @@ pub(super) fn is_allowed_for_registry(command: &Command) -> bool {
                 | AccessChange::TakeFirst { .. }
                 | AccessChange::PutSession(_)
                 | AccessChange::DeleteSession { .. }
+                | AccessChange::SuspendPerson { .. }
         )
     };
     match command {

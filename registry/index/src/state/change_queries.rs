@@ -13,8 +13,8 @@ use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::pattern::PatternVariables;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::{
-    DeletedManifest, Event, EventChange, EventCursor, EventOrder, EventPage, GetLatestEvent, ListDeleted, ListEvents,
-    ListTagsAt, TagsAt,
+    DeletedManifest, Event, EventChange, EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent,
+    ListDeleted, ListEvents, ListTagsAt, TagsAt,
 };
 use roadstead_protocol::query::{Lookup, Page};
 use roadstead_types::repository_name::RepositoryName;
@@ -219,6 +219,16 @@ impl Query for GetLatestEvent {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         EventLog::open(records)?.latest(records)
+    }
+}
+
+impl Query for GetEventRange {
+    type Answer = (EventCursor, EventCursor);
+    const NAME: &'static str = "get_event_range";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let log = EventLog::open(records)?;
+        Ok((log.oldest(), log.latest(records)?))
     }
 }
 

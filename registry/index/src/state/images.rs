@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use super::manifests::MAX_TAGS_PER_DELETION;
 use super::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
-use super::{Entry, blobs, deleted, keys, links, manifests, repositories, tags};
+use super::{Entry, blobs, deleted, deleted_parts, keys, links, manifests, repositories, tags};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
 use roadstead_protocol::command::{Outcome, Refusal, Reply, RetentionSettings};
 use roadstead_types::digest::Digest;
@@ -49,6 +49,11 @@ pub fn attached_tags(
         }
     }
     Ok(found)
+}
+
+/// The manifest to which a tag such as `sha256-<hex>.sig` attaches something.
+pub fn subject_of(tag: &Tag) -> Option<Digest> {
+    tag.as_str().split('.').next()?.replacen('-', ":", 1).parse().ok()
 }
 
 /// All tags that the deletion of an image deletes, at most a little more than `limit`: its own, and those of attachments.
@@ -147,18 +152,23 @@ pub fn delete(
     delete: &DeleteImages,
 ) -> Result<Reply, RecordsError> {
     let at_once = RetentionSettings { undo: 0, grace: 0, ..entry.policy.clone() };
-    let entry = Entry { policy: if delete.now { &at_once } else { entry.policy }, ..*entry };
+    let (usual, entry) = (entry, Entry { policy: if delete.now { &at_once } else { entry.policy }, ..*entry });
     let name = &delete.repository;
+    let shared = match &delete.digest {
+        Some(digest) if delete.now => deleted_parts::shared_with_deleted(transaction, name, digest)?,
+        _ => BTreeSet::new(),
+    };
     let mut changed = Changed { position: entry.position, ..Changed::default() };
     if let Some(digest) = &delete.digest {
-        if let Err(refusal) = delete_image(transaction, &entry, name, digest, &mut changed)? {
+        let entry_for = |part: &Digest| if shared.contains(part) { *usual } else { entry };
+        if let Err(refusal) = delete_image(transaction, entry_for, name, digest, &mut changed)? {
             return Ok(Err(refusal));
         }
     } else {
         delete_repository(transaction, &entry, name, &mut changed)?;
     }
     if delete.now {
-        forget_deleted(transaction, &entry, name, delete.digest.as_ref(), &mut changed)?;
+        forget_deleted(transaction, &entry, delete, &shared, &mut changed)?;
     }
     if transaction.changes_since_savepoint() > 0 {
         return Ok(Ok(Outcome::Changed(changed)));
@@ -167,10 +177,10 @@ pub fn delete(
     Ok(Err(if is_known { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown }))
 }
 
-/// Deletes one image, if the repository has it.
-fn delete_image(
+/// Deletes one image, if the repository has it. `entry_for` gives the policy for each of its manifests.
+fn delete_image<'e>(
     transaction: &mut Transaction<'_>,
-    entry: &Entry<'_>,
+    entry_for: impl Fn(&Digest) -> Entry<'e>,
     name: &RepositoryName,
     digest: &Digest,
     changed: &mut Changed,
@@ -187,6 +197,7 @@ fn delete_image(
         if !std::mem::take(&mut is_first) && manifests::is_in_use(transaction, name, &next, &manifest)? {
             continue;
         }
+        let entry = &entry_for(&next);
         left.extend(attached(transaction, Table::Referrers, name, &next)?);
         for (tag, attached) in attached_tags(transaction, name, &next)? {
             tags::remove(transaction, entry, name, &tag, &attached)?;
@@ -258,21 +269,22 @@ fn deleted_image(
         if all.insert(next) {
             left.extend(deleted.manifest.children);
             left.extend(attached(records, Table::DeletedReferrers, name, &next)?);
+            left.extend(deleted_parts::deleted_tags(records, name, &next)?.into_iter().map(|(_, attached)| attached));
         }
     }
     Ok(all)
 }
 
-/// Releases what deleted manifests of the repository hold, so that they cannot be restored.
+/// Releases what deleted manifests of the repository hold, so that they cannot be restored. Keeps those that are `shared`.
 fn forget_deleted(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    name: &RepositoryName,
-    digest: Option<&Digest>,
+    DeleteImages { repository: name, digest, .. }: &DeleteImages,
+    shared: &BTreeSet<Digest>,
     changed: &mut Changed,
 ) -> Result<(), RecordsError> {
     let all: Vec<Digest> = match digest {
-        Some(digest) => deleted_image(transaction, name, digest)?.into_iter().collect(),
+        Some(digest) => deleted_image(transaction, name, digest)?.difference(shared).copied().collect(),
         None => deleted::digests(transaction, name, MAX_IMAGE_CHANGES)?,
     };
     for digest in &all {

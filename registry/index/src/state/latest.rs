@@ -82,7 +82,7 @@ pub fn add_tag(
         transaction.remove(Table::TagsByPush, &tag_key(name, before.position, tag.as_str().as_bytes()));
     }
     let key = tag_key(name, entry.position, tag.as_str().as_bytes());
-    transaction.put(Table::TagsByPush, &key, Bytes::new());
+    transaction.put_new(Table::TagsByPush, &key, Bytes::new());
     update_repository(transaction, name, entry.position, entry.time)
 }
 
@@ -111,7 +111,7 @@ fn update_repository(
     }
     remove_repository(transaction, name, &repository);
     (repository.push_position, repository.pushed) = (position, Some(time));
-    transaction.put(Table::RepositoriesByPush, &repository_key(position, name), Bytes::new());
+    transaction.put_new(Table::RepositoriesByPush, &repository_key(position, name), Bytes::new());
     transaction.save(Table::Repositories, key, &repository);
     Ok(())
 }

@@ -36,7 +36,7 @@ pub trait Query: Serialize + DeserializeOwned + Send + Sync + 'static {
         false
     }
 
-    /// Whether the query may visit many records. Such a query does not run on the threads that serve connections.
+    /// Whether the query may visit many records. If it does, it leaves the threads that serve connections: see [`super::small_view`].
     fn is_scan(&self) -> bool {
         false
     }

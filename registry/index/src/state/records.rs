@@ -172,6 +172,8 @@ pub struct Transaction<'a> {
     base: &'a dyn Records,
     /// The changes of each table. Keys are shared with `undo`.
     changes: BTreeMap<Table, TableChanges>,
+    /// Records that `base` does not have. If they are removed again, nothing is written.
+    new: Vec<(Table, Arc<[u8]>)>,
     /// The log position of the entry that is being applied.
     position: u64,
     /// The previous entries of `changes`, for each change since the savepoint.
@@ -202,6 +204,7 @@ impl<'a> Transaction<'a> {
         Self {
             base,
             changes: BTreeMap::new(),
+            new: Vec::new(),
             position: 0,
             undo: Vec::new(),
             chain,
@@ -234,6 +237,13 @@ impl<'a> Transaction<'a> {
 
     pub fn put(&mut self, table: Table, key: &[u8], value: Bytes) {
         self.change(table, key, Some(value));
+    }
+
+    /// Puts a record whose key has never existed. If a later entry of the batch removes it, the database gets no tombstone.
+    pub fn put_new(&mut self, table: Table, key: &[u8], value: Bytes) {
+        debug_assert!(matches!(self.base.get(table, key), Ok(None) | Err(_)), "{table:?} has the key {key:?}");
+        self.put(table, key, value);
+        self.new.extend(self.undo.last().map(|(table, key, _)| (*table, Arc::clone(key))));
     }
 
     /// Encodes and puts a record.
@@ -296,9 +306,21 @@ impl<'a> Transaction<'a> {
     }
 
     /// All changes, in the order of their keys.
-    pub fn into_changes(self) -> impl Iterator<Item = Change> {
+    pub fn into_changes(mut self) -> impl Iterator<Item = Change> {
+        for (table, key) in self.new {
+            if let Some(changes) = self.changes.get_mut(&table)
+                && changes.get(&key) == Some(&None)
+            {
+                changes.remove(&key);
+            }
+        }
         let of_table = |(table, changes): (Table, TableChanges)| {
-            changes.into_iter().map(move |(key, value)| ((table, key.to_vec()), value))
+            changes.into_iter().map(move |(key, value)| {
+                // The store puts the byte of the table in front.
+                let mut owned = Vec::with_capacity(key.len() + 1);
+                owned.extend_from_slice(&key);
+                ((table, owned), value)
+            })
         };
         self.changes.into_iter().flat_map(of_table)
     }

@@ -228,18 +228,18 @@ impl StateStore {
         let mut settings = self.0.present.load().settings.clone();
         let mut batch = self.0.database.batch();
         let mut written = Vec::new();
-        for ((table, key), value) in changes {
+        for ((table, mut key), value) in changes {
             match &value {
                 _ if table != Table::Settings => {}
                 Some(value) => drop(settings.insert(key.clone(), value.clone())),
                 None => drop(settings.remove(&key)),
             }
             let keyspace = self.keyspace(table);
-            let key = database_key(table, &key);
+            key.insert(0, table as u8);
             match value {
                 Some(value) => {
-                    written.push(key.clone());
-                    batch.insert(keyspace, key, value);
+                    batch.insert(keyspace, key.as_slice(), value);
+                    written.push(key);
                 }
                 None => batch.remove(keyspace, key),
             }

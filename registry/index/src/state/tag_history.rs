@@ -122,6 +122,54 @@ pub fn newest(
     result.map(|()| changes)
 }
 
+/// The position of the newest change of a tag, without changes that were undone and their undos. The change at `undo` always counts.
+pub fn last_in_force(
+    records: &dyn Records,
+    name: &RepositoryName,
+    tag: &Tag,
+    undo: u64,
+) -> Result<Option<u64>, RecordsError> {
+    let prefix = keys::history(name, tag);
+    let (mut undone_from, mut found) = (u64::MAX, Ok(None));
+    records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |key, value| {
+        let position = position_at(&key[prefix.len()..]);
+        if position >= undone_from {
+            return ControlFlow::Continue(());
+        }
+        let reverted = |change: Change| change.cause?.strip_prefix("undo:")?.parse().ok();
+        match decode(Table::History, value).map(reverted) {
+            Ok(Some(reverted)) if position != undo => {
+                undone_from = reverted;
+                return ControlFlow::Continue(());
+            }
+            decoded => found = decoded.map(|_| Some(position)),
+        }
+        ControlFlow::Break(())
+    })?;
+    found
+}
+
+/// The tags that begin with `start` and whose newest change is a deletion at the position `since` or later, with where they pointed.
+pub fn deleted_since(
+    records: &dyn Records,
+    name: &RepositoryName,
+    start: &str,
+    since: u64,
+) -> Result<Vec<(Tag, Digest)>, RecordsError> {
+    let prefix = keys::repository(name);
+    let (mut from, mut found) = ([prefix.as_slice(), start.as_bytes()].concat(), Vec::new());
+    while let Some(tag) = next_tag(records, &prefix, &from)?.filter(|tag| tag.as_str().starts_with(start)) {
+        from = prefix_end(&keys::history(name, &tag));
+        if let Some(TagChange { position, digest: None, before: Some(before), .. }) =
+            list(records, name, &tag, 1)?.pop()
+            && position >= since
+        {
+            found.push((tag, before));
+        }
+    }
+    Ok(found)
+}
+
 fn position_at(key: &[u8]) -> u64 {
     key.try_into().map_or(0, u64::from_be_bytes)
 }

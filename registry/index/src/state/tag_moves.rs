@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::records::{Records, RecordsError, Transaction};
-use super::{Entry, deleted, images, manifests, tag_history, tags};
+use super::{Entry, deleted, deleted_parts, images, manifests, tag_history, tags};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES, MoveTags, SkipReason, Skipped, TagMove};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
@@ -16,14 +16,14 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, moves: &MoveT
     }
     let entry = Entry { cause: moves.cause.as_deref(), ..*entry };
     let mut changed = Changed { position: entry.position, ..Changed::default() };
-    let mut moved = BTreeSet::new();
+    let (mut moved, mut mover) = (BTreeSet::new(), TagMover::default());
     for tag_move in &moves.moves {
         let TagMove { repository, tag, to, .. } = tag_move;
         // Undo and events know one change of a tag in each entry.
         let is_first = moved.insert((repository, tag));
         let result = if is_first { check(transaction, tag_move)? } else { Err(SkipReason::ChangedSince) };
         let result = match result {
-            Ok(()) => point(transaction, &entry, repository, tag, to.as_ref())?,
+            Ok(()) => mover.point(transaction, &entry, repository, tag, to.as_ref())?,
             Err(reason) => Err(reason),
         };
         match result {
@@ -43,7 +43,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, moves: &MoveT
             }
         }
     }
-    Ok(Ok(Outcome::Changed(changed)))
+    Ok(mover.finish(transaction, &entry, &mut changed)?.map(|()| Outcome::Changed(changed)))
 }
 
 /// Evaluates the conditions of a move.
@@ -68,31 +68,66 @@ fn last_change(records: &dyn Records, name: &RepositoryName, tag: &Tag) -> Resul
     Ok(tag_history::newest(records, name, tag, 1)?.first().map(|(position, _)| *position))
 }
 
-/// Points a tag at a manifest, which is restored if it was deleted, or deletes the tag. Returns the number of restored manifests.
-pub fn point(
-    transaction: &mut Transaction<'_>,
-    entry: &Entry<'_>,
-    name: &RepositoryName,
-    tag: &Tag,
-    to: Option<&Digest>,
-) -> Result<Result<u64, SkipReason>, RecordsError> {
-    let Some(digest) = to else {
-        let Some(record) = tags::get(transaction, name, tag)? else { return Ok(Err(SkipReason::TagUnknown)) };
-        tags::remove(transaction, entry, name, tag, &record.digest)?;
-        manifests::schedule_untagged_expiry(transaction, entry, name, &record.digest)?;
-        return Ok(Ok(0));
-    };
-    let mut restored = 0;
-    if manifests::get(transaction, name, digest)?.is_none() {
-        match deleted::restorable(transaction, name, digest)? {
-            Err(lost) if lost == *digest => return Ok(Err(SkipReason::ManifestUnknown { digest: lost })),
-            Err(lost) => return Ok(Err(SkipReason::Gone { digest: lost })),
-            Ok(all) => {
-                deleted::restore(transaction, entry, name, &all)?;
-                restored = all.len() as u64;
+/// Moves the tags of one entry.
+#[derive(Debug, Default)]
+pub struct TagMover {
+    /// The tags of signatures that were deleted with the images that the moves have restored.
+    attachments: Vec<(RepositoryName, Tag, Digest)>,
+}
+
+impl TagMover {
+    /// Points a tag at a manifest, which is restored if it was deleted, or deletes the tag. Returns the number of restored manifests.
+    pub fn point(
+        &mut self,
+        transaction: &mut Transaction<'_>,
+        entry: &Entry<'_>,
+        name: &RepositoryName,
+        tag: &Tag,
+        to: Option<&Digest>,
+    ) -> Result<Result<u64, SkipReason>, RecordsError> {
+        let Some(digest) = to else {
+            let Some(record) = tags::get(transaction, name, tag)? else { return Ok(Err(SkipReason::TagUnknown)) };
+            tags::remove(transaction, entry, name, tag, &record.digest)?;
+            manifests::schedule_untagged_expiry(transaction, entry, name, &record.digest)?;
+            return Ok(Ok(0));
+        };
+        let mut restored = 0;
+        if manifests::get(transaction, name, digest)?.is_none() {
+            match deleted::restorable(transaction, name, digest)? {
+                Err(lost) if lost == *digest => return Ok(Err(SkipReason::ManifestUnknown { digest: lost })),
+                Err(lost) => return Ok(Err(SkipReason::Gone { digest: lost })),
+                Ok(all) => {
+                    for manifest in &all {
+                        let tags = deleted_parts::deleted_tags(transaction, name, manifest)?;
+                        self.attachments.extend(tags.into_iter().map(|(tag, digest)| (name.clone(), tag, digest)));
+                    }
+                    deleted::restore(transaction, entry, name, &all)?;
+                    restored = all.len() as u64;
+                }
             }
         }
+        tags::set(transaction, entry, name, tag, digest)?;
+        Ok(Ok(restored))
     }
-    tags::set(transaction, entry, name, tag, digest)?;
-    Ok(Ok(restored))
+
+    /// Restores the tags of attachments. They come last, because the entry may have changed them itself.
+    pub fn finish(
+        mut self,
+        transaction: &mut Transaction<'_>,
+        entry: &Entry<'_>,
+        changed: &mut Changed,
+    ) -> Result<Result<(), Refusal>, RecordsError> {
+        while let Some((name, tag, digest)) = self.attachments.pop() {
+            if last_change(transaction, &name, &tag)? != Some(entry.position)
+                && let Ok(restored) = self.point(transaction, entry, &name, &tag, Some(&digest))?
+            {
+                changed.tags += 1;
+                changed.manifests += restored;
+            }
+            if let Err(refusal) = images::check_size(transaction) {
+                return Ok(Err(refusal));
+            }
+        }
+        Ok(Ok(()))
+    }
 }

@@ -14,6 +14,7 @@ mod managers;
 mod pushing;
 mod quotas;
 mod requests;
+mod restoring;
 mod sessions;
 mod uploads;
 mod uses;

@@ -9,6 +9,7 @@ use super::{Entry, deleted, events, images, manifests, tag_history, tag_moves};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::changes::{Changed, CheckUndo, SkipReason, Skipped, Undo};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
+use roadstead_protocol::feature_level::RESTORE_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -66,7 +67,12 @@ fn restore_tag(
     let skip = |tag, reason| Action::Skip { tag: Some(tag), digest: None, reason };
     // A push of the same image again changes nothing.
     let history = tag_history::newest(records, name, &tag, 2)?;
-    if history.first().is_none_or(|(last, _)| *last != position) {
+    let is_last = history.first().is_some_and(|(last, _)| *last == position);
+    // Only these events have the earlier manifest in all cases.
+    let is_complete = position > clock.events_counted_since && settings::level(records)? >= RESTORE_LEVEL;
+    let is_in_force =
+        is_last || (is_complete && tag_history::last_in_force(records, name, &tag, position)? == Some(position));
+    if !is_in_force {
         return Ok(skip(tag, SkipReason::ChangedSince));
     }
     if before.is_some() || (!is_deleted && position > clock.events_counted_since) {
@@ -114,6 +120,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) 
     let cause = format!("undo:{}", undo.position);
     let entry = Entry { cause: Some(&cause), ..*entry };
     let mut changed = Changed { position: entry.position, ..Changed::default() };
+    let mut mover = tag_moves::TagMover::default();
     for Step { repository, action } in steps {
         let (tag, digest, result) = match action {
             Action::RestoreManifest { digest } => {
@@ -127,7 +134,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) 
                 (None, Some(digest), result)
             }
             Action::PointTag { tag, to } => {
-                let result = tag_moves::point(transaction, &entry, &repository, &tag, to.as_ref())?;
+                let result = mover.point(transaction, &entry, &repository, &tag, to.as_ref())?;
                 changed.tags += u64::from(result.is_ok());
                 (Some(tag), to, result)
             }
@@ -141,7 +148,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) 
             return Ok(Err(refusal));
         }
     }
-    Ok(Ok(Outcome::Changed(changed)))
+    Ok(mover.finish(transaction, &entry, &mut changed)?.map(|()| Outcome::Changed(changed)))
 }
 
 /// Refuses an undo that the caller may not do, before it is submitted.

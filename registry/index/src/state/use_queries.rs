@@ -6,7 +6,7 @@ use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::query::Query;
 use super::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
 use super::uses::{self, ClusterRecord, IMAGE_KEY};
-use super::{keys, manifests, pulls, tags};
+use super::{images, keys, manifests, pulls, repositories, tags};
 use roadstead_protocol::query::Page;
 use roadstead_protocol::uses::{
     ClusterUses, FoundUse, GetUses, ImageUse, ListClusters, ListUsedImages, UsedImage, Uses,
@@ -57,11 +57,24 @@ pub fn is_used_by_clusters(
     Ok(false)
 }
 
-/// The names under which workloads may know a repository, without the host. A mirrored repository begins with the host that it mirrors.
+/// The names under which workloads may know a repository, without the host. A mirrored repository begins with the host that it mirrors,
+/// and `nginx` is short for `library/nginx`.
 fn names_without_host(name: &RepositoryName) -> impl Iterator<Item = RepositoryName> {
     let without = name.as_str().split_once('/').filter(|(first, _)| first.contains('.') || *first == "localhost");
-    let without = without.and_then(|(_, rest)| rest.parse().ok());
-    std::iter::once(name.clone()).chain(without)
+    let without = without.map(|(_, rest)| rest);
+    let short = without.unwrap_or(name.as_str()).strip_prefix("library/").filter(|rest| !rest.contains('/'));
+    std::iter::once(name.clone()).chain(without.into_iter().chain(short).filter_map(|text| text.parse().ok()))
+}
+
+/// Like [`related`], and for a signature under a tag also the image that it signs.
+fn related_by_tags(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Vec<Digest>, RecordsError> {
+    let mut all = related(records, name, digest)?;
+    for subject in tags::tags_of(records, name, digest, MAX_RELATED_MANIFESTS)?.iter().filter_map(images::subject_of) {
+        if all.len() < MAX_RELATED_MANIFESTS {
+            all.append(&mut related(records, name, &subject)?);
+        }
+    }
+    Ok(all.into_iter().collect())
 }
 
 /// Collects the uses of images of a repository.
@@ -112,10 +125,16 @@ impl Query for GetUses {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let found = Uses { pulls_since: pulls::since(records)?, ..Uses::default() };
         let mut collector = UseCollector { records, query: self, found };
-        let (digests, most) = match &self.digest {
-            Some(digest) => (related(records, &self.repository, digest)?.into_iter().collect(), MAX_RELATED_MANIFESTS),
-            None => (manifests::digests(records, &self.repository, MAX_SCANNED_RECORDS)?, MAX_SCANNED_RECORDS),
+        let (digests, most) = if let Some(digest) = &self.digest {
+            (related_by_tags(records, &self.repository, digest)?, MAX_RELATED_MANIFESTS)
+        } else {
+            let mut all = manifests::digests(records, &self.repository, MAX_SCANNED_RECORDS)?;
+            // Workloads go on running an image that was deleted, and it can still be restored for them.
+            all.extend(manifests::digests_in(records, Table::DeletedManifests, &self.repository, MAX_SCANNED_RECORDS)?);
+            (all, MAX_SCANNED_RECORDS)
         };
+        collector.found.is_repository_unknown = !repositories::exists(records, &self.repository)?
+            && manifests::digests_in(records, Table::DeletedManifests, &self.repository, 1)?.is_empty();
         collector.found.more = digests.len() >= most;
         digests.iter().try_for_each(|digest| collector.add_manifest(digest))?;
         Ok(collector.found)

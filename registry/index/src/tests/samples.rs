@@ -46,11 +46,13 @@ use roadstead_types::time::Time;
 
 mod access;
 mod changes;
+mod people;
 mod sessions;
 
 use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
-use sessions::{all_entries, session_commands};
+use people::{all_entries, people_commands};
+use sessions::{session_commands, session_entries};
 
 /// The version of the samples that are written now.
 const SAMPLE_VERSION: &str = "v1";
@@ -298,11 +300,16 @@ fn entries_of_all_released_versions_can_be_read() {
 
 #[test]
 fn every_command_has_a_sample() {
-    let all: Vec<_> =
-        commands().into_iter().chain(access_commands()).chain(change_commands(0)).chain(session_commands(0)).collect();
+    let all: Vec<_> = commands()
+        .into_iter()
+        .chain(access_commands())
+        .chain(change_commands(0))
+        .chain(session_commands(0))
+        .chain(people_commands())
+        .collect();
     let names: std::collections::BTreeSet<_> = all.iter().map(Command::name).collect();
     // Adjust the number when you add a command; `Command::name` must list it, too.
-    assert_eq!(names.len(), 19 + 14 + 7 + 3, "{names:?}");
+    assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2, "{names:?}");
     assert!(all.iter().any(|command| matches!(command, Command::OnBehalf(_))));
 }
 
@@ -331,7 +338,8 @@ fn archived_segments_of_all_released_versions_can_be_read() {
         ("segment-audit", audit_entries()),
         ("segment-scale", scale_entries()),
         ("segment-changes", change_entries()),
-        ("segment-sessions", all_entries()),
+        ("segment-sessions", session_entries()),
+        ("segment-people", all_entries()),
     ] {
         let mut builder = SegmentBuilder::new(0, 0);
         for (_, entry) in &entries {

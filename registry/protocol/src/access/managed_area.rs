@@ -78,6 +78,11 @@ impl ManagedArea {
             && !self.denied.iter().any(|denied| denied.overlaps(pattern))
     }
 
+    /// Whether a pattern can match a repository of this area.
+    pub fn overlaps(&self, pattern: &Pattern) -> bool {
+        self.allowed.iter().any(|allowed| allowed.overlaps(pattern))
+    }
+
     /// Whether a policy is about nothing but this area. A policy about no repository belongs to nobody.
     pub fn contains_policy(&self, policy: &Policy) -> bool {
         let rules = policy.rules.iter().flat_map(|rule| &rule.repositories);

@@ -24,8 +24,8 @@ use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 pub use session::{
-    GetSession, ListSessions, PERSON_RETENTION_MS, PutSession, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity,
-    SessionView, has_own_record,
+    GetSession, ListPeople, ListSessions, PERSON_RETENTION_MS, PersonView, PutSession, SESSION_IDLE_MS,
+    SESSION_LIFETIME_MS, SessionIdentity, SessionView, has_own_record,
 };
 
 /// A command with its caller. It is applied only if the caller has the permission at that point of the log.
@@ -111,33 +111,14 @@ pub enum AccessChange {
     DeleteSession {
         id: String,
     },
-}
-
-impl AccessChange {
-    /// The name in logs and metrics.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::PutAccount(_) => "put_account",
-            Self::DeleteAccount { .. } => "delete_account",
-            Self::SetPassword { .. } => "set_password",
-            Self::PutToken(_) => "put_token",
-            Self::DeleteToken { .. } => "delete_token",
-            Self::NoteUse { .. } => "note_use",
-            Self::ChangeGroup { .. } => "change_group",
-            Self::EditPolicy(edit) if edit.after.is_none() => "delete_policy",
-            Self::PutPolicy { .. } | Self::EditPolicy(_) => "put_policy",
-            Self::DeletePolicy { .. } => "delete_policy",
-            Self::PutQuota { .. } => "put_quota",
-            Self::DeleteQuota { .. } => "delete_quota",
-            Self::PutIssuer { .. } => "put_issuer",
-            Self::DeleteIssuer { .. } => "delete_issuer",
-            Self::PutKey { .. } => "put_key",
-            Self::OfferFirst { .. } => "offer_first",
-            Self::TakeFirst { .. } => "take_first",
-            Self::PutSession(_) => "put_session",
-            Self::DeleteSession { .. } => "delete_session",
-        }
-    }
+    /// Suspends the tokens of a person from an issuer until the next login.
+    SuspendPerson {
+        subject: String,
+    },
+    /// Deletes the record of a person from an issuer, with all tokens and sessions.
+    DeletePerson {
+        subject: String,
+    },
 }
 
 /// The kind of an account.

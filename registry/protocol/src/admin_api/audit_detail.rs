@@ -42,7 +42,9 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
         | AccessChange::PutKey { .. }
         | AccessChange::TakeFirst { .. }
         | AccessChange::PutSession(_)
-        | AccessChange::DeleteSession { .. } => Vec::new(),
+        | AccessChange::DeleteSession { .. }
+        | AccessChange::SuspendPerson { .. }
+        | AccessChange::DeletePerson { .. } => Vec::new(),
     };
     (!details.is_empty()).then(|| details.join("; "))
 }

@@ -88,6 +88,9 @@ pub struct ImageBody {
     pub who: Option<String>,
     /// At most 100.
     pub tags: Vec<String>,
+    /// The annotations of the manifest or the image index.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
     /// The images of an image index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<PlatformBody>,

@@ -29,7 +29,7 @@ pub struct TagMoveBody {
     pub tag: String,
     /// The image to point at, such as `build/app:1.4` or `build/app@sha256:…`. If it is in another repository, the tag's repository gets it
     /// first. Absent: the tag is deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub to: Option<String>,
     /// Point the tag at the image that it had before its last change, instead of `to`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -40,6 +40,11 @@ pub struct TagMoveBody {
     /// The log position after which the tag must not have been pushed, moved or deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unchanged_since: Option<u64>,
+}
+
+/// Refuses `null`: a script that has found no image must not delete the tag.
+fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(deserializer).map(Some)
 }
 
 /// What a request changed.

@@ -154,6 +154,12 @@ pub async fn delete(context: ApiContext<'_>, kind: AccountKind, name: &str) -> A
 /// Sets the password of a user.
 #[utoipa::path(put, path = "/api/v1/users/{name}/password", request_body = NewPassword, responses((status = 204, description = "The password is changed; the old one is rejected from now on")))]
 pub async fn set_password(context: ApiContext<'_>, name: &str, new: NewPassword) -> ApiResult {
+    // An open browser is not enough to take over its account, not even that of an administrator.
+    if context.caller().is_some_and(|caller| caller.session.is_some() && caller.subject == Some(format!("user:{name}")))
+    {
+        let text = "permission denied: changing your own password needs the present one; change it on the page of your account";
+        return Err(ApiError::new(StatusCode::FORBIDDEN, crate::api_error::Code::Denied, text));
+    }
     let credentials = context.index.query(GetCredentials { account: name.to_owned() }).await?;
     let stored = credentials.and_then(|credentials| credentials.password);
     let password = Some(hash(context, new.password, stored).await?);

@@ -6,17 +6,40 @@ use serde_json::json;
 use super::operation::{AuditOrder, AuditQuery};
 use super::{ApiContext, ApiResult, json as reply};
 use crate::api_error::ApiError;
-use roadstead_protocol::access::messages::{AccountKind, GetAccount, ListAudit, ListLatestAudit};
+use roadstead_protocol::access::managed_area::ManagedArea;
+use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::admin_api::AuditRecord;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
-async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
+pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
     if who.contains(':') || matches!(who.as_str(), "anonymous" | "machine") {
         return Ok(who);
     }
     let account = context.index.query(GetAccount { name: who.clone() }).await?;
     Ok(format!("{}:{who}", account.map_or(AccountKind::User, |account| account.kind).as_str()))
+}
+
+/// Whether a change of access is about nothing but the repositories of a manager, as far as the record and the present robots tell.
+async fn is_managed(context: ApiContext<'_>, area: &ManagedArea, change: &AccessChange) -> Result<bool, ApiError> {
+    let robot = match change {
+        AccessChange::PutPolicy { policy, .. } => return Ok(area.contains_policy(policy)),
+        AccessChange::EditPolicy(edit) => {
+            return Ok(edit.before.iter().chain(&edit.after).all(|policy| area.contains_policy(policy)));
+        }
+        AccessChange::PutAccount(put)
+            if put.grants.iter().flatten().all(|grant| area.contains(&grant.repositories)) =>
+        {
+            &put.name
+        }
+        AccessChange::PutToken(put) if put.limits.iter().flatten().all(|limit| area.overlaps(&limit.repositories)) => {
+            &put.account
+        }
+        AccessChange::DeleteToken { account, .. } => account,
+        _ => return Ok(false),
+    };
+    let account = context.index.query(GetAccount { name: robot.clone() }).await?;
+    Ok(account.is_some_and(|account| context.shows_account(&account)))
 }
 
 /// Lists audit records.
@@ -33,10 +56,14 @@ pub async fn list(context: ApiContext<'_>, query: AuditQuery) -> ApiResult {
             context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
         }
     };
-    let shown = page.items.into_iter().filter_map(|audited| match context.area {
-        Some(_) => audited.restricted_to(|name| context.shows(&Pattern::exactly(name))),
-        None => Some(audited),
-    });
-    let records: Vec<_> = shown.map(AuditRecord::from).collect();
+    let mut records = Vec::new();
+    for audited in page.items {
+        let shown = match (context.area, audited.change.as_deref()) {
+            (None, _) => Some(audited),
+            (Some(area), Some(change)) => is_managed(context, area, change).await?.then_some(audited),
+            (Some(area), None) => audited.restricted_to(|name| area.contains(&Pattern::exactly(name))),
+        };
+        records.extend(shown.map(AuditRecord::from));
+    }
     reply(StatusCode::OK, &json!({ "records": records, "next": page.next }))
 }

@@ -101,6 +101,7 @@ impl ApiContext<'_> {
             pushed: roadstead_types::time::rfc3339(time),
             who: who.filter(|_| !self.hides_names()),
             tags: tags.iter().map(ToString::to_string).collect(),
+            annotations: found.annotations,
             images: platforms
                 .into_iter()
                 .map(|image| PlatformBody {

@@ -10,7 +10,7 @@ use super::image_operation::EventQuery;
 use super::{ApiContext, ApiResult, json as reply};
 use crate::api_error::{ApiError, Code};
 use roadstead_protocol::admin_api::images::EventBody;
-use roadstead_protocol::changes::{EventCursor, EventOrder, EventPage, GetLatestEvent, ListEvents};
+use roadstead_protocol::changes::{EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent, ListEvents};
 
 /// How often a waiting request looks for new events.
 const EVENT_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,13 +34,26 @@ impl ApiContext<'_> {
                 Ok(Events { items: items.into_iter().map(EventBody::from).collect(), next, more })
             }
             EventPage::Gone { oldest, latest } => {
-                let text = format!(
-                    "events after this one are no longer stored, or the registry was restored; read the tags again and go on after \
-                     {latest}, or after {oldest} for all stored events"
-                );
-                let detail = json!({ "oldest": oldest, "latest": latest });
-                Err(ApiError::new(StatusCode::GONE, Code::Unsupported, text).detail(detail))
+                Err(gone("events after this one are no longer stored, or the registry was restored", oldest, latest))
             }
+        }
+    }
+
+    /// Returns the cursor of the newest event, and refuses a query that goes on after an event that never was. A client of a registry that
+    /// was created again has such a cursor, and would miss all events up to it.
+    pub async fn check_cursor(&self, query: &EventQuery) -> Result<EventCursor, ApiError> {
+        let known = self.index.query_allow_stale(GetLatestEvent).await?.answer;
+        let EventOrder::After(after) = query.order else { return Ok(known) };
+        // The highest number means "after this position", which need not have events.
+        if after <= known || after.epoch != known.epoch || after.number == u32::MAX {
+            return Ok(known);
+        }
+        // The node that answered may be behind. Without a quorum this cannot be decided, and the client goes on.
+        match self.index.query(GetEventRange).await {
+            Ok((oldest, latest)) if after > latest => {
+                Err(gone("this event is later than the newest one, so it is from another registry", oldest, latest))
+            }
+            _ => Ok(known),
         }
     }
 
@@ -63,12 +76,18 @@ impl ApiContext<'_> {
     }
 }
 
+fn gone(cause: &str, oldest: EventCursor, latest: EventCursor) -> ApiError {
+    let text =
+        format!("{cause}; read the tags again and go on after {latest}, or after {oldest} for all stored events");
+    ApiError::new(StatusCode::GONE, Code::Unsupported, text).detail(json!({ "oldest": oldest, "latest": latest }))
+}
+
 /// Lists changes of tags and manifests in the repositories that the caller can pull. With `Accept: text/event-stream`, the response is a
 /// stream of events that goes on.
 #[utoipa::path(get, path = "/api/v1/events", params(("after" = Option<String>, Query, description = "Events after this one, the oldest first"), ("before" = Option<String>, Query, description = "Events before this one, the newest first, which is the default"), ("repository" = Option<String>, Query, description = "A pattern of repository names, such as `team/**`. May be repeated"), ("wait" = Option<u64>, Query, description = "With `after`: wait up to so many seconds for an event, at most 60"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Events, in `next` the event with which the next page continues, and in `latest` the newest event of all, with which new events can be followed"), (status = 410, description = "Events were removed; `oldest` and `latest` say where to begin again")))]
 pub async fn list(context: ApiContext<'_>, query: &EventQuery) -> ApiResult {
     // Read first, so that no event is missed between this list and one after it.
-    let latest = context.index.query_allow_stale(GetLatestEvent).await?.answer;
+    let latest = context.check_cursor(query).await?;
     let page = context.wait_for_events(query).await?;
     let latest = match query.order {
         EventOrder::After(_) => page.next.map_or(latest, |next| next.max(latest)),

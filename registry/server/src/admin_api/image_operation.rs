@@ -122,8 +122,18 @@ impl ImageOperation {
         })
     }
 
+    /// Strict, because a misspelled `tag` would delete the whole repository, and a misread `now` for good.
     fn delete(query: &str) -> Result<Self, ActionError> {
-        let now = parameter(query, "now").is_some_and(|now| now != "false");
+        let mut allowed = vec!["repository", "tag", "digest", "now"];
+        for (name, _) in form_urlencoded::parse(query.as_bytes()) {
+            let known = allowed.iter().position(|known| *known == name).ok_or(ActionError::DeletionParameter)?;
+            allowed.swap_remove(known);
+        }
+        let now = match parameter(query, "now").map(|now| now.to_ascii_lowercase()).as_deref() {
+            None | Some("false" | "0") => false,
+            Some("true" | "1") => true,
+            Some(_) => return Err(ActionError::Now),
+        };
         Ok(Self::Delete { image: image(query)?, now })
     }
 

@@ -1,5 +1,6 @@
 //! API operations that move tags, delete images, and undo such changes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::StatusCode;
@@ -13,9 +14,9 @@ use crate::request_context::denied;
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::admin_api::images::{
-    Changes, DeletedManifestBody, PastTag, TagChangeBody, TagMoveBody, TagMoves, UndoBody,
+    Changes, DeletedManifestBody, EventBody, PastTag, TagChangeBody, TagMoveBody, TagMoves, UndoBody,
 };
-use roadstead_protocol::browse::{MIN_DIGEST_CHARS, SearchImages, SearchText};
+use roadstead_protocol::browse::{SearchImages, SearchText, shortened_digest};
 use roadstead_protocol::changes::{
     Changed, CheckUndo, DeleteImages, EventCursor, EventOrder, ListDeleted, ListTagsAt, MAX_TAG_MOVES, Moment,
     MountManifest, MoveTags, SkipReason, Skipped, TagMove, Undo,
@@ -85,16 +86,45 @@ impl ApiContext<'_> {
         if current.as_ref().is_ok_and(|current| Some(*current) != digest) {
             self.precheck(Verb::Overwrite, &repository).await?;
         }
-        let Some(condition) = &tag_move.condition else { return Ok(()) };
-        let is_met = match condition {
-            Condition::Matches(wanted) => current.is_ok_and(|digest| wanted.contains(&digest)),
-            _ => current.is_err(),
+        let is_met = match &tag_move.condition {
+            None => true,
+            Some(Condition::Matches(wanted)) => current.is_ok_and(|digest| wanted.contains(&digest)),
+            Some(_) => current.is_err(),
         };
-        if is_met {
-            return Ok(());
-        }
-        let skipped = Box::new(Skipped { repository, tag, digest, reason: SkipReason::ConditionFailed });
-        Err(Refusal::ChangeFailed { skipped }.into())
+        let reason = match tag_move.unchanged_since {
+            _ if !is_met => SkipReason::ConditionFailed,
+            Some(position) if self.has_changed_since(tag_move, position).await => SkipReason::ChangedSince,
+            _ => return Ok(()),
+        };
+        Err(Refusal::ChangeFailed { skipped: Box::new(Skipped { repository, tag, digest, reason }) }.into())
+    }
+
+    async fn has_changed_since(&self, tag_move: &TagMove, position: u64) -> bool {
+        let query = TagHistory { repository: tag_move.repository.clone(), tag: tag_move.tag.clone(), limit: 1 };
+        let newest = self.query(query).await.ok().and_then(Lookup::into_option).unwrap_or_default().pop();
+        newest.is_some_and(|change| change.position > position)
+    }
+
+    /// The first events of the entry at a position that the caller can see, at most `limit`.
+    async fn events_at(&self, position: u64, limit: usize) -> Result<Vec<EventBody>, ApiError> {
+        let before =
+            EventCursor { epoch: self.index.cluster().epoch, position: position.saturating_sub(1), number: u32::MAX };
+        let query = EventQuery { order: EventOrder::After(before), repositories: Vec::new(), limit, wait_seconds: 0 };
+        let mut events = self.events(&query).await?.items;
+        events.retain(|event| event.position == position);
+        Ok(events)
+    }
+
+    /// Refuses an undo that would delete a new tag, if the configuration disables deletions.
+    async fn check_deletion_by(&self, undo: &Undo) -> Result<(), ApiError> {
+        let Err(disabled) = self.check_deletion() else { return Ok(()) };
+        let events = self.events_at(undo.position, usize::MAX).await?;
+        let is_new_tag = |event: &EventBody| {
+            let is_undone = undo.repository.as_ref().is_none_or(|only| only.as_str() == event.repository);
+            is_undone && event.kind == "tag.set" && event.before.is_none()
+        };
+        // Without events, the node that answered is behind and cannot tell.
+        if events.is_empty() || events.iter().any(is_new_tag) { Err(disabled) } else { Ok(()) }
     }
 
     /// The image that a move names. A digest alone is one of the tag's repository, and its first characters are enough, as events and
@@ -102,13 +132,10 @@ impl ApiContext<'_> {
     async fn named_image(&self, repository: &RepositoryName, text: &str) -> Result<ImageName, ApiError> {
         let invalid = |error: &dyn std::fmt::Display| bad(format!("{text:?}: {error}"));
         let (name, digest) = text.rsplit_once('@').map_or((None, text), |(name, digest)| (Some(name), digest));
-        let is_part = |digits: &&str| {
-            (MIN_DIGEST_CHARS..64).contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        if let Some(digits) = digest.strip_prefix("sha256:").filter(is_part) {
+        if let Some(digits) = shortened_digest(digest) {
             let named: Option<ImageName> = name.map(str::parse).transpose().map_err(|error| invalid(&error))?;
             let repository = named.map_or_else(|| repository.clone(), |named| named.repository);
-            let digest = self.find_digest(&repository, digits).await?;
+            let digest = self.find_digest(&repository, &digits).await?;
             return Ok(ImageName { repository, tag: None, digest: Some(digest) });
         }
         match text.parse() {
@@ -122,7 +149,7 @@ impl ApiContext<'_> {
         let wanted = SearchText {
             repository: Some(repository.to_string()),
             tag: None,
-            digest: Some(digits.to_ascii_lowercase()),
+            digest: Some(digits.to_owned()),
             is_reference: true,
         };
         let mut last = None;
@@ -143,11 +170,7 @@ impl ApiContext<'_> {
 
     /// Says why somebody who sees only a part of an entry cannot undo all of it.
     async fn hidden_changes(&self, position: u64) -> Option<ApiError> {
-        let before =
-            EventCursor { epoch: self.index.cluster().epoch, position: position.checked_sub(1)?, number: u32::MAX };
-        let order = EventOrder::After(before);
-        let query = EventQuery { order, repositories: Vec::new(), limit: 1, wait_seconds: 0 };
-        let seen = self.events(&query).await.ok()?.items.pop().filter(|event| event.position == position)?;
+        let seen = self.events_at(position, 1).await.ok()?.pop()?;
         let text = format!(
             "position {position} also changed repositories that you cannot see; to undo only your part, name the repository: {}",
             seen.repository
@@ -160,7 +183,9 @@ impl ApiContext<'_> {
         let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: usize::MAX };
         let changes = self.query(query).await?.into_option().unwrap_or_default();
         let current = changes.first().and_then(|change| change.digest);
-        let previous = changes.iter().filter_map(|change| change.digest).find(|digest| Some(*digest) != current);
+        // The change that set the earlier image may have expired. The one after it still names that image.
+        let images = changes.iter().flat_map(|change| [change.digest, change.before]);
+        let previous = images.flatten().find(|digest| Some(*digest) != current);
         let previous =
             previous.ok_or_else(|| missing(format!("the history of {repository}:{tag} has no earlier image")))?;
         Ok((previous, current))
@@ -180,7 +205,10 @@ async fn parse_move(
         None => None,
         Some("none") => Some(Condition::Absent),
         Some(digest) => {
-            let digest = digest.parse().map_err(|error| bad(format!("{digest:?}: {error}; or write none")))?;
+            let digest = match shortened_digest(digest) {
+                Some(digits) => context.find_digest(&repository, &digits).await?,
+                None => digest.parse().map_err(|error| bad(format!("{digest:?}: {error}; or write none")))?,
+            };
             Some(Condition::Matches(vec![digest]))
         }
     };
@@ -213,14 +241,15 @@ pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
     if bodies.is_empty() || bodies.len() > MAX_TAG_MOVES {
         return Err(bad(format!("a request has 1 to {MAX_TAG_MOVES} moves")));
     }
-    let is_invalid =
-        |name: &String| name.chars().count() > MAX_RELEASE_NAME_CHARS || name.chars().any(char::is_control);
+    let is_invalid = |name: &String| {
+        !(1..=MAX_RELEASE_NAME_CHARS).contains(&name.chars().count()) || name.chars().any(char::is_control)
+    };
     if release.as_ref().is_some_and(is_invalid) {
         return Err(bad(format!(
-            "the name of a release has at most {MAX_RELEASE_NAME_CHARS} characters, and no line breaks"
+            "the name of a release has 1 to {MAX_RELEASE_NAME_CHARS} characters, and no line breaks"
         )));
     }
-    let (mut moves, mut mounts) = (Vec::new(), Vec::new());
+    let (mut moves, mut mounts, mut tags) = (Vec::new(), Vec::new(), BTreeSet::new());
     for body in &bodies {
         let (tag_move, mount) = parse_move(&context, body).await?;
         let verb = if tag_move.to.is_some() { Verb::Push } else { Verb::Delete };
@@ -228,6 +257,9 @@ pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
             context.check_deletion()?;
         }
         context.precheck(verb, &tag_move.repository).await?;
+        if !tags.insert((tag_move.repository.clone(), tag_move.tag.clone())) && !partial {
+            return Err(bad(format!("{} is named twice; a tag can move only once in a request", body.tag)));
+        }
         moves.push(tag_move);
         mounts.extend(mount);
     }
@@ -266,6 +298,7 @@ pub async fn undo(context: ApiContext<'_>, body: UndoBody) -> ApiResult {
             return Err(Refusal::NothingToUndo { position: undo.position }.into());
         }
     }
+    context.check_deletion_by(&undo).await?;
     let mut changes = Changes::default();
     changes.add(context.submit_change(Command::Undo(undo)).await?);
     reply(StatusCode::OK, &changes)
@@ -329,7 +362,7 @@ pub async fn tag_history(context: ApiContext<'_>, repository: &RepositoryName, t
 }
 
 /// Lists the tags of a repository with their images, or with `at` as they were at a moment.
-#[utoipa::path(get, path = "/api/v1/tags", params(("repository" = String, Query), ("at" = Option<String>, Query, description = "A position of the log, or a time. The tags then have only their digests"), ("q" = Option<String>, Query, description = "Without `at`: only tags that contain this text"), ("last" = Option<String>, Query, description = "Only tags after this one"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Tags sorted by name, and in `next` the one after which the next page starts")))]
+#[utoipa::path(get, path = "/api/v1/tags", params(("repository" = String, Query), ("at" = Option<String>, Query, description = "A position of the log, or a time. The tags then have only their digests"), ("q" = Option<String>, Query, description = "Without `at`: only tags that contain this text"), ("sort" = Option<String>, Query, description = "Without `at`: `name`, which is the default, or `pushed` for the latest push first"), ("last" = Option<String>, Query, description = "Only tags after this one"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Tags sorted by name, and in `next` the one after which the next page starts")))]
 pub async fn list_tags_at(
     context: ApiContext<'_>,
     repository: RepositoryName,

@@ -16,6 +16,7 @@ pub mod images;
 pub mod issuers;
 mod openapi;
 pub mod operation;
+pub mod people;
 pub mod policies;
 pub mod quotas;
 pub mod sessions;
@@ -95,7 +96,21 @@ impl<'d> ApiContext<'d> {
     }
 
     async fn change(&self, change: AccessChange) -> Result<Outcome, ApiError> {
-        Ok(self.submit(Command::Access(Box::new(change))).await?)
+        match self.submit(Command::Access(Box::new(change))).await {
+            Ok(outcome) => Ok(outcome),
+            Err(error) => Err(self.change_error(error).await),
+        }
+    }
+
+    /// The response to a change of access that failed.
+    async fn change_error(&self, error: IndexError) -> ApiError {
+        if let IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. } = error
+            && let Ok(Some(area)) = self.managed_area().await
+            && !area.is_empty()
+        {
+            return outside_of(&area);
+        }
+        error.into()
     }
 
     /// Queries a repository. The index denies the query if the caller lacks the permission.
@@ -212,6 +227,23 @@ const OWNER_REQUIRED: &str = "permission denied: this needs the owner of the acc
 const PASSWORD_LOGIN_REQUIRED: &str =
     "permission denied: this needs the password of the account, not a token, or a registry administrator";
 
+/// The most patterns that a refusal names.
+const MAX_NAMED_PATTERNS: usize = 5;
+
+/// The refusal for a manager whose change is about more than the managed repositories.
+fn outside_of(area: &ManagedArea) -> ApiError {
+    let mut patterns: Vec<&str> = area.patterns().take(MAX_NAMED_PATTERNS + 1).collect();
+    if let Some(last) = patterns.get_mut(MAX_NAMED_PATTERNS) {
+        *last = "…";
+    }
+    let text = format!(
+        "permission denied: you manage only {}; a policy or robot that is about other repositories, or a robot in a group, needs a \
+         registry administrator",
+        patterns.join(", ")
+    );
+    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
+}
+
 fn has_logged_in_by_password(session: &RequestContext) -> bool {
     session.caller.session.is_none()
         && matches!(session.caller.proof, None | Some(AccountCredentials { by: Proven::Password(_), .. }))
@@ -277,6 +309,8 @@ async fn perform(context: ApiContext<'_>, operation: &Operation, body: &Bytes) -
         }
         Operation::ListSessions { subject } => sessions::list(context, subject.as_deref()).await,
         Operation::DeleteSession { id } => sessions::delete(context, id).await,
+        Operation::ListPeople { last, limit } => people::list(context, last.clone(), *limit).await,
+        Operation::DeletePerson { subject } => people::delete(context, subject).await,
         Operation::Status => status::get(context).await,
         Operation::Images(operation) => perform_on_images(context, operation, body).await,
     }

@@ -49,6 +49,8 @@ pub enum Operation {
     Audit(AuditQuery),
     ListSessions { subject: Option<String> },
     DeleteSession { id: String },
+    ListPeople { last: Option<String>, limit: usize },
+    DeletePerson { subject: String },
     Status,
     Explain { subject: Option<String>, groups: BTreeSet<String>, verb: Verb, repository: RepositoryName },
     Images(ImageOperation),
@@ -148,6 +150,11 @@ impl Operation {
                 Method::DELETE => Ok(Self::DeleteSession { id: (*id).to_owned() }),
                 _ => Err(ActionError::Method { allow: "DELETE" }),
             },
+            ["people"] => get().and_then(|()| page(query)).map(|(last, limit)| Self::ListPeople { last, limit }),
+            ["people", subject] => match *method {
+                Method::DELETE => Ok(Self::DeletePerson { subject: (*subject).to_owned() }),
+                _ => Err(ActionError::Method { allow: "DELETE" }),
+            },
             ["status"] => get().map(|()| Self::Status),
             ["explain"] => get().and_then(|()| explain(query.unwrap_or_default())),
             path => match ImageOperation::parse(method, path, query.unwrap_or_default()) {
@@ -194,6 +201,8 @@ impl Operation {
             | Self::DeleteQuota { .. }
             | Self::Audit(_)
             | Self::Status
+            | Self::ListPeople { .. }
+            | Self::DeletePerson { .. }
             | Self::Explain { .. } => Permission::Administrator,
         }
     }
@@ -239,6 +248,7 @@ impl Operation {
             | Self::PutIssuer { name }
             | Self::DeleteIssuer { name }
             | Self::PutQuota { name }
+            | Self::DeletePerson { subject: name }
             | Self::DeleteQuota { name } => Some(name),
             Self::Images(operation) => operation.subject(),
             Self::Describe
@@ -256,6 +266,7 @@ impl Operation {
             | Self::Status
             | Self::ListSessions { .. }
             | Self::DeleteSession { .. }
+            | Self::ListPeople { .. }
             | Self::Explain { .. } => None,
         }
     }
@@ -294,26 +305,30 @@ impl Operation {
             Self::Status => "api_status",
             Self::ListSessions { .. } => "api_list_sessions",
             Self::DeleteSession { .. } => "api_delete_session",
+            Self::ListPeople { .. } => "api_list_people",
+            Self::DeletePerson { .. } => "api_delete_person",
             Self::Explain { .. } => "api_explain",
             Self::Images(operation) => operation.name(),
         }
     }
 }
 
+/// After which name a page of a list starts, and its size.
+fn page(query: Option<&str>) -> Result<(Option<String>, usize), ActionError> {
+    let parameters: Vec<_> = form_urlencoded::parse(query.unwrap_or_default().as_bytes()).collect();
+    let find = |name: &str| parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value);
+    let limit = match find("n") {
+        None => MAX_API_PAGE_ITEMS,
+        Some(n) => n.parse::<usize>().map_err(|_| ActionError::PageSize)?.clamp(1, MAX_API_PAGE_ITEMS),
+    };
+    Ok((find("last").map(|last| last.clone().into_owned()), limit))
+}
+
 fn account(kind: AccountKind, method: &Method, rest: &[&str], query: Option<&str>) -> Result<Operation, ActionError> {
     let owned = |text: &str| text.to_owned();
     match rest {
         [] => match *method {
-            Method::GET => {
-                let parameters: Vec<_> = form_urlencoded::parse(query.unwrap_or_default().as_bytes()).collect();
-                let find = |name: &str| parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value);
-                let limit = match find("n") {
-                    None => MAX_API_PAGE_ITEMS,
-                    Some(n) => n.parse::<usize>().map_err(|_| ActionError::PageSize)?.clamp(1, MAX_API_PAGE_ITEMS),
-                };
-                let last = find("last").map(|last| last.clone().into_owned());
-                Ok(Operation::ListAccounts { kind, last, limit })
-            }
+            Method::GET => page(query).map(|(last, limit)| Operation::ListAccounts { kind, last, limit }),
             Method::POST => Ok(Operation::CreateAccount { kind }),
             _ => Err(ActionError::Method { allow: "GET, POST" }),
         },

@@ -27,6 +27,8 @@ const ANONYMOUS_PUSH_WARNING: &str = "everyone who can reach this registry can p
                                       access.anonymous=nothing (ROADSTEAD_ACCESS_ANONYMOUS, or spec.access.anonymous \
                                       of the Registry in Kubernetes)";
 
+pub const NO_RULES: &str = "the policy has no rules, so nothing was changed; to end the rules of a policy, delete it";
+
 /// How many accounts of a policy are looked up, one by one, to warn about missing ones. Policies written by hand name
 /// fewer.
 const MAX_ACCOUNT_LOOKUPS: usize = 100;
@@ -59,7 +61,7 @@ pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
 pub fn read_policy(body: &Bytes) -> Result<Policy, ApiError> {
     let document: Value = read(body)?;
     if ["rules", "writeOnce"].into_iter().all(|key| document.get(key).is_none()) {
-        return Err(bad("the policy has no rules, so nothing was changed; to end the rules of a policy, delete it"));
+        return Err(bad(NO_RULES));
     }
     read(body)
 }
@@ -68,9 +70,16 @@ pub fn read_policy(body: &Bytes) -> Result<Policy, ApiError> {
 #[utoipa::path(put, path = "/api/v1/policies/{name}", request_body(content = Object), responses((status = 200, body = NamedPolicy)))]
 pub async fn put(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult {
     check_name("policy", name)?;
+    let warnings = check(context, &policy).await?;
+    context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
+    reply(StatusCode::OK, &NamedPolicy { name: name.to_owned(), policy, warnings })
+}
+
+/// Refuses a policy with names that cannot exist. Returns warnings about likely mistakes.
+async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, ApiError> {
     let issuers = context.index.query(ListIssuers).await?;
     let issuer_groups = assigned_groups(issuers.iter().map(|view| &view.issuer));
-    check_names(&policy, &issuer_groups)?;
+    check_names(policy, &issuer_groups)?;
     let subjects: BTreeSet<_> =
         policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect();
     let warnings: Vec<_> = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind))
@@ -91,24 +100,26 @@ pub async fn put(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResu
         )
         .chain((context.everyone >= AnonymousAccess::Push).then(|| ANONYMOUS_PUSH_WARNING.to_owned()))
         .collect();
-    context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
-    reply(StatusCode::OK, &NamedPolicy { name: name.to_owned(), policy, warnings })
+    Ok(warnings)
 }
 
 /// Changes a policy that was read before, without reverting what another request has changed since.
-pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<(), ApiError> {
-    if let Some(policy) = &edit.after {
-        let issuers = context.index.query(ListIssuers).await?;
-        check_names(policy, &assigned_groups(issuers.iter().map(|view| &view.issuer)))?;
-    }
+/// Returns warnings about likely mistakes.
+pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<String>, ApiError> {
+    check_name("policy", &edit.name)?;
+    let warnings = match &edit.after {
+        Some(policy) => check(context, policy).await?,
+        None => Vec::new(),
+    };
     match context.submit(Command::Access(Box::new(AccessChange::EditPolicy(Box::new(edit))))).await {
         Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
-        submitted => Ok(submitted.map(drop)?),
+        Err(error) => Err(context.change_error(error).await),
+        Ok(_) => Ok(warnings),
     }
 }
 
 pub fn changed_meanwhile() -> ApiError {
-    let text = "nothing was changed, because another request has just changed the policy; open the page again";
+    let text = "nothing was changed, because another request has just changed it; open the page again";
     ApiError::new(StatusCode::CONFLICT, Code::Denied, text)
 }
 
@@ -185,7 +196,7 @@ pub async fn explain(
         subject.filter(|subject| subject.starts_with("group:") || ["everyone", "authenticated"].contains(subject))
     {
         let text = format!(
-            "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups with --group"
+            "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups (--group)"
         );
         return Err(bad(text));
     }

@@ -4,7 +4,8 @@ use http::StatusCode;
 use serde_json::json;
 
 use super::{ApiContext, ApiResult, bad, check_name, done, json as reply, missing};
-use roadstead_protocol::access::messages::{AccessChange, ListQuotas};
+use roadstead_protocol::access::managed_area::ManagedArea;
+use roadstead_protocol::access::messages::{AccessChange, ListQuotas, QuotaView};
 use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
 
 /// The most shares that a response lists for one quota.
@@ -14,8 +15,22 @@ const MAX_LISTED_SHARES: usize = 1000;
 #[utoipa::path(get, path = "/api/v1/quotas", responses((status = 200, description = "All quotas with their usage")))]
 pub async fn list(context: ApiContext<'_>) -> ApiResult {
     let quotas = context.index.query(ListQuotas { shares: MAX_LISTED_SHARES }).await?;
-    let shown = quotas.into_iter().filter(|view| context.shows(&view.quota.repositories.to_pattern()));
+    let shown = quotas.into_iter().filter_map(|view| match context.area {
+        Some(area) => limiting(area, view),
+        None => Some(view),
+    });
     reply(StatusCode::OK, &json!({ "quotas": shown.map(NamedQuota::from).collect::<Vec<_>>() }))
+}
+
+/// A quota if it limits some repositories of a manager, with only the shares that have such repositories.
+fn limiting(area: &ManagedArea, mut view: QuotaView) -> Option<QuotaView> {
+    let pattern = &view.quota.repositories;
+    let is_tree = pattern.as_str().ends_with("**");
+    view.shares.retain(|(share, ..)| {
+        let repositories = if is_tree { format!("{share}/**") } else { share.clone() };
+        repositories.trim_start_matches('/').parse().is_ok_and(|repositories| area.overlaps(&repositories))
+    });
+    area.overlaps(&pattern.to_pattern()).then_some(view)
 }
 
 /// Creates or replaces a quota.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, bad, check_name, done, json as reply};
+use super::{ApiContext, ApiResult, check_name, done, json as reply, missing};
 use crate::api_error::ApiError;
 use roadstead_index::IndexError;
 use roadstead_protocol::admin_api::images::{ClusterReport, ImageUses, ReportedImage, ReportingCluster};
@@ -29,7 +29,12 @@ impl ApiContext<'_> {
         self.check_level(CHANGES_LEVEL).await?;
         let digest = if image.reference().is_some() { Some(self.resolve(image).await?) } else { None };
         let query = GetUses { repository: image.repository.clone(), digest, limit: MAX_LISTED_USES };
-        let mut found = ImageUses::from(self.query(query).await?);
+        let found = self.query(query).await?;
+        // A mistyped name must not look like an image that nothing uses.
+        if found.is_repository_unknown && found.uses.is_empty() {
+            return Err(missing(format!("there is no repository {}", image.repository)));
+        }
+        let mut found = ImageUses::from(found);
         if self.hides_names() {
             for used in &mut found.uses {
                 used.more += std::mem::take(&mut used.workloads).len() as u64;
@@ -54,29 +59,25 @@ pub async fn list_clusters(context: ApiContext<'_>) -> ApiResult {
 }
 
 /// The image in a report. The host of its name does not matter, because nodes can be configured to pull from any host here.
-fn parse_image(text: &str) -> Result<UsedImage, ApiError> {
-    if let Ok(digest) = text.parse() {
-        return Ok(UsedImage::Digest(digest));
-    }
-    let invalid = || bad(format!("{text:?} is not an image; write it as docker.io/library/nginx:1.27, or as a digest"));
+/// `None` if the text is no image, such as a placeholder in a workload that cannot start.
+fn parse_image(text: &str) -> Option<UsedImage> {
     // What runs counts, whatever the tag was at that time.
-    if let Some((_, digest)) = text.rsplit_once('@') {
-        return digest.parse().map(UsedImage::Digest).map_err(|_| invalid());
+    if let Ok(digest) = text.rsplit('@').next()?.parse() {
+        return Some(UsedImage::Digest(digest));
     }
     let without_host = match text.split_once('/') {
         Some((host, rest)) if host.contains(['.', ':']) || host == "localhost" => rest,
         _ => text,
     };
-    let image: ImageName = without_host.parse().map_err(|_| invalid())?;
-    let latest = || "latest".parse().map_err(|_| invalid());
-    Ok(UsedImage::Tag { repository: image.repository, tag: image.tag.map_or_else(latest, Ok)? })
+    let image: ImageName = without_host.parse().ok()?;
+    Some(UsedImage::Tag { repository: image.repository, tag: image.tag.or_else(|| "latest".parse().ok())? })
 }
 
-/// Joins the images of a report that mean the same.
-fn parse_report(report: ClusterReport) -> Result<BTreeMap<UsedImage, ImageUse>, ApiError> {
+/// Joins the images of a report that mean the same. Skips invalid ones: one broken workload must not leave all others unprotected.
+fn parse_report(report: ClusterReport) -> BTreeMap<UsedImage, ImageUse> {
     let mut all: BTreeMap<UsedImage, ImageUse> = BTreeMap::new();
     for ReportedImage { image, workloads } in report.images {
-        let image = parse_image(&image)?;
+        let Some(image) = parse_image(&image) else { continue };
         let used = all.entry(image.clone()).or_insert_with(|| ImageUse { image, workloads: Vec::new(), more: 0 });
         for mut workload in workloads {
             if used.workloads.contains(&workload) {
@@ -90,11 +91,11 @@ fn parse_report(report: ClusterReport) -> Result<BTreeMap<UsedImage, ImageUse>, 
             }
         }
     }
-    Ok(all)
+    all
 }
 
 /// The images in the list of a cluster.
-async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap<UsedImage, ImageUse>, ApiError> {
+async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap<UsedImage, ImageUse>, IndexError> {
     let (mut all, mut last) = (BTreeMap::new(), None);
     loop {
         let query = ListUsedImages { cluster: cluster.to_owned(), last, limit: MAX_REPORTED_USES };
@@ -111,7 +112,7 @@ async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap
 #[utoipa::path(put, path = "/api/v1/clusters/{cluster}/uses", request_body = ClusterReport, responses((status = 204, description = "The list is in force")))]
 pub async fn put(context: ApiContext<'_>, cluster: &str, body: ClusterReport) -> ApiResult {
     check_name("cluster", cluster)?;
-    let wanted = parse_report(body)?;
+    let wanted = parse_report(body);
     for attempt in 1.. {
         match replace(&context, cluster, &wanted).await {
             Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
@@ -132,7 +133,7 @@ async fn replace(
 ) -> Result<(), IndexError> {
     let clusters = context.index.query(ListClusters).await?;
     let mut revision = clusters.iter().find(|known| known.cluster == cluster).map_or(0, |known| known.revision);
-    let stored = stored_uses(context, cluster).await.unwrap_or_default();
+    let stored = stored_uses(context, cluster).await?;
     let mut put: Vec<_> = wanted.values().filter(|used| stored.get(&used.image) != Some(used)).cloned().collect();
     let mut remove: Vec<_> = stored.into_keys().filter(|image| !wanted.contains_key(image)).collect();
     loop {
@@ -180,7 +181,10 @@ mod tests {
         ] {
             assert_eq!(parse_image(&text).unwrap(), expected, "{text}");
         }
-        assert!(parse_image("").is_err() && parse_image("a b").is_err());
+        assert_eq!(
+            ["", "a b", "REPLACE_ME", "app:${TAG}", "app@sha256:0"].map(parse_image),
+            [None, None, None, None, None]
+        );
     }
 
     #[test]
@@ -188,7 +192,7 @@ mod tests {
         let reported = |image: &str, workload: String| ReportedImage { image: image.into(), workloads: vec![workload] };
         let images = (0..12).map(|number| reported(["docker.io/a:1", "a:1"][number % 2], format!("n/Pod/{number}")));
         let all = parse_report(ClusterReport { images: images.chain([reported("a:1", "n/Pod/0".into())]).collect() });
-        let all: Vec<_> = all.unwrap().into_values().collect();
+        let all: Vec<_> = all.into_values().collect();
         assert_eq!((all.len(), all[0].workloads.len(), all[0].more), (1, MAX_NAMED_WORKLOADS, 4));
     }
 }

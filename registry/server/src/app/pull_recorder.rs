@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::uses::{MAX_RECORDED_PULLS, PULL_RESOLUTION_MS, RecordPulls};
@@ -21,6 +23,9 @@ const MAX_PENDING_PULLS: usize = 50_000;
 
 /// How often collected pulls are sent.
 const SEND_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How long a process that stops waits for the index to take its last pulls.
+const LAST_SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Collects pulls.
 #[derive(Debug)]
@@ -84,12 +89,14 @@ impl PullRecorder {
         }
     }
 
-    /// Sends the collected pulls from time to time.
-    pub async fn run(&self, index: &Index) {
-        loop {
+    /// Sends the collected pulls from time to time, and a last time at `stop`.
+    pub async fn run(&self, index: &Index, stop: &CancellationToken) {
+        let mut is_stopping = false;
+        while !is_stopping {
             self.set_time(index.time());
-            tokio::time::sleep(SEND_INTERVAL).await;
-            if let Err(error) = self.send(index).await {
+            is_stopping = stop.run_until_cancelled(tokio::time::sleep(SEND_INTERVAL)).await.is_none();
+            let timeout = if is_stopping { LAST_SEND_TIMEOUT } else { SEND_INTERVAL };
+            if let Ok(Err(error)) = tokio::time::timeout(timeout, self.send(index)).await {
                 tracing::debug!(%error, "could not record pulls");
             }
         }

@@ -1,9 +1,11 @@
 //! `roadstead repository list`, `tag list`, `image show` and `search`: what a running registry has.
 
 use clap::{Args, Subcommand};
+use serde_json::Value;
 
 use super::Failure;
 use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
+use super::image_argument::ImageArgument;
 use super::images::image_query;
 use super::table::{Align, print_table};
 use super::terminal::{escape_invisible, print_line};
@@ -12,23 +14,47 @@ use roadstead_protocol::admin_api::browse::{
     AttachmentBody, ConfigBody, ImageBody, RepositoryBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
 };
 use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RepositoryCommand {
     /// List the repositories with their sizes.
     List {
-        /// List only names that contain this text.
-        #[arg(value_name = "TEXT", default_value = "")]
-        contains: String,
+        #[command(flatten)]
+        list: ListArgs,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// Show what you may do in a repository.
+    Permissions {
+        repository: RepositoryName,
         #[command(flatten)]
         api: ApiArgs,
     },
 }
 
+/// The filter and the order of a list.
+#[derive(Debug, Args)]
+pub(super) struct ListArgs {
+    /// List only names that contain this text.
+    #[arg(value_name = "TEXT")]
+    contains: Option<String>,
+    /// Sort by name, which is the default, or with the latest push first.
+    #[arg(long, value_parser = ["name", "pushed"])]
+    sort: Option<String>,
+}
+
+impl ListArgs {
+    fn query(&self) -> String {
+        let (contains, sort) = (self.contains.as_deref().unwrap_or_default(), self.sort.as_deref().unwrap_or_default());
+        format!("q={}&sort={sort}", percent_encode(contains))
+    }
+}
+
 #[derive(Debug, Args)]
 pub(super) struct ShowArgs {
     /// The image, such as team/app:1.4 or team/app@sha256:….
-    image: ImageName,
+    image: ImageArgument,
     /// Show the layers of this platform, such as linux/arm64. Default: linux/amd64, or else the first one.
     #[arg(long)]
     platform: Option<String>,
@@ -58,27 +84,52 @@ fn kind(image: &SummaryBody) -> String {
 }
 
 pub(super) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
-    let RepositoryCommand::List { contains, api } = verb;
-    api.run(|client| async move {
-        let path = format!("repositories?q={}", percent_encode(&contains));
-        let all: Vec<RepositoryBody> = list_all(&client, &path, "repositories").await?;
-        if api.json {
-            return print_json(&all);
+    match verb {
+        RepositoryCommand::List { list, api } => {
+            api.run(|client| async move { list_repositories(&client, &list, api.json).await })
         }
-        let row = |repository: RepositoryBody| {
-            let RepositoryBody { name, tags, bytes, created, .. } = repository;
-            [name, tags.to_string(), size(bytes), created]
-        };
-        let columns =
-            [("REPOSITORY", Align::Left), ("TAGS", Align::Right), ("SIZE", Align::Right), ("CREATED", Align::Left)];
-        print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
-        Ok(())
-    })
+        RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
+            let mut answer: Value =
+                client.get(&format!("permissions?repository={}", percent_encode(repository.as_str()))).await?;
+            let verbs: Vec<String> = serde_json::from_value(answer["verbs"].take())?;
+            if api.json {
+                return print_json(&verbs);
+            }
+            print_line(&if verbs.is_empty() { "nothing".to_owned() } else { verbs.join(" ") });
+            Ok(())
+        }),
+    }
+}
+
+async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> anyhow::Result<()> {
+    let all: Vec<RepositoryBody> = list_all(client, &format!("repositories?{}", list.query()), "repositories").await?;
+    if json {
+        return print_json(&all);
+    }
+    let row = |repository: RepositoryBody| {
+        let RepositoryBody { name, tags, bytes, created, pushed, .. } = repository;
+        [name, tags.to_string(), size(bytes), created, pushed.unwrap_or_default()]
+    };
+    let columns = [
+        ("REPOSITORY", Align::Left),
+        ("TAGS", Align::Right),
+        ("SIZE", Align::Right),
+        ("CREATED", Align::Left),
+        ("PUSHED", Align::Left),
+    ];
+    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    Ok(())
 }
 
 /// Lists the tags of a repository with their images.
-pub(super) async fn list_tags(client: &ApiClient, repository: &ImageName, json: bool) -> anyhow::Result<()> {
-    let all: Vec<TagBody> = list_all(client, &format!("tags?{}", image_query(repository)), "tags").await?;
+pub(super) async fn list_tags(
+    client: &ApiClient,
+    repository: &ImageName,
+    list: &ListArgs,
+    json: bool,
+) -> anyhow::Result<()> {
+    let all: Vec<TagBody> =
+        list_all(client, &format!("tags?{}&{}", image_query(repository), list.query()), "tags").await?;
     if json {
         return print_json(&all);
     }
@@ -104,6 +155,7 @@ pub(super) async fn list_tags(client: &ApiClient, repository: &ImageName, json: 
 pub(super) fn run_show(arguments: ShowArgs) -> Result<(), Failure> {
     let ShowArgs { image, platform, api } = arguments;
     api.run(|client| async move {
+        let image = image.complete(&client).await?;
         let platform = platform.map(|platform| format!("&platform={}", percent_encode(&platform))).unwrap_or_default();
         let found: ImageBody = client.get(&format!("images?{}{platform}", image_query(&image))).await?;
         if api.json { print_json(&found) } else { print_image(&found) }
@@ -118,13 +170,16 @@ fn print_field(name: &str, value: &str) {
 
 #[allow(clippy::unnecessary_wraps)] // the form of everything that prints an answer
 fn print_image(image: &ImageBody) -> anyhow::Result<()> {
-    let ImageBody { repository, summary, pushed, who, tags, images, selected, attachments, more } = image;
+    let ImageBody { repository, summary, pushed, who, tags, annotations, images, selected, attachments, more } = image;
     print_field("digest", &format!("{repository}@{}", summary.digest));
     print_field("tags", &tags.join(" "));
     let by = who.as_ref().map(|who| format!(" by {who}")).unwrap_or_default();
     print_field("pushed", &format!("{pushed}{by}"));
     print_field("type", summary.artifact_type.as_ref().unwrap_or(&summary.media_type));
     print_field("signed", if summary.signed { "yes, not verified" } else { "" });
+    for (name, value) in annotations {
+        print_field("annotation", &format!("{name}={value}"));
+    }
     for image in images {
         let known = image.size.map_or_else(|| "not in this repository".to_owned(), size);
         print_field("platform", &format!("{}  {known}  {}", image.platform, image.digest));

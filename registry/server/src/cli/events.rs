@@ -101,7 +101,7 @@ async fn latest_events(client: &ApiClient, patterns: &str, count: usize) -> anyh
     loop {
         let rest = count - events.len();
         let page: Value = client.get(&format!("events?n={rest}{before}{patterns}")).await?;
-        events.extend(serde_json::from_value::<Vec<EventBody>>(page["events"].clone())?);
+        events.extend(serde_json::from_value::<Vec<EventBody>>(page["events"].clone())?.into_iter().take(rest));
         let newest = latest.get_or_insert_with(|| page["latest"].as_str().unwrap_or_default().to_owned()).clone();
         match page["next"].as_str().filter(|_| events.len() < count) {
             // A page examines a limited number of events.

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::Value;
 
 use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
+use super::image_argument::ImageArgument;
 use super::terminal::{confirm, escape_invisible, print_line};
 use super::{Failure, audit, browse, events, uses};
 use roadstead_protocol::admin_api::browse::ImageBody;
@@ -59,9 +60,11 @@ pub(super) enum TagCommand {
     /// List the tags of a repository with their images, or as they were at a moment.
     List {
         repository: ImageName,
+        #[command(flatten)]
+        list: browse::ListArgs,
         /// Show where the tags pointed at this position, as in the output of `roadstead events`, at a time such as
         /// 2026-01-31T23:59:59Z, or at an age such as 2h.
-        #[arg(long, value_name = "MOMENT", value_parser = moment)]
+        #[arg(long, value_name = "MOMENT", value_parser = moment, conflicts_with_all = ["contains", "sort"])]
         at: Option<String>,
         #[command(flatten)]
         api: ApiArgs,
@@ -77,7 +80,7 @@ pub(super) enum ImageCommand {
     /// `roadstead undo` restores it until reclaim.undo_seconds is over. Its space becomes free about a day later (reclaim.grace_seconds).
     Delete {
         /// The image, such as team/app:1.4 or team/app@sha256:…; a name alone means the whole repository.
-        image: ImageName,
+        image: ImageArgument,
         /// Free the space as soon as possible, for secrets that were pushed and for full disks. This cannot be undone. Also
         /// frees what was deleted before.
         #[arg(long)]
@@ -105,12 +108,12 @@ pub(super) struct Confirmation {
 #[derive(Debug, Args)]
 pub(super) struct PromoteArgs {
     /// The image, such as build/app:7f3c.
-    from: ImageName,
+    from: ImageArgument,
     /// The tag to point at it, such as prod/app:stable. Its repository gets the image with its platforms and attachments.
-    to: ImageName,
+    to: ImageArgument,
     /// Further images and tags, in pairs. All tags move in one step or none does.
     #[arg(value_name = "FROM TO")]
-    more: Vec<ImageName>,
+    more: Vec<ImageArgument>,
     /// The name of the release, for the history and events.
     #[arg(long, value_name = "NAME")]
     release: Option<String>,
@@ -225,10 +228,10 @@ pub(super) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             }
             events::print_history(&client, &tag, changes).await
         }),
-        TagCommand::List { repository, at: None, api } => {
-            api.run(|client| async move { browse::list_tags(&client, &repository, api.json).await })
+        TagCommand::List { repository, list, at: None, api } => {
+            api.run(|client| async move { browse::list_tags(&client, &repository, &list, api.json).await })
         }
-        TagCommand::List { repository, at: Some(at), api } => api.run(|client| async move {
+        TagCommand::List { repository, at: Some(at), api, .. } => api.run(|client| async move {
             let path = format!("tags?{}&at={}", image_query(&repository), percent_encode(&at));
             let tags: Vec<PastTag> = list_all(&client, &path, "tags").await?;
             if api.json {
@@ -247,6 +250,7 @@ pub(super) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
     match verb {
         ImageCommand::Show(arguments) => browse::run_show(arguments),
         ImageCommand::Delete { image, now, sure, api } => api.run(|client| async move {
+            let image = image.complete(&client).await?;
             confirm_deletion(&client, &image, sure).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
             let mut all = Changes::default();
@@ -342,7 +346,7 @@ pub(super) fn run_promote(arguments: PromoteArgs) -> Result<(), Failure> {
         if names.len() % 2 == 1 {
             bail!("{} has no tag to go to; write images and tags in pairs", names[names.len() - 1]);
         }
-        let a_move = |pair: &[ImageName]| TagMoveBody {
+        let a_move = |pair: &[ImageArgument]| TagMoveBody {
             tag: pair[1].to_string(),
             to: Some(pair[0].to_string()),
             ..TagMoveBody::default()

@@ -15,12 +15,14 @@ mod certificates;
 mod config;
 mod data_dir;
 mod events;
+mod image_argument;
 mod images;
 mod index;
 mod issuer;
 mod login;
 mod open;
 mod peers;
+mod people;
 mod policy;
 mod quota;
 mod restore;
@@ -84,6 +86,9 @@ enum CliCommand {
     /// Show the browsers in which people are logged in, and log them out.
     #[command(subcommand)]
     Session(sessions::SessionCommand),
+    /// List the people who have logged in with an issuer, and end their tokens.
+    #[command(subcommand)]
+    Person(people::PersonCommand),
     /// Manage the tokens of an account.
     #[command(subcommand)]
     Token(accounts::TokenCommand),
@@ -204,6 +209,7 @@ pub fn run() -> ExitCode {
         CliCommand::Robot(verb) => accounts::robot(verb),
         CliCommand::Group(verb) => accounts::group(verb),
         CliCommand::Session(verb) => sessions::run(verb),
+        CliCommand::Person(verb) => people::run(verb),
         CliCommand::Token(verb) => accounts::token(verb),
         CliCommand::Policy(verb) => policy::run(verb),
         CliCommand::Issuer(verb) => issuer::run(verb),

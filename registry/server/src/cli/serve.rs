@@ -87,7 +87,7 @@ impl Process {
         let readiness = Arc::new(Readiness::new(drain.clone()));
         // Start the admin listener first, so that a long startup does not look like a dead process.
         let service = ListenerService {
-            handler: AdminHandler { readiness: Arc::clone(&readiness), metrics: registry.clone() },
+            handler: AdminHandler::new(Arc::clone(&readiness), registry.clone()),
             limits: ConnectionLimits { connections: MAX_ADMIN_CONNECTIONS, ..limits },
             certificates: None,
             metrics: server_metrics.clone(),

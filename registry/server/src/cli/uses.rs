@@ -5,6 +5,7 @@ use futures::{StreamExt, stream};
 
 use super::Failure;
 use super::api::{ApiArgs, ApiClient, print_json};
+use super::image_argument::ImageArgument;
 use super::images::image_query;
 use super::terminal::{escape_invisible, print_line};
 use roadstead_protocol::admin_api::images::{ImageUseBody, ImageUses};
@@ -16,7 +17,7 @@ const CONCURRENT_REQUESTS: usize = 8;
 #[derive(Debug, Args)]
 pub(super) struct UsesArgs {
     /// The image, such as team/app:1.4; a name alone means everything in the repository.
-    image: ImageName,
+    image: ImageArgument,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -54,7 +55,7 @@ pub(super) fn place(used: &ImageUseBody) -> String {
 pub(super) fn run(arguments: UsesArgs) -> Result<(), Failure> {
     let UsesArgs { image, api } = arguments;
     api.run(|client| async move {
-        let found = fetch(&client, &image).await?;
+        let found = fetch(&client, &image.complete(&client).await?).await?;
         if api.json {
             return print_json(&found);
         }

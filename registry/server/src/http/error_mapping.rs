@@ -75,6 +75,8 @@ impl From<ActionError> for ApiError {
             | ActionError::Moment
             | ActionError::Cursor(_)
             | ActionError::Pattern(_)
+            | ActionError::DeletionParameter
+            | ActionError::Now
             | ActionError::Wait
             | ActionError::Explain => new(bad, Code::Unsupported, &error),
             ActionError::TooManyTags => new(StatusCode::URI_TOO_LONG, Code::ManifestInvalid, &error),

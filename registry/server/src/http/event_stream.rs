@@ -16,7 +16,7 @@ use crate::admin_api::ApiContext;
 use crate::admin_api::events::Events;
 use crate::admin_api::image_operation::EventQuery;
 use crate::api_error::ActionError;
-use roadstead_protocol::changes::{EventOrder, GetLatestEvent};
+use roadstead_protocol::changes::EventOrder;
 
 /// Sent by clients that were connected before: the last event that they received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -39,8 +39,10 @@ pub async fn respond(call: &HandlerContext, query: &EventQuery) -> HandlerResult
     if let Some(last) = call.headers.get(LAST_EVENT_ID) {
         let last = last.to_str().unwrap_or_default().parse().map_err(ActionError::Cursor)?;
         query.order = EventOrder::After(last);
-    } else if matches!(query.order, EventOrder::Before(_)) {
-        query.order = EventOrder::After(call.session.app.index.query_allow_stale(GetLatestEvent).await?.answer);
+    }
+    let latest = ApiContext::of(&call.session).check_cursor(&query).await?;
+    if matches!(query.order, EventOrder::Before(_)) {
+        query.order = EventOrder::After(latest);
     }
     // An error of the first page is an ordinary response. Later ones end the stream, and the client connects again.
     let first = ApiContext::of(&call.session).events(&query).await?;

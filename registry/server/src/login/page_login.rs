@@ -18,7 +18,8 @@ use super::external_token::{
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind};
-use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
+use roadstead_protocol::access::messages::{AccessChange, IssuerView, ListIssuers, SessionIdentity};
+use roadstead_protocol::command::{Command, Refusal};
 use roadstead_types::random::{self, RandomError};
 use roadstead_types::time::Time;
 
@@ -236,7 +237,14 @@ impl PageLogin<'_> {
     }
 
     /// Asks a provider again who a person is. `None` if it no longer says so.
-    pub async fn renew(&self, issuer: &str, refresh_token: &str) -> Result<Option<ProviderPerson>, PageLoginError> {
+    ///
+    /// If the provider has revoked the refresh token (`invalid_grant`, RFC 6749, section 5.2), the tokens of `subject` are suspended.
+    pub async fn renew(
+        &self,
+        issuer: &str,
+        subject: &str,
+        refresh_token: &str,
+    ) -> Result<Option<ProviderPerson>, PageLoginError> {
         let form = [("grant_type", "refresh_token"), ("refresh_token", refresh_token)];
         match self.exchange(issuer, &form, None).await {
             Ok(mut person) => {
@@ -246,9 +254,20 @@ impl PageLogin<'_> {
             }
             Err(PageLoginError::Refused { reason }) => {
                 tracing::info!(issuer, reason, "the provider no longer confirms a person; the session ends");
+                if reason.starts_with("invalid_grant") {
+                    self.suspend(subject).await?;
+                }
                 Ok(None)
             }
             Err(PageLoginError::Unknown { .. } | PageLoginError::Token(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn suspend(&self, subject: &str) -> Result<(), IndexError> {
+        let change = AccessChange::SuspendPerson { subject: subject.to_owned() };
+        match self.index.submit(None, Command::Access(Box::new(change))).await {
+            Ok(_) | Err(IndexError::Refused { refusal: Refusal::LevelNotInForce { .. }, .. }) => Ok(()),
             Err(error) => Err(error),
         }
     }

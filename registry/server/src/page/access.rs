@@ -11,14 +11,14 @@ use serde_json::Value;
 
 use super::account::{TokenForm, show_token};
 use super::accounts::accounts;
-use super::forms::go_to;
+use super::forms::{bad, go_to, typed_image};
 use super::frame::{Done, Frame};
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
+use crate::admin_api::audit;
 use crate::admin_api::operation::Operation;
 use crate::admin_api::policies::{changed_meanwhile, edit};
-use crate::api_error::{ApiError, Code};
-use http::StatusCode;
+use crate::api_error::ApiError;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
@@ -33,10 +33,6 @@ pub fn routes() -> Router {
         .route("/-/access", get(ask).post(give))
         .route("/-/access/remove", post(take))
         .route("/-/access/robot", post(create_robot))
-}
-
-fn bad(message: impl Into<String>) -> PageError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message).into()
 }
 
 impl Texts {
@@ -234,21 +230,24 @@ struct Question {
     verb: Option<Verb>,
     #[serde(default)]
     repository: String,
+    /// Groups from LDAP or an issuer, separated by commas.
+    #[serde(default)]
+    groups: String,
 }
 
 /// Answers "may X do Y?".
 async fn ask(Extension(visit): Visitor, Query(question): Query<Question>) -> PageResult {
-    let Question { subject, verb, repository } = question;
+    let Question { subject, verb, repository, groups } = question;
     let Some(verb) = verb else { return access_page(&visit, "", subject, None).await };
-    let subject = complete(&subject);
+    let subject = complete(&visit, &subject).await?;
     let frame = Frame::new(&visit);
     // People paste the image that was refused.
-    let image = repository.trim();
-    let image = image.strip_prefix(&format!("{}/", frame.host)).unwrap_or(image);
+    let image = typed_image(&visit, &repository);
     let repository = image.parse::<ImageName>().map_err(|error| bad(error.to_string()))?.repository;
     let known = Some(subject.clone()).filter(|subject| subject != "anonymous");
-    let operation =
-        Operation::Explain { subject: known, groups: BTreeSet::new(), verb, repository: repository.clone() };
+    let groups = groups.split(',').map(str::trim).filter(|group| !group.is_empty());
+    let groups = groups.map(|group| group.strip_prefix("group:").unwrap_or(group).to_owned()).collect();
+    let operation = Operation::Explain { subject: known, groups, verb, repository: repository.clone() };
     let answer: Value = visit.run(&operation, &()).await?;
     let t = frame.language.texts();
     let verdict = Verdict {
@@ -260,11 +259,12 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<Question>) -> Pag
     access_page(&visit, repository.as_str(), subject, Some(verdict)).await
 }
 
-/// A name without a kind is that of a user.
-fn complete(subject: &str) -> String {
-    let subject = subject.trim();
-    let is_complete = subject.contains(':') || matches!(subject, "anonymous" | "everyone" | "authenticated");
-    if is_complete { subject.to_owned() } else { format!("user:{subject}") }
+/// A name without a kind is that of a user or a robot.
+async fn complete(visit: &Visit, subject: &str) -> Result<String, ApiError> {
+    match subject.trim() {
+        word @ ("everyone" | "authenticated") => Ok(word.to_owned()),
+        name => audit::subject(visit.api(), name.to_owned()).await,
+    }
 }
 
 #[derive(Deserialize)]
@@ -275,7 +275,7 @@ struct GiveForm {
 }
 
 async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResult {
-    let subject: SubjectPattern = complete(&form.subject).parse().map_err(bad)?;
+    let subject: SubjectPattern = complete(&visit, &form.subject).await?.parse().map_err(bad)?;
     let pattern: Pattern = form
         .repositories
         .trim()
@@ -314,8 +314,9 @@ async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResu
             deny: Verbs::NONE,
         }),
     }
-    edit(visit.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
-    go_to(&format!("/-/access/{pattern}"), Done::Saved.cookie(subject.as_str(), None))
+    let mut warnings = edit(visit.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
+    warnings.retain(|warning| warning.split(' ').next() == Some(subject.as_str()));
+    go_to(&format!("/-/access/{pattern}"), Done::Saved.cookie_with(subject.as_str(), &warnings))
 }
 
 /// A free name for the policy of a pattern.
@@ -386,7 +387,7 @@ async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) ->
     let new = NewAccount { name: name.clone(), password: None, change };
     visit.run::<Value>(&Operation::CreateAccount { kind: AccountKind::Robot }, &new).await?;
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name };
-    let issued: IssuedToken = visit.run(&operation, &token.new_token(visit.session.app.index.time())).await?;
+    let issued: IssuedToken = visit.run(&operation, &token.new_token(visit.session.app.index.time())?).await?;
     show_token(&visit, issued, &format!("/-/access/{repositories}"))
 }
 
@@ -419,13 +420,5 @@ mod tests {
         assert_eq!(policy, read(&format!("rules: [{others}]")));
         assert!(remove_access(&mut policy, 0, "user:bob", "a").is_none(), "it has changed in the meantime");
         assert!(remove_access(&mut policy, 0, "group:dev", "c").is_none() && policy.rules.len() == 1);
-    }
-
-    #[test]
-    fn a_name_without_a_kind_is_that_of_a_user() {
-        assert_eq!(
-            [complete(" alice "), complete("group:dev"), complete("everyone")],
-            ["user:alice", "group:dev", "everyone"]
-        );
     }
 }

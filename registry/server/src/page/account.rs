@@ -6,6 +6,7 @@ use axum::{Extension, Form, Router};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::accounts::read_grants;
 use super::forms::go_to;
 use super::frame::{Done, Frame, Moment};
 use super::texts::Texts;
@@ -171,21 +172,36 @@ pub struct TokenForm {
     pub days: String,
     #[serde(default)]
     pub read_only: Option<String>,
+    /// What the token is limited to, in the form of [`read_grants`].
+    #[serde(default)]
+    pub limits: String,
     #[serde(default)]
     pub password: String,
 }
 
 impl TokenForm {
-    pub fn new_token(&self, now: Time) -> NewToken {
+    pub fn new_token(&self, now: Time) -> Result<NewToken, PageError> {
         const DAY_MS: u64 = 24 * 3_600_000;
         let days = self.days.parse::<u64>().ok().map(|days| days.min(36_500));
-        let all = GrantBody { repositories: "**".into(), role: Some(Role::Pull), verbs: Vec::new() };
-        NewToken {
+        let mut limits = read_grants(&self.limits)?;
+        if self.read_only.is_some() {
+            let pull = |repositories: &str| GrantBody {
+                repositories: repositories.into(),
+                role: Some(Role::Pull),
+                verbs: Vec::new(),
+            };
+            limits = if limits.is_empty() {
+                vec![pull("**")]
+            } else {
+                limits.iter().map(|limit| pull(&limit.repositories)).collect()
+            };
+        }
+        Ok(NewToken {
             description: self.description.trim().to_owned(),
             expires: days.map(|days| rfc3339(now.after(days * DAY_MS))),
-            limits: self.read_only.as_ref().map(|_| vec![all]),
+            limits: Some(limits).filter(|limits| !limits.is_empty()),
             keep: None,
-        }
+        })
     }
 }
 
@@ -222,7 +238,7 @@ async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) ->
     let reader = reader(&visit).await?;
     let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
     let now = visit.session.app.index.time();
-    let new = form.new_token(now);
+    let new = form.new_token(now)?;
     let operation = Operation::CreateToken { kind: AccountKind::User, name: name.clone() };
     let issued: IssuedToken = if reader.has_password {
         run_as(&confirm(&visit, &reader, form.password).await?, &operation, &new).await?

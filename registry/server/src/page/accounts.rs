@@ -1,19 +1,19 @@
 //! Users, robots and groups.
 
 use askama::Template;
-use axum::extract::Path;
+use axum::extract::{Path, Query};
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::account::{SessionRow, TokenForm, TokenRow, show_token};
-use super::forms::go_to;
-use super::frame::{Done, Frame, Moment};
+use super::browse::PAGE_ROWS;
+use super::forms::{bad, go_to};
+use super::frame::{Done, Frame, Moment, query};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::operation::Operation;
-use crate::api_error::{ApiError, Code};
 use http::StatusCode;
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::access::policy::Role;
@@ -22,7 +22,7 @@ use roadstead_protocol::admin_api::{
     Token, plural,
 };
 
-/// The accounts of a list.
+/// The accounts that the page of access examines.
 const MAX_LISTED_ACCOUNTS: usize = 1000;
 
 pub fn routes() -> Router {
@@ -60,6 +60,7 @@ struct AccountsPage {
     kind: &'static str,
     is_user: bool,
     rows: Vec<AccountRow>,
+    next: Option<String>,
 }
 
 /// Permissions as a form has them: `push team/**`, one in a line.
@@ -68,11 +69,7 @@ fn grants_text(grants: &[GrantBody], separator: &str) -> String {
     grants.iter().map(line).collect::<Vec<_>>().join(separator)
 }
 
-fn bad(message: impl Into<String>) -> PageError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message).into()
-}
-
-fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
+pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let grant = |line: &str| {
         let (what, repositories) = line
@@ -94,8 +91,15 @@ pub async fn accounts(visit: &Visit, kind: AccountKind) -> Result<Vec<Account>, 
     Ok(serde_json::from_value(found[plural(kind)].take()).unwrap_or_default())
 }
 
-async fn list(visit: &Visit, kind: AccountKind) -> PageResult {
-    let accounts = accounts(visit, kind).await?;
+#[derive(Deserialize)]
+struct ListParameters {
+    last: Option<String>,
+}
+
+async fn list(visit: &Visit, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
+    let mut found: Value = visit.run(&Operation::ListAccounts { kind, last, limit: PAGE_ROWS }, &()).await?;
+    let accounts: Vec<Account> = serde_json::from_value(found[plural(kind)].take()).unwrap_or_default();
+    let next = accounts.last().filter(|_| found["more"] == true).map(|last| query([("last", &last.name)]));
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let row = |account: Account| {
@@ -117,13 +121,14 @@ async fn list(visit: &Visit, kind: AccountKind) -> PageResult {
         kind: plural(kind),
         is_user,
         rows: accounts.into_iter().map(row).collect(),
+        next,
         t,
         frame,
     })
 }
 
-async fn users(Extension(visit): Visitor) -> PageResult {
-    list(&visit, AccountKind::User).await
+async fn users(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&visit, AccountKind::User, parameters).await
 }
 
 async fn end_session(
@@ -135,8 +140,8 @@ async fn end_session(
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
-async fn robots(Extension(visit): Visitor) -> PageResult {
-    list(&visit, AccountKind::Robot).await
+async fn robots(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&visit, AccountKind::Robot, parameters).await
 }
 
 #[derive(Template)]
@@ -329,7 +334,7 @@ async fn create_robot_token(
     Form(form): Form<TokenForm>,
 ) -> PageResult {
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name: name.clone() };
-    let issued: IssuedToken = visit.run(&operation, &form.new_token(visit.session.app.index.time())).await?;
+    let issued: IssuedToken = visit.run(&operation, &form.new_token(visit.session.app.index.time())?).await?;
     show_token(&visit, issued, &format!("/-/robots/{name}"))
 }
 

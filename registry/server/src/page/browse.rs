@@ -4,12 +4,13 @@ use askama::Template;
 use axum::Extension;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Redirect};
+use http::StatusCode;
 use serde::Deserialize;
 
-use super::frame::{Frame, Moment, address, repository_address, short};
+use super::frame::{Frame, Moment, address, query as query_of, repository_address, short};
 use super::pull_command::{is_container_image, pull_command};
 use super::texts::{Texts, fill};
-use super::{PageResult, Visit, Visitor, not_found, page};
+use super::{PageResult, Visit, Visitor, deleted, not_found, page};
 use crate::admin_api::browse::ListQuery;
 use crate::api_error::ApiError;
 use crate::display_size::display_size;
@@ -49,23 +50,12 @@ impl ListParameters {
 
     fn other_order(&self) -> String {
         let sort = if self.sort == "name" { "" } else { "name" };
-        let query = form_urlencoded::Serializer::new(String::new())
-            .append_pair("q", &self.q)
-            .append_pair("sort", sort)
-            .finish();
-        format!("?{query}")
+        query_of([("q", &self.q), ("sort", sort)])
     }
 
     /// The query of the next page.
     fn next(&self, next: Option<String>) -> Option<String> {
-        next.map(|last| {
-            let query = form_urlencoded::Serializer::new(String::new())
-                .append_pair("q", &self.q)
-                .append_pair("sort", &self.sort)
-                .append_pair("last", &last)
-                .finish();
-            format!("?{query}")
-        })
+        next.map(|last| query_of([("q", &self.q), ("sort", &self.sort), ("last", &last)]))
     }
 }
 
@@ -186,7 +176,14 @@ pub async fn may_delete(visit: &Visit, image: &ImageName) -> Result<bool, ApiErr
 }
 
 async fn repository(visit: &Visit, image: &ImageName, query: &ListParameters) -> PageResult {
-    let found = visit.api().tags(&image.repository, query.list()).await?;
+    let found = visit.api().tags(&image.repository, query.list()).await;
+    // A deleted repository leads to where it can be restored.
+    if found.as_ref().is_err_and(|error| error.status == StatusCode::NOT_FOUND)
+        && deleted::manifests(visit, &image.repository, 1).await.is_ok_and(|found| !found.is_empty())
+    {
+        return Ok(Redirect::to(&format!("/-/deleted/{}", image.repository)).into_response());
+    }
+    let found = found?;
     let frame = Frame::new(visit);
     let (t, name) = (frame.language.texts(), image.repository.to_string());
     let row = |tag: TagBody| {
@@ -247,6 +244,7 @@ struct ImagePage {
     platforms: Vec<PlatformChoice>,
     layers: Vec<LayerRow>,
     labels: Vec<Label>,
+    annotations: Vec<Label>,
     attachments: Vec<AttachmentRow>,
     may_delete: bool,
     may_push: bool,
@@ -347,10 +345,8 @@ pub async fn image(
             })
             .collect(),
         layers: layers.into_iter().map(layer_row).collect(),
-        labels: labels
-            .into_iter()
-            .map(|(name, value)| Label { name: label_name(&name), link: link(&value), value })
-            .collect(),
+        labels: labels.into_iter().map(label).collect(),
+        annotations: std::mem::take(&mut image.annotations).into_iter().map(label).collect(),
         attachments: image.attachments.iter().map(attachment_row).collect(),
         may_delete: may_delete(&visit, &name).await?,
         pushed: image.pushed.clone().into(),
@@ -366,9 +362,13 @@ fn build_time(image: &SelectedImage) -> Option<String> {
     (!["0001-", "1970-01-01"].iter().any(|unknown| created.starts_with(unknown))).then_some(created)
 }
 
-/// The name of a label without the part that all predefined ones have (OCI image specification, "Pre-Defined Annotation Keys").
-fn label_name(name: &str) -> String {
-    name.strip_prefix("org.opencontainers.image.").unwrap_or(name).to_owned()
+/// A label or an annotation. Its name loses the part that all predefined ones have (OCI image specification, "Pre-Defined Annotation Keys").
+fn label((name, value): (String, String)) -> Label {
+    Label {
+        name: name.strip_prefix("org.opencontainers.image.").unwrap_or(&name).to_owned(),
+        link: link(&value),
+        value,
+    }
 }
 
 fn layer_row(layer: LayerBody) -> LayerRow {

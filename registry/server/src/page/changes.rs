@@ -1,4 +1,4 @@
-//! The pages that show what changed: events, the history of a tag, and deleted images.
+//! The pages that show what changed: events, and the history of a tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +9,18 @@ use futures::stream::{self, StreamExt};
 use serde::Deserialize;
 
 use super::browse::PAGE_ROWS;
-use super::frame::{Frame, Moment, address, repository_address, short, short_digest};
+use super::frame::{Frame, Moment, address, query as query_of, repository_address, short, short_digest};
 use super::texts::Texts;
-use super::{PageError, PageResult, Visit, Visitor, not_found, page};
+use super::{PageResult, Visit, Visitor, not_found, page};
 use crate::admin_api::image_operation::EventQuery;
-use crate::admin_api::images::list_deleted;
 use crate::api_error::ApiError;
-use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::images::{DeletedManifestBody, EventBody};
+use roadstead_protocol::admin_api::images::EventBody;
 use roadstead_protocol::browse::GetImage;
 use roadstead_protocol::changes::EventOrder;
 use roadstead_protocol::query::TagHistory;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
-use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::rfc3339;
 
 #[derive(Debug, Default, Deserialize)]
@@ -81,11 +78,8 @@ pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameter
         let can_undo = may_change && !reverted.contains(&event.position);
         rows.extend(change_row(&visit, &names, event, can_undo));
     }
-    let next = found.next.filter(|_| found.more).map(|next| {
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        query.extend_pairs(name.map(|name| ("repository", name)));
-        format!("?{}", query.append_pair("before", &next.to_string()).finish())
-    });
+    let next = found.next.filter(|_| found.more);
+    let next = next.map(|next| query_of([("repository", name.unwrap_or_default()), ("before", &next.to_string())]));
     page(&ChangesPage { t, repository: name.map(str::to_owned), rows, next, frame })
 }
 
@@ -164,7 +158,7 @@ fn change_row(
 }
 
 /// Who made a change. Readers without a login do not learn it.
-fn person(visit: &Visit, t: &Texts, who: Option<String>) -> String {
+pub fn person(visit: &Visit, t: &Texts, who: Option<String>) -> String {
     let unknown = if visit.session.caller.subject.is_none() { "–" } else { t.anonymous };
     who.unwrap_or_else(|| unknown.to_owned())
 }
@@ -226,63 +220,4 @@ pub async fn history(Extension(visit): Visitor, Path(text): Path<String>) -> Pag
         t,
         frame,
     })
-}
-
-#[derive(Template)]
-#[template(path = "deleted.html")]
-struct DeletedPage {
-    frame: Frame,
-    t: &'static Texts,
-    name: String,
-    repository_address: String,
-    rows: Vec<DeletedRow>,
-}
-
-struct DeletedRow {
-    /// A tag, or the digest of an image.
-    name: String,
-    time: Moment,
-    /// Unknown for tags, which come back only with their images.
-    until: Option<Moment>,
-    who: String,
-    position: u64,
-}
-
-/// The tags that were deleted lately and do not exist again.
-async fn deleted_tags(visit: &Visit, name: &RepositoryName) -> Result<Vec<EventBody>, PageError> {
-    let order = EventOrder::Before(None);
-    let events = EventQuery { order, repositories: vec![Pattern::exactly(name)], limit: 1000, wait_seconds: 0 };
-    // The latest event of a tag comes first.
-    let mut seen = BTreeSet::new();
-    let mut found = visit.api().events(&events).await?.items;
-    found.retain(|event| event.tag.clone().is_some_and(|tag| seen.insert(tag)) && event.kind == "tag.deleted");
-    found.truncate(PAGE_ROWS);
-    Ok(found)
-}
-
-pub async fn deleted(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
-    let name: RepositoryName = text.parse().map_err(|_| not_found())?;
-    let (_, mut found) = list_deleted(visit.api(), name.clone(), None, PAGE_ROWS).await?;
-    let found: Vec<DeletedManifestBody> = serde_json::from_value(found["deleted"].take()).unwrap_or_default();
-    let frame = Frame::new(&visit);
-    let t = frame.language.texts();
-    let with_images: BTreeSet<u64> = found.iter().map(|deleted| deleted.position).collect();
-    let tags = deleted_tags(&visit, &name).await?.into_iter().filter(|event| !with_images.contains(&event.position));
-    let who = |who: Option<String>| person(&visit, t, who);
-    let tag_rows = tags.map(|event| DeletedRow {
-        name: event.tag.unwrap_or_default(),
-        time: event.time.into(),
-        until: None,
-        who: who(event.who),
-        position: event.position,
-    });
-    let image_rows = found.into_iter().map(|deleted| DeletedRow {
-        name: short(&deleted.digest),
-        time: deleted.time.into(),
-        until: Some(deleted.until.into()),
-        who: who(deleted.who),
-        position: deleted.position,
-    });
-    let rows = tag_rows.chain(image_rows).collect();
-    page(&DeletedPage { t, rows, repository_address: repository_address(&name), name: name.to_string(), frame })
 }

@@ -8,17 +8,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::forms::go_to;
+use super::forms::{bad, go_to};
 use super::frame::{Done, Frame};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::operation::Operation;
+use crate::admin_api::policies::{NO_RULES, changed_meanwhile, edit};
 use crate::api_error::{ApiError, Code};
 use http::StatusCode;
 use roadstead_config::input::document;
 use roadstead_protocol::access::issuer::Issuer;
-use roadstead_protocol::access::policy::{Policy, SubjectPattern};
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
 use roadstead_protocol::admin_api::{NamedIssuer, NamedPolicy};
+use roadstead_types::digest::Digest;
 
 pub fn routes() -> Router {
     Router::new()
@@ -86,6 +88,8 @@ struct DocumentPage {
     path: &'static str,
     name: String,
     text: String,
+    /// See [`DocumentForm::shown`].
+    shown: String,
 }
 
 fn list_page(visit: &Visit, kind: Kind, rows: Vec<(String, String)>) -> PageResult {
@@ -99,7 +103,11 @@ fn document_page(visit: &Visit, kind: Kind, name: String, document: &impl Serial
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let delete_address = format!("/-/{}/delete", kind.path());
-    page(&DocumentPage { delete_address, path: kind.path(), name, text, t, frame })
+    page(&DocumentPage { delete_address, path: kind.path(), name, text, shown: fingerprint(document), t, frame })
+}
+
+fn fingerprint(document: &impl Serialize) -> String {
+    Digest::of(&serde_json::to_vec(document).unwrap_or_default()).to_string()
 }
 
 async fn policies(Extension(visit): Visitor) -> PageResult {
@@ -138,29 +146,60 @@ struct DocumentForm {
     name: String,
     #[serde(default)]
     text: String,
+    /// The fingerprint of the document that the page showed. Empty for a new one.
+    #[serde(default)]
+    shown: String,
 }
 
-fn read<T: DeserializeOwned>(text: &str) -> Result<T, PageError> {
-    let bad =
-        |error: document::DocumentError| ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, error.to_string());
-    Ok(document::read(text).map_err(bad)?)
+impl DocumentForm {
+    fn read<T: DeserializeOwned>(&self) -> Result<T, PageError> {
+        document::read(&self.text).map_err(|error| bad(error.to_string()))
+    }
+
+    /// Refuses to replace a document that the reader has not seen.
+    fn check(&self, current: Option<&impl Serialize>) -> Result<(), ApiError> {
+        if current.map(fingerprint).unwrap_or_default() == self.shown {
+            return Ok(());
+        }
+        let taken = format!(
+            "nothing was changed, because {} exists already; open it, or choose another name",
+            self.name.trim()
+        );
+        Err(if self.shown.is_empty() {
+            ApiError::new(StatusCode::CONFLICT, Code::Denied, taken)
+        } else {
+            changed_meanwhile()
+        })
+    }
 }
 
-async fn save(visit: &Visit, kind: Kind, name: &str, operation: &Operation, document: &impl Serialize) -> PageResult {
-    visit.run::<Value>(operation, document).await?;
-    go_to(&format!("/-/{}/{name}", kind.path()), Done::Saved.cookie(name, None))
+/// The answer of an operation that returns one document. `None` if there is no such document.
+async fn current<T: DeserializeOwned>(visit: &Visit, operation: &Operation) -> Result<Option<T>, PageError> {
+    match visit.run(operation, &()).await {
+        Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 async fn save_policy(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
     let name = form.name.trim().to_owned();
-    let operation = Operation::PutPolicy { name: name.clone() };
-    save(&visit, Kind::Policy, &name, &operation, &read::<Policy>(&form.text)?).await
+    let before: Option<NamedPolicy> = current(&visit, &Operation::GetPolicy { name: name.clone() }).await?;
+    let (before, after) = (before.map(|named| named.policy), form.read::<Policy>()?);
+    if after.rules.is_empty() && after.write_once.is_empty() {
+        return Err(bad(NO_RULES));
+    }
+    form.check(before.as_ref())?;
+    let warnings = edit(visit.api(), PolicyEdit { name: name.clone(), before, after: Some(after) }).await?;
+    go_to(&format!("/-/policies/{name}"), Done::Saved.cookie_with(&name, &warnings))
 }
 
 async fn save_issuer(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
     let name = form.name.trim().to_owned();
-    let operation = Operation::PutIssuer { name: name.clone() };
-    save(&visit, Kind::Issuer, &name, &operation, &read::<Issuer>(&form.text)?).await
+    let before: Option<NamedIssuer> = current(&visit, &Operation::GetIssuer { name: name.clone() }).await?;
+    let after = form.read::<Issuer>()?;
+    form.check(before.map(|named| named.issuer).as_ref())?;
+    visit.run::<Value>(&Operation::PutIssuer { name: name.clone() }, &after).await?;
+    go_to(&format!("/-/issuers/{name}"), Done::Saved.cookie(&name, None))
 }
 
 async fn delete_policy(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {

@@ -1,5 +1,7 @@
 //! What the buttons of the pages do. Each change leads to the next page, which says what was done and offers to undo it.
 
+use std::ops::RangeInclusive;
+
 use askama::Template;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect};
@@ -12,12 +14,13 @@ use super::browse::use_lines;
 use super::cookies::{LANGUAGE_COOKIE, THEME_COOKIE, set_cookie};
 use super::frame::{Done, Frame, address, repository_address, theme};
 use super::texts::{Language, Texts};
-use super::{PageError, PageResult, Visitor, page};
+use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::{ApiResult, images};
 use crate::api_error::{ActionError, ApiError, Code};
 use crate::http::internal_error;
 use roadstead_protocol::admin_api::images::{Changes, TagMoveBody, TagMoves, UndoBody};
 use roadstead_types::image_name::ImageName;
+use roadstead_types::time::{self, Time};
 
 /// How long a browser remembers the language and the colors, in seconds.
 const DISPLAY_SECONDS: u64 = 365 * 24 * 3600;
@@ -37,12 +40,33 @@ pub fn go_to(path: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> Page
     Ok(response)
 }
 
+/// The refusal of a field.
+pub fn bad(message: impl Into<String>) -> PageError {
+    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message).into()
+}
+
 fn image(text: &str) -> Result<ImageName, PageError> {
     text.parse().map_err(|_| PageError::from(ApiError::from(ActionError::Route)))
 }
 
+/// An image as people type or paste it, without the host of this registry.
+pub fn typed_image<'t>(visit: &Visit, text: &'t str) -> &'t str {
+    let text = text.trim();
+    text.strip_prefix(&format!("{}/", visit.request.origin.host())).unwrap_or(text)
+}
+
+/// The minute in a field of the type `datetime-local`, taken as UTC. `None` if the field is empty.
+pub fn time_field(text: &str) -> Result<Option<RangeInclusive<Time>>, PageError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let start = time::parse(&format!("{text}:00Z"));
+    let start = start.ok_or_else(|| bad(format!("{text:?} is not a time; write it as 2026-01-31T23:59")))?;
+    Ok(Some(start..=start.after(59_999)))
+}
+
 /// What a change did, and the position with which it can be undone if it was one.
-fn changes(result: ApiResult) -> Result<Option<u64>, PageError> {
+pub fn changes(result: ApiResult) -> Result<Option<u64>, PageError> {
     let (_, body) = result?;
     let changes: Changes = serde_json::from_value(body).map_err(|error| internal_error().cause(error))?;
     if changes.tags + changes.manifests == 0
@@ -114,11 +138,11 @@ pub struct MoveForm {
 }
 
 pub async fn move_tag(Extension(visit): Visitor, Form(form): Form<MoveForm>) -> PageResult {
-    let name = image(&form.tag)?;
-    let body = TagMoveBody { tag: name.to_string(), to: Some(form.to), expect: form.expect, ..TagMoveBody::default() };
+    let name = typed_image(&visit, &form.tag);
+    let body = TagMoveBody { tag: name.to_owned(), to: Some(form.to), expect: form.expect, ..TagMoveBody::default() };
     let moves = TagMoves { moves: vec![body], ..TagMoves::default() };
     let undo = changes(images::move_tags(visit.api(), moves).await)?;
-    go_to(&format!("/-/history/{name}"), Done::Moved.cookie(&name.to_string(), undo))
+    go_to(&format!("/-/history/{name}"), Done::Moved.cookie(name, undo))
 }
 
 #[derive(Debug, Deserialize)]

@@ -16,6 +16,9 @@ use roadstead_types::repository_name::RepositoryName;
 
 static VERSION: LazyLock<String> = LazyLock::new(assets::version);
 
+/// Browsers keep cookies of up to 4,096 bytes (RFC 6265, section 6.1), and encoding a byte takes up to three.
+const MAX_WARNING_BYTES: usize = 600;
+
 /// The parts of `layout.html`.
 #[derive(Debug)]
 pub struct Frame {
@@ -73,6 +76,15 @@ impl Done {
         let undo = undo.map(|position| position.to_string()).unwrap_or_default();
         let image = utf8_percent_encode(image, NON_ALPHANUMERIC);
         set_cookie(NOTICE_COOKIE, &format!("{word}/{undo}/{image}"), 60)
+    }
+
+    /// The same with warnings, as far as a cookie has room for them.
+    pub fn cookie_with(self, name: &str, warnings: &[String]) -> Option<HeaderValue> {
+        if warnings.is_empty() {
+            return self.cookie(name, None);
+        }
+        let warnings = warnings.join("; ");
+        self.cookie(&format!("{name} ({})", &warnings[..warnings.floor_char_boundary(MAX_WARNING_BYTES)]), None)
     }
 }
 
@@ -163,6 +175,12 @@ pub fn address(image: &ImageName) -> String {
 
 pub fn repository_address(name: &RepositoryName) -> String {
     address(&ImageName { repository: name.clone(), tag: None, digest: None })
+}
+
+/// The query of a link, without the parameters that are empty.
+pub fn query<const N: usize>(parameters: [(&str, &str); N]) -> String {
+    let given = parameters.into_iter().filter(|(_, value)| !value.is_empty());
+    format!("?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
 }
 
 /// A digest as people compare it.

@@ -106,15 +106,7 @@ async fn log_in(Extension(visit): Visitor, Form(form): Form<LoginForm>) -> PageR
         return login_page(&visit, next, None).await;
     }
     match check_password(&visit, name.trim(), password).await {
-        Ok(caller) => {
-            // The result of the check can be cached from before the password was changed.
-            let context = RequestContext::new(Arc::clone(&visit.session.app), caller.clone(), true);
-            match context.authorize(RequestedPermission::Nothing, true).await {
-                Err(IndexError::Refused { .. }) => login_page(&visit, next, Some(|t| t.wrong_password)).await,
-                Err(error) => Err(ApiError::from(error).into()),
-                Ok(_) => start(&visit, session_of(caller, &visit), &next).await,
-            }
-        }
+        Ok(caller) => start(&visit, session_of(caller, &visit), &next).await,
         Err(AuthError::Wrong) => login_page(&visit, next, Some(|t| t.wrong_password)).await,
         Err(error) => Err(ApiError::from(error).into()),
     }
@@ -125,7 +117,20 @@ pub async fn check_password(visit: &Visit, name: &str, password: String) -> Resu
     let app = &visit.session.app;
     let credentials = Credentials::Basic { name: name.to_owned(), secret: password };
     let everyone = app.config.access.anonymous_access();
-    let found = app.auth.authenticate(&app.index, &credentials, everyone, visit.session.client_address()).await?;
+    let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, visit.session.client_address());
+    let mut found = authenticate().await?;
+    // A cached result can be from before the password was changed, also to the same one.
+    if let Some(cache_key) = found.cache_key {
+        let context = RequestContext::new(Arc::clone(app), found.caller.clone(), true);
+        match context.authorize(RequestedPermission::Nothing, true).await {
+            Err(IndexError::Refused { .. }) => {
+                app.auth.invalidate(cache_key);
+                found = authenticate().await?;
+            }
+            Err(error) => return Err(error.into()),
+            Ok(_) => {}
+        }
+    }
     let is_password = match &found.caller.proof {
         Some(AccountCredentials { by, .. }) => matches!(by, CredentialKind::Password(_)),
         None => found.caller.subject.is_some() && found.caller.vouched.is_none() && found.caller.limits.is_none(),

@@ -9,10 +9,12 @@ const IMAGE_CONFIGS: [&str; 2] =
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
 pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
     match summary.artifact_type.as_deref() {
-        Some("application/vnd.cncf.helm.config.v1+json") => {
-            let (chart, version) = image.split_once(':').unwrap_or((image, ""));
-            format!("helm pull oci://{host}/{chart} --version {version}")
-        }
+        Some("application/vnd.cncf.helm.config.v1+json") => match image.split_once(':') {
+            Some((chart, version)) if !image.contains('@') => {
+                format!("helm pull oci://{host}/{chart} --version {version}")
+            }
+            _ => format!("helm pull oci://{host}/{image}"),
+        },
         Some(_) if !is_container_image(summary) => {
             format!("oras pull {host}/{image}")
         }
@@ -37,6 +39,10 @@ mod tests {
     use super::*;
 
     fn command(artifact: Option<&str>, platform: Option<&str>) -> String {
+        command_for("app:1", artifact, platform)
+    }
+
+    fn command_for(image: &str, artifact: Option<&str>, platform: Option<&str>) -> String {
         let summary = SummaryBody {
             digest: String::new(),
             media_type: String::new(),
@@ -45,7 +51,7 @@ mod tests {
             platforms: Vec::new(),
             signed: false,
         };
-        pull_command("r:5000", "app:1", &summary, platform)
+        pull_command("r:5000", image, &summary, platform)
     }
 
     #[test]
@@ -55,6 +61,8 @@ mod tests {
         assert_eq!(command(Some("text/markdown"), None), "oras pull r:5000/app:1");
         let chart = command(Some("application/vnd.cncf.helm.config.v1+json"), None);
         assert_eq!(chart, "helm pull oci://r:5000/app --version 1");
+        let by_digest = command_for("app@sha256:6e", Some("application/vnd.cncf.helm.config.v1+json"), None);
+        assert_eq!(by_digest, "helm pull oci://r:5000/app@sha256:6e");
     }
 
     #[test]

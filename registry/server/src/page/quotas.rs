@@ -8,14 +8,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::browse::PAGE_ROWS;
-use super::forms::go_to;
-use super::frame::{Done, Frame, Moment, short};
+use super::forms::{bad, go_to, time_field};
+use super::frame::{Done, Frame, Moment, query, short};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visitor, page};
 use crate::admin_api::operation::{AuditOrder, AuditQuery, Operation};
-use crate::api_error::{ApiError, Code};
 use crate::display_size::display_size;
-use http::StatusCode;
 use roadstead_protocol::admin_api::{AuditRecord, NamedQuota, QuotaBody};
 
 pub fn routes() -> Router {
@@ -95,21 +93,29 @@ struct QuotaForm {
     tags: String,
 }
 
-fn number(text: &str) -> Result<Option<f64>, PageError> {
-    let text = text.trim().replace(',', ".");
-    if text.is_empty() {
-        return Ok(None);
+/// A size in GB, with a decimal point or a decimal comma. `1,000` and `1.000` mean one to some people and a thousand to others.
+fn gigabytes(text: &str) -> Result<u64, PageError> {
+    let decimal = text.replace(',', ".");
+    if decimal.split_once('.').is_some_and(|(whole, fraction)| fraction.len() == 3 && whole != "0") {
+        return Err(bad(format!("{text:?} can be read in two ways; write it without a separator of thousands")));
     }
-    let number = text.parse::<f64>().ok().filter(|number| (0.0..1e12).contains(number));
-    let bad = || ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, format!("{text:?} is not a number"));
-    Ok(Some(number.ok_or_else(bad)?))
+    let number = decimal.parse::<f64>().ok().filter(|number| (0.0..1e9).contains(number));
+    Ok((number.ok_or_else(|| bad(format!("{text:?} is not a number of GB")))? * 1e9) as u64)
+}
+
+fn count(text: &str) -> Result<u64, PageError> {
+    text.parse().map_err(|_| bad(format!("{text:?} is not a whole number; write only digits")))
+}
+
+fn given(text: &str) -> Option<&str> {
+    Some(text.trim()).filter(|text| !text.is_empty())
 }
 
 async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
     let body = QuotaBody {
         repositories: form.repositories.trim().to_owned(),
-        bytes: number(&form.gigabytes)?.map(|gigabytes| (gigabytes * 1e9) as u64),
-        tags: number(&form.tags)?.map(|tags| tags as u64),
+        bytes: given(&form.gigabytes).map(gigabytes).transpose()?,
+        tags: given(&form.tags).map(count).transpose()?,
     };
     let name = form.name.trim().to_owned();
     visit.run::<Value>(&Operation::PutQuota { name: name.clone() }, &body).await?;
@@ -126,6 +132,8 @@ async fn delete_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) ->
 struct AuditParameters {
     repository: String,
     who: String,
+    since: String,
+    until: String,
     before: Option<u64>,
 }
 
@@ -144,30 +152,33 @@ struct AuditRow {
 struct AuditPage {
     frame: Frame,
     t: &'static Texts,
-    repository: String,
-    who: String,
+    filter: AuditParameters,
     rows: Vec<AuditRow>,
     next: Option<String>,
 }
 
 async fn audit(Extension(visit): Visitor, Query(parameters): Query<AuditParameters>) -> PageResult {
-    let AuditParameters { repository, who, before } = parameters;
-    let is_given = |text: &str| !text.trim().is_empty();
-    let bad = |_| ApiError::new(StatusCode::BAD_REQUEST, Code::NameInvalid, "this is not the name of a repository");
-    let query = AuditQuery {
-        order: AuditOrder::NewestFirst { before, since: None, until: None },
-        limit: PAGE_ROWS,
-        repository: is_given(&repository).then(|| repository.trim().parse()).transpose().map_err(bad)?,
-        who: is_given(&who).then(|| who.trim().to_owned()),
+    let AuditParameters { repository, who, since, until, before } = &parameters;
+    let order = AuditOrder::NewestFirst {
+        before: *before,
+        since: time_field(since)?.map(|minute| *minute.start()),
+        until: time_field(until)?.map(|minute| *minute.end()),
     };
-    let mut found: Value = visit.run(&Operation::Audit(query), &()).await?;
+    let name =
+        given(repository).map(str::parse).transpose().map_err(|_| bad("this is not the name of a repository"))?;
+    let wanted = AuditQuery { order, limit: PAGE_ROWS, repository: name, who: given(who).map(str::to_owned) };
+    let mut found: Value = visit.run(&Operation::Audit(wanted), &()).await?;
     let records: Vec<AuditRecord> = serde_json::from_value(found["records"].take()).unwrap_or_default();
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
     let next = found["next"].as_u64().map(|next| {
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        query.append_pair("repository", &repository).append_pair("who", &who).append_pair("before", &next.to_string());
-        format!("?{}", query.finish())
+        query([
+            ("repository", repository),
+            ("who", who),
+            ("since", since),
+            ("until", until),
+            ("before", &next.to_string()),
+        ])
     });
     let row = |record: AuditRecord| AuditRow {
         object: [vec![object(&record)], record.others].concat().join(", "),
@@ -183,7 +194,7 @@ async fn audit(Extension(visit): Visitor, Query(parameters): Query<AuditParamete
         detail: record.detail,
         is_allowed: record.allowed,
     };
-    page(&AuditPage { rows: records.into_iter().map(row).collect(), repository, who, next, t, frame })
+    page(&AuditPage { rows: records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
 }
 
 impl Texts {
@@ -195,7 +206,7 @@ impl Texts {
             "delete_tag" | "delete_manifest" | "delete_images" => self.change_deleted,
             "undo" => self.undo,
             "put_account" => self.account,
-            "put_policy" => self.rules,
+            "put_policy" | "edit_policy" => self.rules,
             "put_token" => self.new_token,
             "put_session" => self.log_in,
             _ => return action.replace('_', " "),

@@ -295,6 +295,23 @@ pub struct Texts {
     pub done_saved: &'static str,
     pub done_gone: &'static str,
     pub back: &'static str,
+
+    pub show: &'static str,
+    pub since: &'static str,
+    pub up_to: &'static str,
+    pub not_known: &'static str,
+    pub past_tags: &'static str,
+    pub promote: &'static str,
+    pub promote_hint: &'static str,
+    pub images_and_tags: &'static str,
+    pub release_name: &'static str,
+    pub people: &'static str,
+    pub people_hint: &'static str,
+    pub last_seen: &'static str,
+    pub suspended: &'static str,
+    pub end_access: &'static str,
+    pub external_groups: &'static str,
+    pub token_limits: &'static str,
 }
 
 impl Texts {

@@ -3,10 +3,14 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::Full;
+use axum::Router;
+use axum::body::Body;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use http::header::CONTENT_TYPE;
+use http::{Request, Response, StatusCode};
 use prometheus::{Encoder, Registry, TextEncoder};
+use tower::ServiceExt;
 
 use super::Readiness;
 use crate::listener::ConnectionInfo;
@@ -15,61 +19,47 @@ use crate::listener::body::TimedRequestBody;
 
 /// The handler of the admin listener.
 #[derive(Clone, Debug)]
-pub struct AdminHandler {
-    pub readiness: Arc<Readiness>,
-    pub metrics: Registry,
+pub struct AdminHandler(Router);
+
+impl AdminHandler {
+    pub fn new(readiness: Arc<Readiness>, metrics: Registry) -> Self {
+        let not_found = "not found; this address serves /livez, /readyz and /metrics\n";
+        Self(
+            Router::new()
+                // A process that can answer is alive: a restart does not fix a lost quorum or a full disk.
+                .route("/livez", get(async || "alive\n"))
+                .route("/readyz", get(move || readiness_report(readiness)))
+                .route("/metrics", get(move || std::future::ready(metrics_text(&metrics))))
+                .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, "method not allowed; use GET\n"))
+                .fallback(move || std::future::ready((StatusCode::NOT_FOUND, not_found))),
+        )
+    }
 }
 
 impl Handler for AdminHandler {
-    type Body = Full<Bytes>;
+    type Body = Body;
 
     fn handle(
         &self,
         request: Request<TimedRequestBody>,
         _: ConnectionInfo,
-    ) -> impl Future<Output = Response<Full<Bytes>>> + Send + 'static {
-        let admin = self.clone();
-        async move { admin.answer(&request).await }
+    ) -> impl Future<Output = Response<Body>> + Send + 'static {
+        let answer = self.0.clone().oneshot(request.map(|_| Body::empty()));
+        async move { answer.await.unwrap_or_else(|never| match never {}) }
     }
 }
 
-impl AdminHandler {
-    async fn answer(&self, request: &Request<TimedRequestBody>) -> Response<Full<Bytes>> {
-        if request.method() != Method::GET && request.method() != Method::HEAD {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed; use GET\n");
-        }
-        match request.uri().path() {
-            // A process that can answer is alive: a restart does not fix a lost quorum or a full disk.
-            "/livez" => text(StatusCode::OK, "alive\n"),
-            "/readyz" => {
-                let report = self.readiness.check().await;
-                let status = if report.ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-                let body = serde_json::to_vec(&report).unwrap_or_default();
-                answer(status, "application/json", body)
-            }
-            "/metrics" => {
-                let encoder = TextEncoder::new();
-                let mut body = Vec::new();
-                match encoder.encode(&self.metrics.gather(), &mut body) {
-                    Ok(()) => answer(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", body),
-                    Err(error) => {
-                        tracing::error!(%error, "could not write the metrics");
-                        text(StatusCode::INTERNAL_SERVER_ERROR, "could not write the metrics\n")
-                    }
-                }
-            }
-            _ => text(StatusCode::NOT_FOUND, "not found; this address serves /livez, /readyz and /metrics\n"),
-        }
+async fn readiness_report(readiness: Arc<Readiness>) -> Response<Body> {
+    let report = readiness.check().await;
+    let status = if report.ready() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    (status, [(CONTENT_TYPE, "application/json")], serde_json::to_vec(&report).unwrap_or_default()).into_response()
+}
+
+fn metrics_text(metrics: &Registry) -> Response<Body> {
+    let mut body = Vec::new();
+    if let Err(error) = TextEncoder::new().encode(&metrics.gather(), &mut body) {
+        tracing::error!(%error, "could not write the metrics");
+        return (StatusCode::INTERNAL_SERVER_ERROR, "could not write the metrics\n").into_response();
     }
-}
-
-fn text(status: StatusCode, body: &'static str) -> Response<Full<Bytes>> {
-    answer(status, "text/plain; charset=utf-8", body)
-}
-
-fn answer(status: StatusCode, media_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(body.into()));
-    *response.status_mut() = status;
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
-    response
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], body).into_response()
 }

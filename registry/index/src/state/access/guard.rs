@@ -424,6 +424,7 @@ fn may_change(
         AccessChange::PutToken(put) => resolved.check_owner(&put.account),
         AccessChange::PutAccount(_)
         | AccessChange::DeleteAccount { .. }
+        | AccessChange::DeletePerson { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutPolicy { .. }
         | AccessChange::DeletePolicy { .. }
@@ -438,7 +439,8 @@ fn may_change(
         | AccessChange::OfferFirst { .. }
         | AccessChange::TakeFirst { .. }
         | AccessChange::PutSession(_)
-        | AccessChange::DeleteSession { .. } => Err(Denial::Denied),
+        | AccessChange::DeleteSession { .. }
+        | AccessChange::SuspendPerson { .. } => Err(Denial::Denied),
     };
     let is_managed = result.is_err()
         && resolved.limits.is_none()

@@ -113,6 +113,11 @@ pub fn change(
         }
         AccessChange::PutSession(put) => sessions::put(transaction, entry, put),
         AccessChange::DeleteSession { id } => sessions::delete(transaction, id),
+        AccessChange::SuspendPerson { subject } => people::suspend(transaction, subject),
+        AccessChange::DeletePerson { subject } => {
+            sessions::end_all(transaction, subject, entry.time)?;
+            people::delete(transaction, subject)
+        }
     }
 }
 
@@ -137,6 +142,7 @@ fn names(change: &AccessChange) -> Vec<&String> {
         AccessChange::PutKey { key, .. } => vec![&key.id],
         AccessChange::PutSession(put) => vec![&put.identity.subject, &put.id],
         AccessChange::DeleteSession { id } => vec![id],
+        AccessChange::SuspendPerson { subject } | AccessChange::DeletePerson { subject } => vec![subject],
         AccessChange::OfferFirst { .. } => Vec::new(),
     }
 }

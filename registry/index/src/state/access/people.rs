@@ -29,6 +29,9 @@ pub struct Person {
     /// The IDs of the tokens, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tokens: Vec<String>,
+    /// The issuer has refused to confirm the person. That may also mean that its own login has expired, so the tokens are kept.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspended: bool,
 }
 
 impl Person {
@@ -39,7 +42,9 @@ impl Person {
     /// Whether the issuer still stands for the person: not after its settings have changed.
     pub fn is_usable(&self, records: &dyn Records, now: Time) -> Result<bool, RecordsError> {
         let issuer = issuers::get(records, &self.vouched.issuer)?;
-        Ok(now < self.ends() && issuer.is_some_and(|issuer| issuer.version == self.vouched.version))
+        Ok(!self.is_suspended
+            && now < self.ends()
+            && issuer.is_some_and(|issuer| issuer.version == self.vouched.version))
     }
 }
 
@@ -66,6 +71,7 @@ pub fn record_login(
         seen: entry.time,
         due,
         tokens: before.map_or_else(Vec::new, |before| before.tokens),
+        is_suspended: false,
     };
     transaction.save(Table::People, identity.subject.as_bytes(), &person);
     Ok(())
@@ -96,9 +102,25 @@ pub fn expire(transaction: &mut Transaction<'_>, now: Time, subject: &str) -> Re
         transaction.save(Table::People, subject.as_bytes(), &person);
         return Ok(());
     }
+    delete(transaction, subject).map(drop)
+}
+
+/// Suspends the tokens of a person until the next login.
+pub fn suspend(transaction: &mut Transaction<'_>, subject: &str) -> Result<Reply, RecordsError> {
+    if let Some(person) = get(transaction, subject)? {
+        transaction.save(Table::People, subject.as_bytes(), &Person { is_suspended: true, ..person });
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+/// Deletes a person with all tokens. The item in the queue stays, and does no harm.
+pub fn delete(transaction: &mut Transaction<'_>, subject: &str) -> Result<Reply, RecordsError> {
+    let Some(person) = get(transaction, subject)? else {
+        return Ok(Err(Refusal::AccountUnknown { name: subject.to_owned() }));
+    };
     for id in &person.tokens {
         tokens::remove(transaction, id);
     }
     transaction.remove(Table::People, subject.as_bytes());
-    Ok(())
+    Ok(Ok(Outcome::Done))
 }

@@ -247,6 +247,8 @@ impl Query for Explain {
                 let by = roadstead_protocol::access::caller::CredentialKind::Word;
                 caller.proof =
                     Some(roadstead_protocol::access::caller::AccountCredentials { account: name.to_owned(), by });
+            } else if let Some(person) = people::get(records, subject)?.filter(|_| self.groups.is_empty()) {
+                (caller.name, caller.groups) = (person.name, person.groups);
             }
         }
         let Ok(resolved) = guard::resolve_caller(records, &caller)? else {

@@ -1,15 +1,19 @@
-//! Queries of sessions, and of what a caller administers.
+//! Queries of sessions, of people from issuers, and of what a caller administers.
 
-use super::super::records::{Records, RecordsError};
-use super::super::settings;
+use super::super::records::{Records, RecordsError, Table, decode};
+use super::super::{queries, settings};
 use super::guard::{self, ResolvedCaller};
+use super::people::Person;
 use super::sessions;
 use crate::state::query::Query;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::managed_area::Manager;
-use roadstead_protocol::access::messages::{AuthorizedAnswer, GetManager, GetSession, ListSessions, SessionView};
+use roadstead_protocol::access::messages::{
+    AuthorizedAnswer, GetManager, GetSession, ListPeople, ListSessions, PersonView, SessionView,
+};
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
+use roadstead_protocol::query::Page;
 
 impl Query for GetSession {
     type Answer = Option<SessionView>;
@@ -32,6 +36,24 @@ impl Query for ListSessions {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         sessions::of_person(records, &self.subject, settings::clock(records)?.time.max(self.at))
+    }
+}
+
+impl Query for ListPeople {
+    type Answer = Page<PersonView>;
+    const NAME: &'static str = "list_people";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let last = self.last.as_ref().map(String::as_bytes);
+        queries::list_page(records, Table::People, &[], last, self.limit, |key, value| {
+            let Person { groups, seen, tokens, is_suspended, .. } = decode(Table::People, value)?;
+            let subject = queries::parse_key_text(Table::People, key)?;
+            Ok(PersonView { subject, groups, seen, tokens: tokens.len(), is_suspended })
+        })
     }
 }
 

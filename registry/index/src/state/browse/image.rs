@@ -8,7 +8,7 @@ use roadstead_protocol::browse::{GetImage, Image, PlatformImage, SelectedManifes
 use roadstead_protocol::query::{ListReferrers, Lookup, Referrer};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_document::ImageDocument;
-use roadstead_types::reference::Reference;
+use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 
 /// The most tags and attachments that are shown with an image.
@@ -37,7 +37,8 @@ impl Query for GetImage {
         let mut reader = ManifestReader::new(records, name);
         let Some(summary) = reader.summarize(&digest)? else { return Ok(Lookup::Nothing) };
         let bytes = reader.read(&digest)?;
-        let platforms = reader.platforms(&ImageDocument::read(&bytes))?;
+        let document = ImageDocument::read(&bytes);
+        let platforms = reader.platforms(&document)?;
         let selected = if platforms.is_empty() {
             let is_wanted = self.platform.as_ref().is_none_or(|wanted| summary.platforms.contains(wanted));
             is_wanted.then_some((digest, bytes))
@@ -63,6 +64,7 @@ impl Query for GetImage {
             selected: selected.transpose()?,
             attachments,
             has_more_attachments,
+            annotations: document.annotations,
         }))
     }
 }
@@ -76,7 +78,7 @@ fn select<'p>(platforms: &'p [PlatformImage], wanted: Option<&str>) -> Option<&'
     }
 }
 
-/// The attachments of a manifest: its referrers, and what older clients stored under a tag. The latter have no artifact type.
+/// The attachments of a manifest: its referrers, and what older clients stored under a tag.
 fn attachments(
     records: &dyn Records,
     name: &RepositoryName,
@@ -95,11 +97,17 @@ fn attachments(
         let is_new = found.iter().all(|known| known.digest != attached);
         if let Some(record) = manifests::get(records, name, &attached)?.filter(|_| is_new) {
             let annotations = std::iter::once((TAG_ANNOTATION.to_owned(), tag.to_string())).collect();
-            let (media_type, size, artifact_type) = (record.media_type, record.size, None);
+            let (media_type, size, artifact_type) = (record.media_type, record.size, type_of_tag(&tag));
             found.push(Referrer { digest: attached, media_type, size, artifact_type, annotations });
         }
     }
     Ok((found, page.more))
+}
+
+/// The type of an attachment by its tag, as cosign names it when it attaches by subject (`ArtifactType` in its `internal/pkg/oci/remote`).
+fn type_of_tag(tag: &Tag) -> Option<String> {
+    let (_, kind) = tag.as_str().split_once('.')?;
+    matches!(kind, "sig" | "att" | "sbom").then(|| format!("application/vnd.dev.cosign.artifact.{kind}.v1+json"))
 }
 
 /// The annotation with the tag of an attachment that has no subject (OCI image specification, "Pre-Defined Annotation Keys").

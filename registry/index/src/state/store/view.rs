@@ -50,16 +50,19 @@ impl StateView {
     ) -> Result<ControlFlow<()>, RecordsError> {
         let mut records = self.current.snapshot.range(keyspace, part.start.as_slice()..part.end.as_slice());
         let mut previous: Option<fjall::UserKey> = None;
+        let mut began = Instant::now();
         loop {
-            let began = Instant::now();
             let next = if descending { records.next_back() } else { records.next() };
-            let is_slow = began.elapsed() > SLOW_SCAN_STEP;
+            // This includes the visit of the previous record, so that a step reads the clock only once.
+            let now = Instant::now();
+            let is_slow = now - std::mem::replace(&mut began, now) > SLOW_SCAN_STEP;
             let next = next.map(fjall::Guard::into_inner).transpose().map_err(read)?;
             if is_slow {
                 let (previous, next) = (previous.as_deref(), next.as_ref().map(|(key, _)| &**key));
                 let (lower, upper) = if descending { (next, previous) } else { (previous, next) };
                 let start = lower.map_or_else(|| part.start.clone(), successor);
                 self.remember_if_slow(keyspace, start..upper.unwrap_or(&part.end).to_vec());
+                began = Instant::now();
             }
             let Some((key, value)) = next else { return Ok(ControlFlow::Continue(())) };
             if visit(&key[1..], &Bytes::from(value)).is_break() {

@@ -14,14 +14,14 @@ const DAY: u64 = 24 * HOUR;
 const WINDOW: u64 = 3 * DAY;
 
 /// A registry with an undo window of three days and a grace period of one.
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = World::new();
     world.ok(Command::RaiseLevel(RaiseLevel { level: CHANGES_LEVEL }));
     world.ok(Command::SetPolicy(RetentionSettings { undo: WINDOW, ..RetentionSettings::default() }));
     world
 }
 
-fn target(world: &World, repository: &str, text: &str) -> Option<Digest> {
+pub(super) fn target(world: &World, repository: &str, text: &str) -> Option<Digest> {
     let query = GetManifest {
         repository: name(repository),
         reference: Reference::Tag(tag(text)),
@@ -38,7 +38,7 @@ fn target(world: &World, repository: &str, text: &str) -> Option<Digest> {
     }
 }
 
-fn has_manifest(world: &World, repository: &str, digest: Digest) -> bool {
+pub(super) fn has_manifest(world: &World, repository: &str, digest: Digest) -> bool {
     manifests::get(&world.records, &name(repository), &digest).unwrap().is_some()
 }
 
@@ -52,23 +52,23 @@ fn repositories(world: &World) -> Vec<String> {
     page.items.iter().map(ToString::to_string).collect()
 }
 
-fn tag_move(repository: &str, text: &str, to: Option<Digest>) -> TagMove {
+pub(super) fn tag_move(repository: &str, text: &str, to: Option<Digest>) -> TagMove {
     TagMove { repository: name(repository), tag: tag(text), to, condition: None, unchanged_since: None }
 }
 
-fn move_tags(moves: Vec<TagMove>) -> Command {
+pub(super) fn move_tags(moves: Vec<TagMove>) -> Command {
     Command::MoveTags(MoveTags { moves, partial: false, cause: None })
 }
 
-fn undo(position: u64) -> Command {
+pub(super) fn undo(position: u64) -> Command {
     Command::Undo(Undo { position, repository: None })
 }
 
-fn delete(repository: &str, digest: Option<Digest>) -> Command {
+pub(super) fn delete(repository: &str, digest: Option<Digest>) -> Command {
     Command::DeleteImages(DeleteImages { repository: name(repository), digest, now: false })
 }
 
-fn changed(outcome: Outcome) -> Changed {
+pub(super) fn changed(outcome: Outcome) -> Changed {
     match outcome {
         Outcome::Changed(changed) => changed,
         other => panic!("{other:?}"),

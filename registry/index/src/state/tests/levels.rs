@@ -22,7 +22,7 @@ fn a_level_is_raised_once_and_never_goes_back() {
 fn what_is_above_the_level_in_force_is_refused() {
     let commands = [raise(2), put(manifest("a/b", b"", &[], &[], &["t"]))];
     assert!(commands.iter().all(|command| command.required_level() <= 1), "these commands need only the first level");
-    assert_eq!(raise(8).reader_level(), 8, "a member that does not know level 8 must stop at this entry");
+    assert_eq!(raise(9).reader_level(), 9, "a member that does not know level 9 must stop at this entry");
     #[cfg(feature = "next-level")]
     {
         let note = || Command::Note(roadstead_protocol::command::Note { text: "x".into() });
@@ -32,7 +32,7 @@ fn what_is_above_the_level_in_force_is_refused() {
         world.ok(note());
     }
     #[cfg(not(feature = "next-level"))]
-    assert_eq!(MAX_SUPPORTED_LEVEL, 7);
+    assert_eq!(MAX_SUPPORTED_LEVEL, 8);
 }
 
 /// Entries with each kind of result: done, refused, repeated, too old.

@@ -22,14 +22,14 @@ use roadstead_types::checksum::Checksums;
 use roadstead_types::digest::Digest;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
-/// The entries of all levels.
-pub fn all_entries() -> Vec<(String, StoredEntry)> {
+/// The entries of all levels up to this one.
+pub fn session_entries() -> Vec<(String, StoredEntry)> {
     let before = change_entries();
     let next = before.last().map_or(0, |(_, entry)| entry.position.index + 1);
     followed(before, session_commands(next))
 }
 
-const BOB: &str = "google:bob@example.com";
+pub const BOB: &str = "google:bob@example.com";
 
 fn session_id(subject: &str) -> String {
     SessionSecret::group(subject) + "0011223344556677"
@@ -125,7 +125,7 @@ pub fn session_commands(first: u64) -> Vec<Command> {
 
 #[test]
 fn snapshots_with_sessions_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-sessions", &header(140, 7), all_entries()) {
+    for (name, records) in snapshots("snapshot-sessions", &header(140, 7), session_entries()) {
         let at = TIME.after(1000);
         let session = GetSession { id: session_id(BOB), at }.answer(&records).unwrap().unwrap();
         assert_eq!((session.identity.subject.as_str(), session.refresh.is_some()), (BOB, true), "{name}");

@@ -85,3 +85,21 @@ pub struct ListSessions {
     pub subject: String,
     pub at: Time,
 }
+
+/// Lists the people from issuers who have logged in to the pages, in byte order of their subjects, after `last`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListPeople {
+    pub last: Option<String>,
+    pub limit: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PersonView {
+    pub subject: String,
+    /// The groups when the issuer last confirmed the person, and the time of that.
+    pub groups: BTreeSet<String>,
+    pub seen: Time,
+    pub tokens: usize,
+    /// The issuer has refused to confirm the person since.
+    pub is_suspended: bool,
+}

@@ -118,7 +118,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     }
     let (recording, stop) = (Arc::clone(&app), stop_background.clone());
     background.push(tokio::spawn(async move {
-        stop.run_until_cancelled(recording.pulls.run(&recording.index)).await;
+        recording.pulls.run(&recording.index, &stop).await;
     }));
     handler.set_app(Arc::clone(&app));
     let _ = opened_now.send(()); // fails if the process accepts clients already

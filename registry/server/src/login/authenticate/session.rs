@@ -100,7 +100,10 @@ impl Authenticator {
                 .await?
                 .map(|found| plain(SessionIdentity { name: found.name, groups: found.groups, ..identity.clone() })),
             (None, None) if is_from_ldap => None,
-            (_, Some(vouched)) => self.renew_at_issuer(index, secret, &vouched.issuer, refresh.as_ref(), from).await?,
+            (_, Some(vouched)) => {
+                self.renew_at_issuer(index, secret, (&vouched.issuer, &identity.subject), refresh.as_ref(), from)
+                    .await?
+            }
             (_, None) => Some(plain(identity.clone())),
         };
         let Some(renewed) = renewed.filter(|renewed| renewed.identity.subject == identity.subject) else {
@@ -119,7 +122,7 @@ impl Authenticator {
         &self,
         index: &Index,
         secret: &SessionSecret,
-        issuer: &str,
+        (issuer, subject): (&str, &str),
         sealed: Option<&Bytes>,
         from: IpAddr,
     ) -> Result<Option<NewSession>, AuthError> {
@@ -127,7 +130,7 @@ impl Authenticator {
             return Ok(None);
         };
         let login = PageLogin { index, verifier: &self.external, clients: &self.page_clients };
-        Ok(login.renew(issuer, &refresh_token).await?.map(|person| person.into_session(from)))
+        Ok(login.renew(issuer, subject, &refresh_token).await?.map(|person| person.into_session(from)))
     }
 }
 

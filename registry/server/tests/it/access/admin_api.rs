@@ -207,7 +207,7 @@ async fn the_openapi_description_has_every_operation() {
         let path = path.strip_prefix("/api/v1/").unwrap().replace("{kind}", "users").replace(['{', '}'], "");
         for method in methods.as_object().unwrap().keys() {
             let method = method.to_uppercase().parse().unwrap();
-            let query = "repository=a&tag=b&verb=pull";
+            let query = if path == "explain" { "repository=a&verb=pull" } else { "repository=a&tag=b" };
             let operation = Operation::parse(&method, &path, Some(query))
                 .unwrap_or_else(|error| panic!("{method} {path}: {error}"));
             names.insert(operation.name());

@@ -12,6 +12,7 @@ mod input_files;
 mod known_vulnerabilities;
 mod kubernetes;
 mod ldap;
+mod managers;
 mod permission_matrix;
 mod permissions;
 mod token_protocol;

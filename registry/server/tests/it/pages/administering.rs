@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::{Browser, text};
 use crate::access::{BOB, CAROL, ROOT, Team, api};
 
-const PAGES: [&str; 10] = [
+const PAGES: [&str; 11] = [
+    "/-/people",
     "/-/users",
     "/-/users/bob",
     "/-/groups",
@@ -24,7 +25,7 @@ async fn pages_of_administration_are_for_those_who_administer() {
     let policy = json!({ "rules": [{ "subjects": ["user:carol"], "repositories": ["team/app/**"], "role": "admin" }] });
     api(&team.root, "PUT", "policies/owners", &policy).await.expect(200);
     // Everyone can see the own account.
-    for (name, password, allowed) in [("root", ROOT, 10), ("bob", BOB, 1), ("carol", CAROL, 4)] {
+    for (name, password, allowed) in [("root", ROOT, 11), ("bob", BOB, 1), ("carol", CAROL, 4)] {
         let browser = Browser::new(&team.registry);
         browser.log_in(name, password).await;
         let mut shown = Vec::new();

@@ -39,6 +39,7 @@ async fn each_form_works_for_an_administrator_but_not_for_others_and_not_from_ot
     for (path, form) in [
         ("/-/undo", &[("position", moved.as_str()), ("repository", "read/app")][..]),
         ("/-/move", &[("tag", "read/app:v2"), ("to", "read/app:v1")]),
+        ("/-/promote", &[("moves", "read/app:v1 read/app:v3")]),
         ("/-/delete", &[("image", "read/app")]),
         ("/-/access", &access),
         ("/-/access/remove", &taken),

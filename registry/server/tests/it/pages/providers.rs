@@ -11,7 +11,8 @@ use roadstead_config::AnonymousAccess;
 use serde_json::{Value, json};
 
 use super::{Browser, text};
-use crate::access::{Team, api};
+use crate::access::{ROOT, Team, api};
+use crate::support::Client;
 use crate::support::issuer::Issuer;
 
 /// What the provider answers to a request for tokens. It gets the form.
@@ -56,55 +57,138 @@ fn parameter(url: &str, name: &str) -> String {
     form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).unwrap().1.into_owned()
 }
 
+const DORA: &str = "google:dora@example.com";
+
+/// A registry that trusts a provider, whose group `dev` may push to `lib/**`.
+struct Company {
+    team: Team,
+    url: String,
+    /// The claims of the provider's next ID token. With `error`, the provider answers that instead.
+    claims: Arc<Mutex<Value>>,
+    _clients: tempfile::TempDir,
+}
+
+impl Company {
+    async fn start() -> Self {
+        let issuer = Arc::new(Issuer::start().await);
+        let claims: Arc<Mutex<Value>> = Arc::default();
+        let (signer, stated) = (Arc::clone(&issuer), Arc::clone(&claims));
+        let answer = move |form: &str| {
+            assert!(parameter(form, "grant_type") == "refresh_token" || parameter(form, "code_verifier").len() == 43);
+            let stated = stated.lock().unwrap();
+            if stated["error"].is_null() {
+                json!({ "id_token": signer.sign(&stated), "refresh_token": "again" })
+            } else {
+                stated.clone()
+            }
+        };
+        let url = start_provider(issuer, Arc::new(answer)).await;
+        let clients = tempfile::tempdir().unwrap();
+        std::fs::write(clients.path().join("google.id"), "pages\n").unwrap();
+        std::fs::write(clients.path().join("google.secret"), "confidential\n").unwrap();
+        let team = Team::with(|config| {
+            config.access.login_clients = Some(clients.path().to_owned());
+            config.access.anonymous = Some(AnonymousAccess::Nothing);
+        })
+        .await;
+        let provider = json!({
+            "issuer": url, "audiences": ["registry"], "nameClaim": "email", "groupsClaim": "groups",
+            "rules": [{ "claims": { "email": "*@example.com" } }],
+        });
+        api(&team.root, "PUT", "issuers/google", &provider).await.expect(200);
+        let policy =
+            json!({ "rules": [{ "subjects": ["group:google:dev"], "repositories": ["lib/**"], "role": "push" }] });
+        api(&team.root, "PUT", "policies/lib", &policy).await.expect(200);
+        team.root.push_image("lib/app", "v1", "one").await;
+        Self { team, url, claims, _clients: clients }
+    }
+
+    /// Logs in as Dora, a member of these groups.
+    async fn log_in(&self, groups: &[&str]) -> Browser {
+        let browser = Browser::new(&self.team.registry);
+        assert!(browser.read("/-/login?next=/lib/app").await.contains("/-/login/google?next="));
+        let away = browser.get("/-/login/google?next=/lib/app").await.expect(303).header("location").to_owned();
+        assert!(away.starts_with(&format!("{}/authorize?", self.url)) && !away.contains("confidential"), "{away}");
+        // The provider puts the nonce of the login into the token.
+        *self.claims.lock().unwrap() = json!({
+            "iss": self.url, "aud": "pages", "email": "dora@example.com", "email_verified": true, "groups": groups,
+            "nonce": parameter(&away, "nonce"), "exp": self.team.registry.index.time().0 / 1000 + 600,
+        });
+        browser.get("/-/callback?code=c&state=wrong").await.expect(403);
+        let back = browser.get(&format!("/-/callback?code=c&state={}", parameter(&away, "state"))).await.expect(303);
+        assert_eq!(back.header("location"), "/lib/app");
+        browser
+    }
+
+    /// A client with a new token from the page.
+    async fn client(&self, browser: &Browser) -> Client {
+        let page = text(&browser.post("/-/account/tokens", &[("description", ""), ("days", "90")]).await.expect(200));
+        let token = page.split("data-copy=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
+        self.team.registry.as_user("token", token)
+    }
+
+    fn let_five_minutes_pass(&self) {
+        let index = &self.team.registry.index;
+        index.local().unwrap().clock().advance_to(index.time().after(301_000));
+    }
+}
+
 #[tokio::test]
 async fn people_log_in_with_a_provider_and_make_tokens() {
-    let issuer = Arc::new(Issuer::start().await);
-    // The provider puts the nonce of the login into the token.
-    let claims: Arc<Mutex<Value>> = Arc::default();
-    let (signer, stated) = (Arc::clone(&issuer), Arc::clone(&claims));
-    let answer = move |form: &str| {
-        assert_eq!(parameter(form, "code_verifier").len(), 43);
-        json!({ "id_token": signer.sign(&stated.lock().unwrap()) })
-    };
-    let url = start_provider(Arc::clone(&issuer), Arc::new(answer)).await;
-    let clients = tempfile::tempdir().unwrap();
-    std::fs::write(clients.path().join("google.id"), "pages\n").unwrap();
-    std::fs::write(clients.path().join("google.secret"), "confidential\n").unwrap();
-    let team = Team::with(|config| {
-        config.access.login_clients = Some(clients.path().to_owned());
-        config.access.anonymous = Some(AnonymousAccess::Nothing);
-    })
-    .await;
-    let provider = json!({
-        "issuer": url, "audiences": ["registry"], "nameClaim": "email", "groupsClaim": "groups",
-        "rules": [{ "claims": { "email": "*@example.com" } }],
-    });
-    api(&team.root, "PUT", "issuers/google", &provider).await.expect(200);
-    let policy = json!({ "rules": [{ "subjects": ["group:google:dev"], "repositories": ["lib/**"], "role": "push" }] });
-    api(&team.root, "PUT", "policies/lib", &policy).await.expect(200);
-    team.root.push_image("lib/app", "v1", "one").await;
-
-    let browser = Browser::new(&team.registry);
-    assert!(browser.read("/-/login?next=/lib/app").await.contains("/-/login/google?next="));
-    let away = browser.get("/-/login/google?next=/lib/app").await.expect(303).header("location").to_owned();
-    assert!(away.starts_with(&format!("{url}/authorize?")) && !away.contains("confidential"), "{away}");
-    let state = parameter(&away, "state");
-    *claims.lock().unwrap() = json!({
-        "iss": url, "aud": "pages", "email": "dora@example.com", "email_verified": true, "groups": ["dev"],
-        "nonce": parameter(&away, "nonce"),
-    });
-    browser.get("/-/callback?code=c&state=wrong").await.expect(403);
-    let back = browser.get(&format!("/-/callback?code=c&state={state}")).await.expect(303);
-    assert_eq!(back.header("location"), "/lib/app");
+    let company = Company::start().await;
+    let browser = company.log_in(&["dev"]).await;
     assert!(browser.read("/lib/app").await.contains("v1"));
-
-    let page = text(&browser.post("/-/account/tokens", &[("description", ""), ("days", "90")]).await.expect(200));
-    let token = page.split("data-copy=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
-    let client = team.registry.as_user("token", token);
+    let client = company.client(&browser).await;
     client.push_image("lib/app", "v2", "two").await;
     client.get("/v2/team/app/tags/list").await.expect(404);
+    let question = format!("explain?subject={DORA}&verb=push&repository=lib/app");
+    assert_eq!(api(&company.team.root, "GET", &question, &Value::Null).await.json()["allowed"], true);
     // The person ends with the trust in the provider.
-    api(&team.root, "DELETE", "issuers/google", &Value::Null).await.expect(204);
+    api(&company.team.root, "DELETE", "issuers/google", &Value::Null).await.expect(204);
     client.get("/v2/lib/app/tags/list").await.expect(401);
     browser.get("/-/account").await.expect(403);
+}
+
+#[tokio::test]
+async fn groups_of_a_provider_count_within_five_minutes() {
+    let company = Company::start().await;
+    let browser = company.log_in(&["dev"]).await;
+    let client = company.client(&browser).await;
+    company.claims.lock().unwrap()["groups"] = json!([]);
+    browser.get("/lib/app").await.expect(200);
+    company.let_five_minutes_pass();
+    browser.get("/lib/app").await.expect(404);
+    client.get("/v2/lib/app/tags/list").await.expect(404);
+}
+
+#[tokio::test]
+async fn tokens_are_suspended_when_the_provider_revokes_a_person_and_work_again_after_a_login() {
+    let company = Company::start().await;
+    let client = company.client(&company.log_in(&["dev"]).await).await;
+    for (error, status) in [("invalid_client", 200), ("invalid_grant", 401)] {
+        let browser = company.log_in(&["dev"]).await;
+        *company.claims.lock().unwrap() = json!({ "error": error });
+        company.let_five_minutes_pass();
+        browser.get("/-/account").await.expect(403);
+        client.get("/v2/lib/app/tags/list").await.expect(status);
+    }
+    company.log_in(&["dev"]).await;
+    client.get("/v2/lib/app/tags/list").await.expect(200);
+}
+
+#[tokio::test]
+async fn an_administrator_sees_a_person_as_text_and_ends_its_tokens_and_sessions_for_good() {
+    let company = Company::start().await;
+    let browser = company.log_in(&["dev", "<b>x"]).await;
+    let client = company.client(&browser).await;
+    let root = Browser::new(&company.team.registry);
+    root.log_in("root", ROOT).await;
+    for page in [root.read("/-/people").await, browser.read("/-/account").await] {
+        assert!(page.contains(DORA) && page.contains("google:dev") && !page.contains("<b>x"), "{page}");
+    }
+    api(&company.team.bob, "DELETE", &format!("people/{DORA}"), &Value::Null).await.expect(403);
+    root.post("/-/people/delete", &[("subject", DORA)]).await.expect(303);
+    browser.get("/-/account").await.expect(403);
+    company.log_in(&["dev"]).await;
+    client.get("/v2/lib/app/tags/list").await.expect(401);
 }

@@ -310,3 +310,74 @@ async fn the_audit_from_and_until_the_printed_time_of_a_record_has_that_record()
     assert_eq!(newest(&format!("since={time}&until={time}")).await, record);
     assert!(newest("until=2000-01-01T00:00:00Z").await.is_null());
 }
+
+#[tokio::test]
+async fn a_deletion_with_a_mistyped_parameter_deletes_nothing() {
+    let registry = start().await;
+    let image = registry.push_image("app", "v1", "one").await.to_string();
+    for mistake in ["tags=v2", "Tag=v2", "reference=v2", "tag=v1&tag=v2", "tag=v1&now=no", "tag=v1&now="] {
+        api(&registry, "DELETE", &format!("images?repository=app&{mistake}"), &NONE).await.expect(400);
+        assert_eq!(target(&registry, "app:v1").await.as_ref(), Some(&image), "{mistake}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_deletion_with_a_true_now_is_for_good() {
+    let registry = start().await;
+    for (now, positions) in [("false", 1), ("False", 1), ("0", 1), ("true", 0), ("True", 0), ("1", 0)] {
+        registry.push_image("app", "v1", now).await;
+        let deleted = api(&registry, "DELETE", &format!("images?repository=app&tag=v1&now={now}"), &NONE).await;
+        assert_eq!(deleted.expect(200).json()["positions"].as_array().unwrap().len(), positions, "{now}");
+    }
+}
+
+#[tokio::test]
+async fn the_cursor_of_an_event_that_never_was_is_gone() {
+    let registry = start().await;
+    registry.push_image("app", "v1", "one").await;
+    let latest = api(&registry, "GET", "events", &NONE).await.expect(200).json()["latest"].clone();
+    api(&registry, "GET", &format!("events?after={}", latest.as_str().unwrap()), &NONE).await.expect(200);
+    let gone = api(&registry, "GET", "events?after=1.8123.0", &NONE).await.expect(410).json();
+    assert_eq!(gone["errors"][0]["detail"]["latest"], latest);
+    let stream = reqwest::Client::new().get(format!("http://{}/api/v1/events", registry.address));
+    let stream = stream.header("accept", "text/event-stream").header("last-event-id", "1.8123.0");
+    assert_eq!(stream.send().await.unwrap().status(), 410);
+}
+
+#[tokio::test]
+async fn the_uses_of_a_repository_include_its_deleted_images() {
+    let team = Team::with(|config| config.reclaim.undo_seconds = 3600).await;
+    let image = team.root.push_image("app", "v1", "one").await;
+    let report = json!({ "images": [{ "image": format!("app@{image}"), "workloads": ["shop/Deployment/cart"] }] });
+    api(&team.root, "PUT", "clusters/prod/uses", &report).await.expect(204);
+    api(&team.root, "DELETE", "images?repository=app&tag=v1", &NONE).await.expect(200);
+    let uses = api(&team.root, "GET", "uses?repository=app", &NONE).await.expect(200).json();
+    assert_eq!(uses["uses"][0]["workloads"], json!(["shop/Deployment/cart"]));
+}
+
+#[tokio::test]
+async fn commands_take_digests_as_lists_print_them() {
+    let server = Server::start().await;
+    let digest = server.client().push_image("team/app", "v1", "one").await.to_string();
+    server.client().push_image("team/app", "v2", "two").await;
+    let short = &digest[.."sha256:".len() + 12];
+    assert!(admin(&server, &["tag", "list", "team/app"], b"").text.contains(short));
+    let image = format!("team/app@{short}");
+    let commands: [&[&str]; 5] = [
+        &["image", "show", &image],
+        &["uses", &image],
+        &["promote", &image, "prod/app:stable"],
+        &["tag", "move", "team/app:v1", "team/app:v2", "--expect", short],
+        &["image", "delete", &image],
+    ];
+    for arguments in commands {
+        let output = admin(&server, arguments, b"");
+        assert_eq!(output.code, Some(0), "{arguments:?}: {}", output.text);
+    }
+    assert_eq!(target(server.client(), "prod/app:stable").await.as_ref(), Some(&digest));
+    server.client().get(&format!("/v2/team/app/manifests/{digest}")).await.expect(404);
+    // Only another repository has it now, and the rest of this one stays.
+    let output = admin(&server, &["image", "delete", &image], b"");
+    assert!(output.code == Some(1) && output.text.contains("no image of team/app"), "{}", output.text);
+    assert!(target(server.client(), "team/app:v2").await.is_some());
+}

@@ -4,3 +4,4 @@ mod browse;
 mod changes;
 mod conditional_requests;
 mod lists;
+mod mistakes;

@@ -1,0 +1,87 @@
+//! The parts of images that are deleted but can be restored: which ones a deletion for good must keep, and the tags of signatures that
+//! come back with an image. All of it applies from [`RESTORE_LEVEL`] on.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use super::deleted::{self, DeletedManifest};
+use super::records::{Records, RecordsError, Table, decode, prefix_end};
+use super::{images, keys, manifests, settings, tag_history};
+use roadstead_protocol::feature_level::RESTORE_LEVEL;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The most deleted manifests of a repository that one deletion examines.
+const MAX_EXAMINED_MANIFESTS: usize = 20_000;
+
+/// The tags of attachments (`sha256-<hex>.sig`) that were deleted with a deleted manifest or after it, and where they pointed.
+pub fn deleted_tags(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<Vec<(Tag, Digest)>, RecordsError> {
+    if settings::level(records)? < RESTORE_LEVEL {
+        return Ok(Vec::new());
+    }
+    let Some(deleted) = deleted::get(records, name, digest)? else { return Ok(Vec::new()) };
+    let mut found = tag_history::deleted_since(records, name, &digest.to_string().replace(':', "-"), deleted.position)?;
+    found.retain(|(tag, _)| images::subject_of(tag) == Some(*digest));
+    Ok(found)
+}
+
+/// These manifests with all that they list and all that is attached to them, whether it is deleted or not. Does not enter `except`.
+fn with_parts(
+    records: &dyn Records,
+    name: &RepositoryName,
+    mut left: Vec<Digest>,
+    except: Option<&Digest>,
+) -> Result<BTreeSet<Digest>, RecordsError> {
+    let mut all = BTreeSet::new();
+    while let Some(next) = left.pop() {
+        if except == Some(&next) || !all.insert(next) {
+            continue;
+        }
+        let manifest = match manifests::get(records, name, &next)? {
+            None => deleted::get(records, name, &next)?.map(|deleted| deleted.manifest),
+            stored => stored,
+        };
+        left.extend(manifest.into_iter().flat_map(|manifest| manifest.children));
+        left.extend(images::attached(records, Table::Referrers, name, &next)?);
+        left.extend(images::attached(records, Table::DeletedReferrers, name, &next)?);
+        let tagged =
+            images::attached_tags(records, name, &next)?.into_iter().chain(deleted_tags(records, name, &next)?);
+        left.extend(tagged.map(|(_, attached)| attached));
+    }
+    Ok(all)
+}
+
+/// The parts of an image that other deleted image indexes list. Without them, those could not be restored.
+pub fn shared_with_deleted(
+    records: &dyn Records,
+    name: &RepositoryName,
+    image: &Digest,
+) -> Result<BTreeSet<Digest>, RecordsError> {
+    if settings::level(records)? < RESTORE_LEVEL {
+        return Ok(BTreeSet::new());
+    }
+    let own = with_parts(records, name, vec![*image], None)?;
+    let (mut shared, mut examined, mut result) = (Vec::new(), 0, Ok(()));
+    let prefix = keys::repository(name);
+    records.scan(Table::DeletedManifests, &prefix, &prefix_end(&prefix), false, &mut |key, value| {
+        if keys::digest_at(&key[prefix.len()..]).is_some_and(|digest| !own.contains(&digest)) {
+            match decode::<DeletedManifest>(Table::DeletedManifests, value) {
+                Ok(other) => shared.extend(other.manifest.children.into_iter().filter(|child| own.contains(child))),
+                Err(error) => result = Err(error),
+            }
+        }
+        examined += 1;
+        if result.is_ok() && examined < MAX_EXAMINED_MANIFESTS {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    })?;
+    result?;
+    with_parts(records, name, shared, Some(image))
+}

@@ -1,0 +1,43 @@
+//! `roadstead person`: people from issuers who have logged in to the pages.
+
+use clap::Subcommand;
+
+use super::Failure;
+use super::api::{ApiArgs, list_all, print_json};
+use super::table::{Align, print_table};
+use roadstead_protocol::admin_api::PersonBody;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum PersonCommand {
+    /// List the people who have logged in with an issuer in the last 30 days.
+    List {
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// End all tokens and sessions of a person, such as one who has left the company.
+    Delete {
+        /// The person, as in the list: corp:dora@example.com.
+        subject: String,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+}
+
+pub(super) fn run(verb: PersonCommand) -> Result<(), Failure> {
+    match verb {
+        PersonCommand::List { api } => api.run(|client| async move {
+            let people: Vec<PersonBody> = list_all(&client, "people?", "people").await?;
+            if api.json {
+                return print_json(&people);
+            }
+            let row = |person: PersonBody| {
+                let tokens = format!("{}{}", person.tokens, if person.suspended { " (suspended)" } else { "" });
+                [person.subject, person.seen, tokens, Vec::from_iter(person.groups).join(",")]
+            };
+            let columns = ["PERSON", "LAST SEEN", "TOKENS", "GROUPS"].map(|heading| (heading, Align::Left));
+            print_table(columns, &people.into_iter().map(row).collect::<Vec<_>>());
+            Ok(())
+        }),
+        PersonCommand::Delete { subject, api } => api.delete("people", &subject),
+    }
+}

@@ -1,0 +1,136 @@
+//! The page of what was deleted in a repository and can be restored: one row for each deletion.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use askama::Template;
+use axum::Extension;
+use axum::extract::{Path, Query};
+use serde::Deserialize;
+
+use super::browse::PAGE_ROWS;
+use super::changes::person;
+use super::frame::{Frame, Moment, query, repository_address, short};
+use super::texts::Texts;
+use super::{PageError, PageResult, Visit, Visitor, not_found, page};
+use crate::admin_api::image_operation::EventQuery;
+use crate::admin_api::images::list_deleted;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::admin_api::images::{DeletedManifestBody, EventBody};
+use roadstead_protocol::changes::EventOrder;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The most deleted manifests and events that the page reads.
+const MAX_READ_RECORDS: usize = 10_000;
+/// The most tags or digests that a row names.
+const MAX_NAMES_PER_ROW: usize = 3;
+
+#[derive(Template)]
+#[template(path = "deleted.html")]
+struct DeletedPage {
+    frame: Frame,
+    t: &'static Texts,
+    name: String,
+    repository_address: String,
+    rows: Vec<DeletedRow>,
+    next: Option<String>,
+}
+
+struct DeletedRow {
+    name: String,
+    time: Moment,
+    /// Unknown for tags, which come back only with their images.
+    until: Option<Moment>,
+    who: String,
+    position: u64,
+}
+
+/// What one entry has deleted.
+#[derive(Default)]
+struct Deletion {
+    tags: Vec<String>,
+    digests: Vec<String>,
+    time: String,
+    until: Option<String>,
+    who: Option<String>,
+}
+
+impl Deletion {
+    /// Its tags, or else its digests.
+    fn name(&self) -> String {
+        let names = if self.tags.is_empty() { &self.digests } else { &self.tags };
+        match names.split_at_checked(MAX_NAMES_PER_ROW) {
+            Some((first, rest)) if !rest.is_empty() => format!("{} +{}", first.join(", "), rest.len()),
+            _ => names.join(", "),
+        }
+    }
+}
+
+/// The deleted manifests of a repository that can be restored, at most `limit`.
+pub async fn manifests(
+    visit: &Visit,
+    name: &RepositoryName,
+    limit: usize,
+) -> Result<Vec<DeletedManifestBody>, PageError> {
+    let (_, mut found) = list_deleted(visit.api(), name.clone(), None, limit).await?;
+    Ok(serde_json::from_value(found["deleted"].take()).unwrap_or_default())
+}
+
+/// The tags that were deleted lately and do not exist again.
+async fn tags(visit: &Visit, name: &RepositoryName) -> Result<Vec<EventBody>, PageError> {
+    let (order, repositories) = (EventOrder::Before(None), vec![Pattern::exactly(name)]);
+    let events = EventQuery { order, repositories, limit: MAX_READ_RECORDS, wait_seconds: 0 };
+    // The latest event of a tag comes first.
+    let mut seen = BTreeSet::new();
+    let mut found = visit.api().events(&events).await?.items;
+    found.retain(|event| event.tag.clone().is_some_and(|tag| seen.insert(tag)) && event.kind == "tag.deleted");
+    Ok(found)
+}
+
+/// The deletions by their positions.
+fn deletions(tags: Vec<EventBody>, manifests: Vec<DeletedManifestBody>) -> BTreeMap<u64, Deletion> {
+    let mut all: BTreeMap<u64, Deletion> = BTreeMap::new();
+    for event in tags.into_iter().rev() {
+        let deletion = all.entry(event.position).or_default();
+        // The tags of signatures say nothing to people.
+        deletion.tags.extend(event.tag.filter(|tag| !tag.starts_with("sha256-")));
+        (deletion.time, deletion.who) = (event.time, event.who);
+        deletion.digests.extend(event.before.as_deref().map(short));
+    }
+    for manifest in manifests {
+        let deletion = all.entry(manifest.position).or_default();
+        let digest = short(&manifest.digest);
+        if deletion.tags.is_empty() && !deletion.digests.contains(&digest) {
+            deletion.digests.push(digest);
+        }
+        (deletion.time, deletion.who, deletion.until) = (manifest.time, manifest.who, Some(manifest.until));
+    }
+    all
+}
+
+#[derive(Deserialize)]
+pub struct DeletedParameters {
+    before: Option<u64>,
+}
+
+pub async fn list(
+    Extension(visit): Visitor,
+    Path(text): Path<String>,
+    Query(DeletedParameters { before }): Query<DeletedParameters>,
+) -> PageResult {
+    let name: RepositoryName = text.parse().map_err(|_| not_found())?;
+    let manifests = manifests(&visit, &name, MAX_READ_RECORDS).await?;
+    let all = deletions(tags(&visit, &name).await?, manifests);
+    let frame = Frame::new(&visit);
+    let t = frame.language.texts();
+    let mut newest = all.range(..before.unwrap_or(u64::MAX)).rev();
+    let row = |(position, deletion): (&u64, &Deletion)| DeletedRow {
+        name: deletion.name(),
+        time: deletion.time.clone().into(),
+        until: deletion.until.clone().map(Moment::from),
+        who: person(&visit, t, deletion.who.clone()),
+        position: *position,
+    };
+    let rows: Vec<_> = newest.by_ref().take(PAGE_ROWS).map(row).collect();
+    let next = newest.next().and(rows.last()).map(|last| query([("before", &last.position.to_string())]));
+    page(&DeletedPage { t, rows, next, repository_address: repository_address(&name), name: name.to_string(), frame })
+}

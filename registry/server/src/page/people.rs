@@ -1,0 +1,86 @@
+//! People without accounts: those from issuers with their tokens, and the sessions of anybody, also from LDAP.
+
+use askama::Template;
+use axum::extract::Query;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::account::SessionRow;
+use super::browse::PAGE_ROWS;
+use super::forms::go_to;
+use super::frame::{Done, Frame, Moment, query};
+use super::texts::Texts;
+use super::{PageResult, Visitor, page};
+use crate::admin_api::operation::Operation;
+use roadstead_protocol::admin_api::{PersonBody, SessionBody};
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/people", get(list))
+        .route("/-/people/delete", post(delete))
+        .route("/-/people/sessions/delete", post(end_session))
+}
+
+struct PersonRow {
+    person: PersonBody,
+    groups: String,
+    seen: Moment,
+}
+
+#[derive(Template)]
+#[template(path = "people.html")]
+struct PeoplePage {
+    frame: Frame,
+    t: &'static Texts,
+    rows: Vec<PersonRow>,
+    next: Option<String>,
+    /// Whose sessions are shown.
+    subject: String,
+    sessions: Vec<SessionRow>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PersonParameters {
+    subject: String,
+    last: Option<String>,
+    /// The session to end.
+    id: String,
+}
+
+async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParameters>) -> PageResult {
+    let mut found: Value = visit.run(&Operation::ListPeople { last: parameters.last, limit: PAGE_ROWS }, &()).await?;
+    let people: Vec<PersonBody> = serde_json::from_value(found["people"].take()).unwrap_or_default();
+    let row = |person: PersonBody| PersonRow {
+        groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+        seen: person.seen.clone().into(),
+        person,
+    };
+    let subject = parameters.subject.trim().to_owned();
+    let mut sessions: Vec<SessionBody> = Vec::new();
+    if !subject.is_empty() {
+        let mut found: Value = visit.run(&Operation::ListSessions { subject: Some(subject.clone()) }, &()).await?;
+        sessions = serde_json::from_value(found["sessions"].take()).unwrap_or_default();
+    }
+    let frame = Frame::new(&visit);
+    page(&PeoplePage {
+        t: frame.language.texts(),
+        rows: people.into_iter().map(row).collect(),
+        next: found["next"].as_str().map(|last| query([("last", last)])),
+        sessions: sessions.into_iter().map(SessionRow::from).collect(),
+        subject,
+        frame,
+    })
+}
+
+async fn delete(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
+    visit.run::<Value>(&Operation::DeletePerson { subject: form.subject.clone() }, &()).await?;
+    go_to("/-/people", Done::Gone.cookie(&form.subject, None))
+}
+
+async fn end_session(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
+    visit.run::<Value>(&Operation::DeleteSession { id: form.id }, &()).await?;
+    go_to(&format!("/-/people{}", query([("subject", &form.subject)])), None)
+}

@@ -1,0 +1,99 @@
+//! Tags of a whole release: the form that promotes several images in one step, and the tags of a repository as they were at a time.
+
+use askama::Template;
+use axum::extract::{Path, Query};
+use axum::routing::get;
+use axum::{Extension, Form, Router};
+use serde::Deserialize;
+
+use super::browse::PAGE_ROWS;
+use super::forms::{bad, changes, go_to, time_field, typed_image};
+use super::frame::{Done, Frame, query, repository_address, short};
+use super::texts::Texts;
+use super::{PageResult, Visitor, not_found, page};
+use crate::admin_api::images;
+use roadstead_protocol::admin_api::images::{PastTag, TagMoveBody, TagMoves};
+use roadstead_protocol::changes::Moment;
+use roadstead_types::repository_name::RepositoryName;
+
+pub fn routes() -> Router {
+    Router::new().route("/-/promote", get(promote_form).post(promote)).route("/-/past/{*repository}", get(past))
+}
+
+#[derive(Template)]
+#[template(path = "promote.html")]
+struct PromotePage {
+    frame: Frame,
+    t: &'static Texts,
+}
+
+async fn promote_form(Extension(visit): Visitor) -> PageResult {
+    let frame = Frame::new(&visit);
+    page(&PromotePage { t: frame.language.texts(), frame })
+}
+
+#[derive(Deserialize)]
+struct PromoteForm {
+    /// An image and a tag in each line.
+    moves: String,
+    #[serde(default)]
+    release: String,
+}
+
+async fn promote(Extension(visit): Visitor, Form(form): Form<PromoteForm>) -> PageResult {
+    let mut moves = Vec::new();
+    for line in form.moves.lines().filter(|line| !line.trim().is_empty()) {
+        let [from, to] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return Err(bad(format!("{line:?} is not an image and a tag; write it as build/app:7f3c prod/app:stable")));
+        };
+        let (tag, to) = (typed_image(&visit, to).to_owned(), Some(typed_image(&visit, from).to_owned()));
+        moves.push(TagMoveBody { tag, to, ..TagMoveBody::default() });
+    }
+    let release = Some(form.release.trim().to_owned()).filter(|name| !name.is_empty());
+    let name = release.clone().or_else(|| moves.first().map(|first| first.tag.clone())).unwrap_or_default();
+    let undo = changes(images::move_tags(visit.api(), TagMoves { moves, partial: false, release }).await)?;
+    go_to("/-/changes", Done::Moved.cookie(&name, undo))
+}
+
+#[derive(Template)]
+#[template(path = "past.html")]
+struct PastPage {
+    frame: Frame,
+    t: &'static Texts,
+    name: String,
+    repository_address: String,
+    at: String,
+    /// Each tag with its digest, whole and short. The digest is unknown if the history does not go back as far.
+    rows: Vec<(String, Option<(String, String)>)>,
+    next: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PastParameters {
+    at: String,
+    last: Option<String>,
+}
+
+async fn past(
+    Extension(visit): Visitor,
+    Path(text): Path<String>,
+    Query(parameters): Query<PastParameters>,
+) -> PageResult {
+    let name: RepositoryName = text.parse().map_err(|_| not_found())?;
+    let PastParameters { at, last } = parameters;
+    let moment = Moment::Time(time_field(&at)?.map_or_else(|| visit.session.app.index.time(), |minute| *minute.end()));
+    let (_, mut found) = images::list_tags_at(visit.api(), name.clone(), moment, last, PAGE_ROWS).await?;
+    let tags: Vec<PastTag> = serde_json::from_value(found["tags"].take()).unwrap_or_default();
+    let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));
+    let frame = Frame::new(&visit);
+    page(&PastPage {
+        t: frame.language.texts(),
+        rows: tags.into_iter().map(row).collect(),
+        next: found["next"].as_str().map(|last| query([("at", &at), ("last", last)])),
+        repository_address: repository_address(&name),
+        name: name.to_string(),
+        at,
+        frame,
+    })
+}
