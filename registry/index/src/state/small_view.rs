@@ -1,4 +1,4 @@
-//! [`SmallView`]: a view that lets a query read only a little. Most lists are short, and a switch to another thread and back takes longer
+//! A view that lets a query read only a little. Most lists are short, and a switch to another thread and back takes longer
 //! than they do. So a scan first runs with this view, and starts again on a thread for scans if it needs more.
 
 use std::cell::Cell;

@@ -41,6 +41,10 @@ pub fn design_limit(id: &str) -> Option<&'static str> {
             "Limit: with few entries, the database has all of them in memory. With many, a list seeks in each level of \
              tables on disk. It does not read the removed entries."
         }
+        "P25" => {
+            "Limit: small commands share one queue. 16 clients that delete tags keep the server's CPU busy, and a push \
+             waits for the deletions that came before it."
+        }
         _ => return None,
     })
 }

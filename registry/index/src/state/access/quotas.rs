@@ -1,4 +1,5 @@
-//! The tables of quotas and of the usage of their shares. Every entry that changes the usage updates it.
+//! The tables of quotas and of the usage of their shares. Every entry that changes the usage updates it, and is refused here if it exceeds
+//! a quota.
 //!
 //! The content that exists before a quota is counted in the background, in steps of the queue: links, then manifests, then tags, each in
 //! the order of their keys. An entry updates the usage only if the count has passed its key. Otherwise the count will reach it later.
