@@ -13,8 +13,9 @@ k rollout status deployment/app --timeout=90s
 note "three Pods run the image after $((SECONDS - began)) s"
 # The nodes report the digest that was pushed.
 digest=$(crane digest registry.example.test/team/app:1)
-ids=$(k get pods -l app=app -o 'jsonpath={range .items[*]}{.status.containerStatuses[0].imageID}{"\n"}{end}' | sort -u)
-expect "the image that Pods run" "$ids" "registry.example.test/team/app@$digest"
+ids=$(k get pods -l app=app -o 'jsonpath={range .items[*]}{.status.containerStatuses[0].imageID}{"\n"}{end}' | sed 's/.*@//' | sort -u)
+# Only the digest counts: a node that has pulled the same image under another name reports that name.
+expect "the image that Pods run" "$ids" "$digest"
 # The only change on the nodes is the directory of the registry.
 if [ -z "${KUBECONFIG_ONLY:-}" ]; then
     for node in $(nodes); do
