@@ -51,7 +51,9 @@ pulled=$(k get events -o json | jq '[.items[] | select(.reason == "Pulled" and (
 note "nodes pulled $pulled times, in $(wc -l <"$work/rounds") rounds"
 [ "$pulled" -ge 12 ]
 expect "the Degraded condition and its last change" "$(condition images Degraded) $(degraded_since)" "False $since"
-warnings=$(k get events.events.k8s.io -o json | jq -r '.items[] | select(.regarding.kind == "Registry" and .type == "Warning").note')
+# The test cluster has two workers, so two of the three index Pods always share one.
+warnings=$(k get events.events.k8s.io -o json |
+    jq -r '.items[] | select(.regarding.kind == "Registry" and .type == "Warning").note | select(contains("run on the same Kubernetes node") | not)')
 expect "warnings about the registry" "$warnings" ""
 # The leader transferred its role before its Pod was deleted.
 reasons=$(k get events.events.k8s.io -o json | jq -r '[.items[] | select(.regarding.kind == "Registry")] | .[].reason' | sort -u)
