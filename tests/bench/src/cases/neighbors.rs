@@ -20,7 +20,8 @@ const SMALL: &str = "bench/small";
 const CLIENTS: usize = 16;
 /// New large manifests in each run. The index has much less to do for one that it knows.
 const LARGE_MANIFESTS: usize = 3 * CLIENTS;
-const DELETED_TAGS: usize = 20_000;
+/// Enough that their deletion lasts through the pulls and the pushes next to it.
+const DELETED_TAGS: usize = 80_000;
 
 /// A median of a neighbor may at most double.
 macro_rules! at_most_double {
@@ -46,7 +47,7 @@ pub const NEIGHBORS: Case = Case {
     id: "P25",
     title: "Beside large neighbors",
     description: "one client pulls a manifest by tag, then pushes tags: beside nothing, beside 16 clients that push new manifests of \
-                  24,000 layers, beside an upload in chunks of 1 KiB, and while 20,000 tags are deleted",
+                  24,000 layers, beside an upload in chunks of 1 KiB, and while 80,000 tags are deleted",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
