@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -187,11 +188,33 @@ func (c *Cluster) wipe(name string) error {
 	return os.Mkdir(data, 0o755)
 }
 
+// restore kills all processes, and starts the registry processes again with one index node that has a backup.
+func (c *Cluster) restore(backup string) error {
+	for _, name := range slices.Concat(c.Index, c.Registries) {
+		if err := c.kill(name); err != nil {
+			return err
+		}
+	}
+	first := c.Index[0]
+	if err := c.wipe(first); err != nil {
+		return err
+	}
+	if _, err := c.command(first, "restore", "--take-over", "--backup", backup); err != nil {
+		return err
+	}
+	return c.script(nil, "start", append([]string{first}, c.Registries...)...)
+}
+
 // admin runs `roadstead index …` as the administrator, and returns what it prints.
 func (c *Cluster) admin(arguments ...string) ([]byte, error) {
+	return c.command("admin", append([]string{"index"}, arguments...)...)
+}
+
+// command runs `roadstead …` with the configuration of a process or of the administrator, and returns what it prints.
+func (c *Cluster) command(name string, arguments ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	arguments = append(append([]string{"index"}, arguments...), "--config", filepath.Join(c.directory, "admin.toml"))
+	arguments = append(arguments, "--config", filepath.Join(c.directory, name+".toml"))
 	command := exec.CommandContext(ctx, c.binary, arguments...)
 	var text bytes.Buffer
 	command.Stderr = &text
