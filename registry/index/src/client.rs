@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::clock;
+use super::deletion_queue::{CommandKind, DeletionQueue};
 use super::free_space::FreeSpace;
 use super::local::{self, LocalIndex, new_request_id};
 use super::metrics::IndexMetrics;
@@ -36,6 +37,7 @@ pub struct Index {
 struct Inner {
     backend: Backend,
     cluster: Cluster,
+    deletions: DeletionQueue,
 }
 
 #[derive(Debug)]
@@ -140,12 +142,16 @@ impl Index {
 
     /// The index of a process whose node belongs to this cluster.
     pub fn with_node(local: LocalIndex, cluster: Cluster) -> Self {
-        Self { inner: Arc::new(Inner { backend: Backend::Local(local), cluster }) }
+        Self::new(Backend::Local(local), cluster)
     }
 
     /// A remote index.
     pub fn with_remote(remote: RemoteIndex, cluster: Cluster) -> Self {
-        Self { inner: Arc::new(Inner { backend: Backend::Remote(remote), cluster }) }
+        Self::new(Backend::Remote(remote), cluster)
+    }
+
+    fn new(backend: Backend, cluster: Cluster) -> Self {
+        Self { inner: Arc::new(Inner { backend, cluster, deletions: DeletionQueue::default() }) }
     }
 
     /// The cluster of this index; it never changes after the first command.
@@ -220,6 +226,7 @@ impl Index {
         command: Command,
     ) -> Result<Outcome, IndexError> {
         let name = command.name();
+        let _turn = self.inner.deletions.wait(CommandKind::of(&command)).await;
         // Boxed, since these futures hold several copies of the command, and would be a part of every request.
         let reply = match &self.inner.backend {
             Backend::Local(local) => Box::pin(local.submit(request, who, command)).await?,

@@ -12,6 +12,7 @@ pub mod client;
 pub mod clock;
 pub mod cluster_monitor;
 mod command_size;
+mod deletion_queue;
 pub mod fail_points;
 mod feature_level;
 pub mod free_space;

@@ -42,8 +42,8 @@ pub fn design_limit(id: &str) -> Option<&'static str> {
              tables on disk. It does not read the removed entries."
         }
         "P25" => {
-            "Limit: small commands share one queue. 16 clients that delete tags keep the server's CPU busy, and a push \
-             waits for the deletions that came before it."
+            "Limit: small commands share one queue. A push waits for the chunk or the deletion that is in flight, and \
+             for its sync."
         }
         _ => return None,
     })
