@@ -263,7 +263,7 @@ spec:
                   takeOver:
                     default: false
                     description: |-
-                      Takes ownership of the bucket. Set this only if the old registry is gone for good. Without it, the new registry is a copy, which
+                      Takes ownership of the bucket. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
                       deletes nothing that the old one owns.
                     type: boolean
                 type: object

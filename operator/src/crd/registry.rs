@@ -224,7 +224,7 @@ pub struct Bootstrap {
     /// Restores from the continuous archive in the bucket. It lacks at most the last seconds before the old registry was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<FromArchive>,
-    /// Takes ownership of the bucket. Set this only if the old registry is gone for good. Without it, the new registry is a copy, which
+    /// Takes ownership of the bucket. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
     /// deletes nothing that the old one owns.
     #[serde(default)]
     pub take_over: bool,

@@ -220,7 +220,7 @@ fn pasted_image(text: &str) -> &str {
 }
 
 /// An image name without its host, such as `registry.example.com:5000`.
-fn without_host(text: &str) -> &str {
+pub fn without_host(text: &str) -> &str {
     match text.split_once('/') {
         Some((host, rest)) if host.contains(['.', ':']) || host == "localhost" => rest,
         _ => text,

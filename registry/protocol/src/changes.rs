@@ -157,7 +157,7 @@ pub enum SkipReason {
     TagUnknown,
     #[error("the manifest {digest} is not in the repository")]
     ManifestUnknown { digest: Digest },
-    /// The manifest was deleted too long ago or for good, or one of its parts was.
+    /// The manifest was deleted too long ago or permanently, or one of its parts was.
     #[error("{digest} cannot be restored any more")]
     Gone { digest: Digest },
 }

@@ -34,7 +34,7 @@ pub const CHANGES_LEVEL: u32 = 6;
 /// Sessions of browsers, managers of repositories, conditional edits of policies, and lists by the time of the last push.
 pub const SESSIONS_LEVEL: u32 = 7;
 
-/// Deletions for good keep what other deleted images need, signatures under tags are restored with their images, several moves of a tag
+/// Permanent deletions keep what other deleted images need, signatures under tags are restored with their images, several moves of a tag
 /// can be undone in a row, and people from an issuer can be suspended and deleted.
 pub const RESTORE_LEVEL: u32 = 8;
 

@@ -64,6 +64,11 @@ pub struct ApiError {
     pub cause: Option<anyhow::Error>,
 }
 
+/// The refusal of a request that is invalid, where the distribution specification has no code for the cause.
+pub fn bad_request(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
+}
+
 impl ApiError {
     pub fn new(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
         Self {

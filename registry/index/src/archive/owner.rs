@@ -51,7 +51,7 @@ pub enum OwnerError {
     NoClaim { epoch: u64 },
     #[error(
         "the store is not that of this index: the index knows {blobs} blobs, but the store has no object OWNER. Check that the right \
-         volume is mounted, and that bucket and prefix are right. If the content is lost for good, allow the use of this store: create \
+         volume is mounted, and that bucket and prefix are right. If the content is permanently lost, allow the use of this store: create \
          the object OWNER with the output of: printf '%-256s' '{{\"cluster\":\"{cluster}\",\"epoch\":{epoch}}}'"
     )]
     Gone { blobs: u64, cluster: String, epoch: u64 },
@@ -119,7 +119,7 @@ pub async fn read_owner(store: &dyn Store) -> Result<Option<StoreOwner>, OwnerEr
     }
 }
 
-/// Transfers the store to a cluster whose predecessor is lost for good.
+/// Transfers the store to a cluster whose predecessor is permanently lost.
 pub async fn take_over(store: &dyn Store, cluster: &Cluster) -> Result<(), OwnerError> {
     write(store, cluster).await
 }

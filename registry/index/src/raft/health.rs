@@ -8,7 +8,7 @@ use super::types::NodeId;
 /// The health of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeHealth {
-    /// Why the node stopped for good.
+    /// Why the node stopped permanently.
     pub stopped: Option<String>,
     pub leader: Option<NodeId>,
     pub term: u64,

@@ -1,4 +1,4 @@
-//! The parts of images that are deleted but can be restored: which ones a deletion for good must keep, and the tags of signatures that
+//! The parts of images that are deleted but can be restored: which ones a permanent deletion must keep, and the tags of signatures that
 //! come back with an image. All of it applies from [`RESTORE_LEVEL`] on.
 
 use std::collections::BTreeSet;

@@ -45,7 +45,7 @@ pub fn record(
     Ok(Ok(Outcome::Done))
 }
 
-/// Forgets the pulls of a manifest that is gone for good.
+/// Forgets the pulls of a manifest that is permanently gone.
 pub fn forget(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest) -> Result<(), RecordsError> {
     let key = keys::in_repository(name, digest);
     if exists(transaction, Table::Pulls, &key)? {

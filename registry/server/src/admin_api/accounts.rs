@@ -3,8 +3,8 @@
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, RequestOrigin, bad, done, json as reply, missing};
-use crate::api_error::ApiError;
+use super::{ApiContext, ApiResult, RequestOrigin, done, json as reply, missing};
+use crate::api_error::{ApiError, bad_request};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{
     AccessChange, AccountExpiry, AccountKind, AccountView, GetAccount, GetCredentials, GetFirstAdministratorStatus,
@@ -73,7 +73,7 @@ pub async fn has_administrator(index: &Index) -> Result<bool, IndexError> {
 #[utoipa::path(post, path = "/api/v1/first-administrator", request_body = TakeFirst, responses((status = 201, body = Account), (status = 404, description = "The token is wrong or has expired"), (status = 409, description = "The registry already has an administrator")))]
 pub async fn take_first(context: ApiContext<'_>, take: TakeFirst) -> ApiResult {
     let token = TokenSecret::parse(&take.token)
-        .ok_or_else(|| bad("the token is malformed; check that you copied all of it"))?;
+        .ok_or_else(|| bad_request("the token is malformed; check that you copied all of it"))?;
     // This operation needs no login, so invalid requests are rejected before a password is hashed or an entry is
     // written.
     if let RequestOrigin::Client(session) = context.by {
@@ -181,7 +181,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
     let expires = match &change.expires {
         None => None,
         Some(None) => Some(AccountExpiry::Never),
-        Some(Some(text)) => Some(AccountExpiry::At(admin_api::time(text).map_err(bad)?)),
+        Some(Some(text)) => Some(AccountExpiry::At(admin_api::time(text).map_err(bad_request)?)),
     };
     Ok(PutAccount {
         name: name.to_owned(),
@@ -191,7 +191,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
         is_disabled: change.disabled,
         is_administrator: change.administrator,
         expires,
-        grants: change.grants.as_deref().map(admin_api::grants).transpose().map_err(bad)?,
+        grants: change.grants.as_deref().map(admin_api::grants).transpose().map_err(bad_request)?,
         groups: change.groups.clone(),
         password: None,
     })
@@ -217,7 +217,7 @@ async fn hash(
         }
     };
     hashed.map_err(|error| match error {
-        SecretError::Length => bad(error.to_string()),
+        SecretError::Length => bad_request(error.to_string()),
         error => internal().cause(error),
     })
 }

@@ -1,5 +1,7 @@
 //! The API operation that lists the audit log.
 
+use std::collections::BTreeMap;
+
 use http::StatusCode;
 use serde_json::json;
 
@@ -21,7 +23,13 @@ pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, Api
 }
 
 /// Whether a change of access is about nothing but the repositories of a manager, as far as the record and the present robots tell.
-async fn is_managed(context: ApiContext<'_>, area: &ManagedArea, change: &AccessChange) -> Result<bool, ApiError> {
+/// `robots` remembers the answer for each account.
+async fn is_managed(
+    context: ApiContext<'_>,
+    area: &ManagedArea,
+    change: &AccessChange,
+    robots: &mut BTreeMap<String, bool>,
+) -> Result<bool, ApiError> {
     let robot = match change {
         AccessChange::PutPolicy { policy, .. } => return Ok(area.contains_policy(policy)),
         AccessChange::EditPolicy(edit) => {
@@ -38,8 +46,11 @@ async fn is_managed(context: ApiContext<'_>, area: &ManagedArea, change: &Access
         AccessChange::DeleteToken { account, .. } => account,
         _ => return Ok(false),
     };
-    let account = context.index.query(GetAccount { name: robot.clone() }).await?;
-    Ok(account.is_some_and(|account| context.shows_account(&account)))
+    if !robots.contains_key(robot) {
+        let account = context.index.query(GetAccount { name: robot.clone() }).await?;
+        robots.insert(robot.clone(), account.is_some_and(|account| context.shows_account(&account)));
+    }
+    Ok(robots[robot])
 }
 
 /// Lists audit records.
@@ -56,11 +67,11 @@ pub async fn list(context: ApiContext<'_>, query: AuditQuery) -> ApiResult {
             context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
         }
     };
-    let mut records = Vec::new();
+    let (mut records, mut robots) = (Vec::new(), BTreeMap::new());
     for audited in page.items {
         let shown = match (context.area, audited.change.as_deref()) {
             (None, _) => Some(audited),
-            (Some(area), Some(change)) => is_managed(context, area, change).await?.then_some(audited),
+            (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
             (Some(area), None) => audited.restricted_to(|name| area.contains(&Pattern::exactly(name))),
         };
         records.extend(shown.map(AuditRecord::from));

@@ -5,8 +5,8 @@ use futures::TryStreamExt;
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, RequestOrigin, bad, json as reply, missing};
-use crate::api_error::ApiError;
+use super::{ApiContext, ApiResult, RequestOrigin, json as reply, missing};
+use crate::api_error::{ApiError, bad_request};
 use crate::request_context::denied;
 use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verbs;
@@ -82,7 +82,7 @@ impl ApiContext<'_> {
     /// An image with its parts. Without a platform, the usual one is selected.
     pub async fn image(&self, image: &ImageName, platform: Option<String>) -> Result<ImageBody, ApiError> {
         let Some(reference) = image.reference() else {
-            return Err(bad(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
+            return Err(bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
         };
         let query = GetImage { repository: image.repository.clone(), reference, platform: platform.clone() };
         let found = match self.query(query).await? {

@@ -7,7 +7,7 @@ use hyper::body::Incoming;
 
 use super::operation::Operation;
 use super::{ApiContext, RequestOrigin};
-use crate::api_error::{ApiError, error_json};
+use crate::api_error::{ApiError, bad_request, error_json};
 use roadstead_config::AnonymousAccess;
 use roadstead_index::Index;
 use roadstead_index::archive::admin_rpc::BackupRpcHandler;
@@ -52,7 +52,7 @@ impl CallHandler for AdminRpcServer {
 
 impl AdminRpcServer {
     async fn run(&self, call: &ApiCall) -> super::ApiResult {
-        let method = call.method.parse().map_err(|_| super::bad("the HTTP method is invalid"))?;
+        let method = call.method.parse().map_err(|_| super::bad_request("the HTTP method is invalid"))?;
         let operation = Operation::parse(&method, &call.path, call.query.as_deref()).map_err(ApiError::from)?;
         let context = ApiContext {
             index: &self.index,

@@ -39,7 +39,7 @@ impl ApiContext<'_> {
         }
     }
 
-    /// Returns the cursor of the newest event, and refuses a query that goes on after an event that never was. A client of a registry that
+    /// Returns the cursor of the newest event, and refuses a query that goes on after an event that does not exist. A client of a registry that
     /// was created again has such a cursor, and would miss all events up to it.
     pub async fn check_cursor(&self, query: &EventQuery) -> Result<EventCursor, ApiError> {
         let known = self.index.query_allow_stale(GetLatestEvent).await?.answer;

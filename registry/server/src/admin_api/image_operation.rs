@@ -122,7 +122,7 @@ impl ImageOperation {
         })
     }
 
-    /// Strict, because a misspelled `tag` would delete the whole repository, and a misread `now` for good.
+    /// Strict, because a misspelled `tag` would delete the whole repository, and a misread `now` could not be undone.
     fn delete(query: &str) -> Result<Self, ActionError> {
         let mut allowed = vec!["repository", "tag", "digest", "now"];
         for (name, _) in form_urlencoded::parse(query.as_bytes()) {

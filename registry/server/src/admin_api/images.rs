@@ -8,8 +8,8 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::image_operation::EventQuery;
-use super::{ApiContext, ApiResult, RequestOrigin, bad, json as reply, missing};
-use crate::api_error::{ApiError, Code};
+use super::{ApiContext, ApiResult, RequestOrigin, json as reply, missing};
+use crate::api_error::{ApiError, Code, bad_request};
 use crate::request_context::denied;
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
@@ -63,7 +63,9 @@ impl ApiContext<'_> {
         let reference = match image.reference() {
             Some(Reference::Digest(digest)) => return Ok(digest),
             Some(tag) => tag,
-            None => return Err(bad(format!("{image} names no image; add a tag or a digest, as in {image}:latest"))),
+            None => {
+                return Err(bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
+            }
         };
         let query = GetManifest {
             repository: image.repository.clone(),
@@ -130,7 +132,7 @@ impl ApiContext<'_> {
     /// The image that a move names. A digest alone is one of the tag's repository, and its first characters are enough, as events and
     /// pages show them.
     async fn named_image(&self, repository: &RepositoryName, text: &str) -> Result<ImageName, ApiError> {
-        let invalid = |error: &dyn std::fmt::Display| bad(format!("{text:?}: {error}"));
+        let invalid = |error: &dyn std::fmt::Display| bad_request(format!("{text:?}: {error}"));
         let (name, digest) = text.rsplit_once('@').map_or((None, text), |(name, digest)| (Some(name), digest));
         if let Some(digits) = shortened_digest(digest) {
             let named: Option<ImageName> = name.map(str::parse).transpose().map_err(|error| invalid(&error))?;
@@ -158,7 +160,7 @@ impl ApiContext<'_> {
             let part = self.index.query(query).await?.map_err(denied)?;
             if let Some(hit) = part.items.into_iter().find(|hit| hit.repository == *repository) {
                 let several =
-                    || bad(format!("several images of {repository} begin with {digits}; add more characters"));
+                    || bad_request(format!("several images of {repository} begin with {digits}; add more characters"));
                 return if let [digest] = hit.digests.as_slice() { Ok(*digest) } else { Err(several()) };
             }
             last = part.next;
@@ -197,9 +199,9 @@ async fn parse_move(
     context: &ApiContext<'_>,
     body: &TagMoveBody,
 ) -> Result<(TagMove, Option<MountManifest>), ApiError> {
-    let name: ImageName = body.tag.parse().map_err(|error| bad(format!("{:?}: {error}", body.tag)))?;
+    let name: ImageName = body.tag.parse().map_err(|error| bad_request(format!("{:?}: {error}", body.tag)))?;
     let ImageName { repository, tag: Some(tag), digest: None } = name else {
-        return Err(bad(format!("{:?} is not a tag; write it as team/app:1.4", body.tag)));
+        return Err(bad_request(format!("{:?} is not a tag; write it as team/app:1.4", body.tag)));
     };
     let mut condition = match body.expect.as_deref() {
         None => None,
@@ -207,14 +209,14 @@ async fn parse_move(
         Some(digest) => {
             let digest = match shortened_digest(digest) {
                 Some(digits) => context.find_digest(&repository, &digits).await?,
-                None => digest.parse().map_err(|error| bad(format!("{digest:?}: {error}; or write none")))?,
+                None => digest.parse().map_err(|error| bad_request(format!("{digest:?}: {error}; or write none")))?,
             };
             Some(Condition::Matches(vec![digest]))
         }
     };
     let (mut to, mut mount) = (None, None);
     match &body.to {
-        Some(_) if body.restore => return Err(bad("a move has either `to` or `restore`")),
+        Some(_) if body.restore => return Err(bad_request("a move has either `to` or `restore`")),
         None if body.restore => {
             let (digest, current) = context.previous(&repository, &tag).await?;
             to = Some(digest);
@@ -239,13 +241,13 @@ async fn parse_move(
 pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
     let TagMoves { moves: bodies, partial, release } = body;
     if bodies.is_empty() || bodies.len() > MAX_TAG_MOVES {
-        return Err(bad(format!("a request has 1 to {MAX_TAG_MOVES} moves")));
+        return Err(bad_request(format!("a request has 1 to {MAX_TAG_MOVES} moves")));
     }
     let is_invalid = |name: &String| {
         !(1..=MAX_RELEASE_NAME_CHARS).contains(&name.chars().count()) || name.chars().any(char::is_control)
     };
     if release.as_ref().is_some_and(is_invalid) {
-        return Err(bad(format!(
+        return Err(bad_request(format!(
             "the name of a release has 1 to {MAX_RELEASE_NAME_CHARS} characters, and no line breaks"
         )));
     }
@@ -258,7 +260,7 @@ pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
         }
         context.precheck(verb, &tag_move.repository).await?;
         if !tags.insert((tag_move.repository.clone(), tag_move.tag.clone())) && !partial {
-            return Err(bad(format!("{} is named twice; a tag can move only once in a request", body.tag)));
+            return Err(bad_request(format!("{} is named twice; a tag can move only once in a request", body.tag)));
         }
         moves.push(tag_move);
         mounts.extend(mount);
@@ -281,7 +283,8 @@ pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
 /// Reverts the changes at a position of the log, as far as nothing has changed them since.
 #[utoipa::path(post, path = "/api/v1/undo", request_body = UndoBody, responses((status = 200, body = Changes), (status = 404, description = "There is nothing to undo at this position")))]
 pub async fn undo(context: ApiContext<'_>, body: UndoBody) -> ApiResult {
-    let repository = body.repository.map(|name| name.parse().map_err(|error| bad(format!("{name:?}: {error}"))));
+    let repository =
+        body.repository.map(|name| name.parse().map_err(|error| bad_request(format!("{name:?}: {error}"))));
     let undo = Undo { position: body.position, repository: repository.transpose()? };
     if let RequestOrigin::Client(session) = context.by {
         let check = CheckUndo { caller: session.caller.clone(), undo: undo.clone() };
@@ -332,7 +335,7 @@ pub async fn list_deleted(
     limit: usize,
 ) -> ApiResult {
     context.check_level(CHANGES_LEVEL).await?;
-    let last = last.map(|last| last.parse().map_err(|error| bad(format!("{last:?}: {error}")))).transpose()?;
+    let last = last.map(|last| last.parse().map_err(|error| bad_request(format!("{last:?}: {error}")))).transpose()?;
     let page = context.query(ListDeleted { repository, last, limit }).await?;
     let next = page.items.last().filter(|_| page.more).map(|deleted| deleted.digest);
     let mut deleted: Vec<_> = page.items.into_iter().map(DeletedManifestBody::from).collect();

@@ -3,7 +3,8 @@
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, bad, done, json as reply, missing};
+use super::{ApiContext, ApiResult, done, json as reply, missing};
+use crate::api_error::bad_request;
 use roadstead_config::input::pem;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::{AccessChange, ListIssuers};
@@ -29,12 +30,12 @@ pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
 pub async fn put(context: ApiContext<'_>, name: &str, mut issuer: Issuer) -> ApiResult {
     if let Some(ca) = &mut issuer.ca {
         // A private key in the same file must not be stored.
-        *ca = pem::clean_certificates(ca.as_bytes()).map_err(|reason| bad(format!("ca: {reason}")))?;
+        *ca = pem::clean_certificates(ca.as_bytes()).map_err(|reason| bad_request(format!("ca: {reason}")))?;
     }
     let before = context.index.query(ListIssuers).await?.into_iter().find(|view| view.name == name);
     let problems = issuer_name_problems(&issuer, before.as_ref().map(|view| &view.issuer));
     if !problems.is_empty() {
-        return Err(bad(problems.join("; ")));
+        return Err(bad_request(problems.join("; ")));
     }
     context.change(AccessChange::PutIssuer { name: name.to_owned(), issuer }).await?;
     get(context, name).await

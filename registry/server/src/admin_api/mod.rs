@@ -30,7 +30,7 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, bad_request};
 use crate::request_context::{RequestContext, denied};
 use image_operation::ImageOperation;
 use operation::{Operation, Permission};
@@ -348,7 +348,7 @@ fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     if is_account_name(name) {
         return Ok(());
     }
-    Err(bad(format!(
+    Err(bad_request(format!(
         "{name:?} cannot be the name of a {what}; use lower-case letters, digits and single separators (. _ -), at most 64 characters, and none of the words {}",
         RESERVED_ACCOUNT_NAMES.join(", ")
     )))
@@ -361,19 +361,15 @@ fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, ApiError> {
         return Ok(value);
     }
     // Some editors save files with a byte-order mark.
-    let text = text::decode(body).map_err(|error| bad(format!("could not read the request body: {error}")))?;
+    let text = text::decode(body).map_err(|error| bad_request(format!("could not read the request body: {error}")))?;
     if let Err(error) = serde_json::from_str::<IgnoredAny>(&text) {
-        return Err(bad(format!(
+        return Err(bad_request(format!(
             "the request body is not valid JSON: see line {}, column {}",
             error.line(),
             error.column()
         )));
     }
-    document::read(&text).map_err(|error| bad(format!("the request body is invalid: {error}")))
-}
-
-fn bad(message: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
+    document::read(&text).map_err(|error| bad_request(format!("the request body is invalid: {error}")))
 }
 
 fn missing(message: impl Into<String>) -> ApiError {

@@ -17,7 +17,7 @@ pub async fn list(context: ApiContext<'_>, last: Option<String>, limit: usize) -
     reply(StatusCode::OK, &json!({ "people": people, "next": next }))
 }
 
-/// Ends all tokens and sessions of a person. Whether the person can log in again is up to the issuer.
+/// Revokes all tokens and sessions of a person. Whether the person can log in again is up to the issuer.
 #[utoipa::path(delete, path = "/api/v1/people/{subject}", responses((status = 204, description = "The tokens and sessions have ended on all processes")))]
 pub async fn delete(context: ApiContext<'_>, subject: &str) -> ApiResult {
     context.change(AccessChange::DeletePerson { subject: subject.to_owned() }).await?;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::{ApiContext, ApiResult, bad, check_name, done, json as reply, missing, read};
-use crate::api_error::{ApiError, Code};
+use super::{ApiContext, ApiResult, check_name, done, json as reply, missing, read};
+use crate::api_error::{ApiError, Code, bad_request};
 use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::{
@@ -61,7 +61,7 @@ pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
 pub fn read_policy(body: &Bytes) -> Result<Policy, ApiError> {
     let document: Value = read(body)?;
     if ["rules", "writeOnce"].into_iter().all(|key| document.get(key).is_none()) {
-        return Err(bad(NO_RULES));
+        return Err(bad_request(NO_RULES));
     }
     read(body)
 }
@@ -125,7 +125,7 @@ pub fn changed_meanwhile() -> ApiError {
 
 fn check_names(policy: &Policy, issuer_groups: &BTreeSet<String>) -> Result<(), ApiError> {
     let problems = policy_name_problems(policy, issuer_groups);
-    if problems.is_empty() { Ok(()) } else { Err(bad(problems.join("; "))) }
+    if problems.is_empty() { Ok(()) } else { Err(bad_request(problems.join("; "))) }
 }
 
 /// Subjects whose prefix is unknown: probably a typo, or their issuer does not exist yet.
@@ -198,13 +198,13 @@ pub async fn explain(
         let text = format!(
             "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups (--group)"
         );
-        return Err(bad(text));
+        return Err(bad_request(text));
     }
     if !groups.is_empty() {
         let issuers = context.index.query(ListIssuers).await?;
         let assigned = assigned_groups(issuers.iter().map(|view| &view.issuer));
         if let Some(problem) = groups.iter().find_map(|group| group_problem(group, &assigned)) {
-            return Err(bad(problem));
+            return Err(bad_request(problem));
         }
     }
     if !context.shows(&Pattern::exactly(repository)) {

@@ -3,7 +3,8 @@
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, bad, check_name, done, json as reply, missing};
+use super::{ApiContext, ApiResult, check_name, done, json as reply, missing};
+use crate::api_error::bad_request;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, ListQuotas, QuotaView};
 use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
@@ -37,7 +38,7 @@ fn limiting(area: &ManagedArea, mut view: QuotaView) -> Option<QuotaView> {
 #[utoipa::path(put, path = "/api/v1/quotas/{name}", request_body = QuotaBody, responses((status = 200, body = NamedQuota)))]
 pub async fn put(context: ApiContext<'_>, name: &str, body: QuotaBody) -> ApiResult {
     check_name("quota", name)?;
-    let quota = body.to_quota().map_err(bad)?;
+    let quota = body.to_quota().map_err(bad_request)?;
     context.change(AccessChange::PutQuota { name: name.to_owned(), quota }).await?;
     let stored = context
         .index

@@ -4,8 +4,8 @@ use http::StatusCode;
 use serde_json::json;
 
 use super::operation::Permission;
-use super::{ApiContext, ApiResult, RequestOrigin, bad, done, json as reply, missing};
-use crate::api_error::ApiError;
+use super::{ApiContext, ApiResult, RequestOrigin, done, json as reply, missing};
+use crate::api_error::{ApiError, bad_request};
 use roadstead_protocol::access::messages::{AccessChange, GetSession, ListSessions};
 use roadstead_protocol::admin_api::SessionBody;
 use roadstead_protocol::command::Command;
@@ -25,7 +25,7 @@ pub async fn list(context: ApiContext<'_>, subject: Option<&str>) -> ApiResult {
         RequestOrigin::Client(session) => session.subject(),
         RequestOrigin::HostAdministrator => None,
     };
-    let subject = subject.or(own).ok_or_else(|| bad("name a person, as in ?subject=user:alice"))?;
+    let subject = subject.or(own).ok_or_else(|| bad_request("name a person, as in ?subject=user:alice"))?;
     authorize(context, subject).await?;
     let list = ListSessions { subject: subject.to_owned(), at: context.index.time() };
     let sessions: Vec<_> = context.index.query(list).await?.into_iter().map(SessionBody::from).collect();

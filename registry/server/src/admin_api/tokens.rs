@@ -3,7 +3,8 @@
 use http::StatusCode;
 use serde_json::json;
 
-use super::{ApiContext, ApiResult, accounts, bad, done, json as reply, missing};
+use super::{ApiContext, ApiResult, accounts, done, json as reply, missing};
+use crate::api_error::bad_request;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, ListTokens, PutToken};
 use roadstead_protocol::access::secret::TokenSecret;
 use roadstead_protocol::admin_api::{self, IssuedToken, NewToken, Token};
@@ -26,12 +27,12 @@ pub async fn list(context: ApiContext<'_>, kind: AccountKind, name: &str) -> Api
 /// Creates a token for an account.
 #[utoipa::path(post, path = "/api/v1/{kind}/{name}/tokens", request_body = NewToken, responses((status = 201, body = IssuedToken)))]
 pub async fn create(context: ApiContext<'_>, name: &str, new: NewToken) -> ApiResult {
-    let limits = new.limits.as_deref().map(admin_api::grants).transpose().map_err(bad)?;
+    let limits = new.limits.as_deref().map(admin_api::grants).transpose().map_err(bad_request)?;
     if limits.iter().flatten().map(|grant| grant.repositories.as_str().len()).sum::<usize>() > MAX_TOKEN_PATTERN_BYTES {
         let message = format!(
             "the repository patterns of a token can have at most {MAX_TOKEN_PATTERN_BYTES} bytes together; shorten them with `*` and `**`"
         );
-        return Err(bad(message));
+        return Err(bad_request(message));
     }
     let token = TokenSecret::new().map_err(accounts::random_error)?;
     let put = PutToken {
@@ -39,7 +40,7 @@ pub async fn create(context: ApiContext<'_>, name: &str, new: NewToken) -> ApiRe
         account: name.to_owned(),
         hash: token.hash(),
         description: new.description,
-        expires: new.expires.as_deref().map(admin_api::time).transpose().map_err(bad)?,
+        expires: new.expires.as_deref().map(admin_api::time).transpose().map_err(bad_request)?,
         limits,
         keep: new.keep,
     };

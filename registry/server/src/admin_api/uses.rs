@@ -9,6 +9,7 @@ use super::{ApiContext, ApiResult, check_name, done, json as reply, missing};
 use crate::api_error::ApiError;
 use roadstead_index::IndexError;
 use roadstead_protocol::admin_api::images::{ClusterReport, ImageUses, ReportedImage, ReportingCluster};
+use roadstead_protocol::browse::without_host;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::uses::{
@@ -65,11 +66,7 @@ fn parse_image(text: &str) -> Option<UsedImage> {
     if let Ok(digest) = text.rsplit('@').next()?.parse() {
         return Some(UsedImage::Digest(digest));
     }
-    let without_host = match text.split_once('/') {
-        Some((host, rest)) if host.contains(['.', ':']) || host == "localhost" => rest,
-        _ => text,
-    };
-    let image: ImageName = without_host.parse().ok()?;
+    let image: ImageName = without_host(text).parse().ok()?;
     Some(UsedImage::Tag { repository: image.repository, tag: image.tag.or_else(|| "latest".parse().ok())? })
 }
 

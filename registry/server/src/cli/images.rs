@@ -293,7 +293,7 @@ async fn time_of_push(client: &ApiClient, image: &ImageName) -> Option<Time> {
     time::parse(&found.pushed)
 }
 
-/// Names the backups that may still contain what was deleted for good, and offers to delete them. `pushed` is when the image came.
+/// Names the backups that may still contain what was deleted permanently, and offers to delete them. `pushed` is when the image came.
 async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Result<()> {
     let ApiClient::Admin(admin) = client else {
         let Ok(status) = client.get::<StatusBody>("status").await else {

@@ -86,7 +86,7 @@ enum CliCommand {
     /// Show the browsers in which people are logged in, and log them out.
     #[command(subcommand)]
     Session(sessions::SessionCommand),
-    /// List the people who have logged in with an issuer, and end their tokens.
+    /// List the people who have logged in with an issuer, and revoke their tokens.
     #[command(subcommand)]
     Person(people::PersonCommand),
     /// Manage the tokens of an account.

@@ -14,7 +14,7 @@ pub(super) enum PersonCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// End all tokens and sessions of a person, such as one who has left the company.
+    /// Revoke all tokens and sessions of a person, such as one who has left the company.
     Delete {
         /// The person, as in the list: corp:dora@example.com.
         subject: String,

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::response::{self, HandlerResult};
 use super::{RequestSource, access};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, bad_request};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
 use crate::login::authenticate::{AuthError, Authentication, Credentials, parse_credentials};
@@ -74,10 +74,6 @@ struct TokenRequest {
     subject_token: Option<String>,
 }
 
-fn bad(message: &str) -> ApiError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
-}
-
 impl TokenRequest {
     fn parse(text: &[u8]) -> Result<Self, ApiError> {
         let mut request = Self::default();
@@ -97,7 +93,7 @@ impl TokenRequest {
             }
         }
         if scopes.len() > MAX_SCOPES {
-            return Err(bad("a request may have at most 64 scopes; request fewer"));
+            return Err(bad_request("a request may have at most 64 scopes; request fewer"));
         }
         request.scopes = scopes.iter().filter_map(|scope| TokenScope::parse(scope)).collect();
         Ok(request)
@@ -111,15 +107,15 @@ impl TokenRequest {
             }
             // A token of this registry is its own refresh token. It is valid until it expires or is revoked.
             (Some("refresh_token"), _, _, Some(token)) => Ok(Credentials::Bearer(token.clone())),
-            (Some("password" | "refresh_token"), ..) => Err(bad(
+            (Some("password" | "refresh_token"), ..) => Err(bad_request(
                 "grant_type=password requires username and password, grant_type=refresh_token requires refresh_token",
             )),
             // RFC 8693: exchanges a token of a trusted issuer for one of this registry.
             (Some(TOKEN_EXCHANGE_GRANT), ..) => match &self.subject_token {
                 Some(token) => Ok(Credentials::Bearer(token.clone())),
-                None => Err(bad("a token exchange requires subject_token")),
+                None => Err(bad_request("a token exchange requires subject_token")),
             },
-            _ => Err(bad(
+            _ => Err(bad_request(
                 "unknown grant_type; use password, refresh_token or urn:ietf:params:oauth:grant-type:token-exchange",
             )),
         }
@@ -138,7 +134,7 @@ pub async fn issue(
 ) -> HandlerResult {
     let (request, credentials) = if post {
         let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, form(body)).await;
-        let request = TokenRequest::parse(&form.map_err(|_| bad("the client sent the form too slowly"))??)?;
+        let request = TokenRequest::parse(&form.map_err(|_| bad_request("the client sent the form too slowly"))??)?;
         let credentials = request.credentials()?;
         (request, credentials)
     } else {
@@ -146,7 +142,7 @@ pub async fn issue(
     };
     let service = &app.index.cluster().id;
     if request.service.as_ref().is_some_and(|requested| requested != service) {
-        return Err(bad("unknown service; use the service that the WWW-Authenticate challenge names"));
+        return Err(bad_request("unknown service; use the service that the WWW-Authenticate challenge names"));
     }
     audited.record_name(&credentials);
     let credentials = if credentials.is_placeholder() && !post { Credentials::None } else { credentials };
@@ -323,10 +319,10 @@ fn claims(
 async fn form(mut body: RequestBody) -> Result<BytesMut, ApiError> {
     let mut bytes = BytesMut::new();
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| bad("the form ended early; send it again"))?;
+        let frame = frame.map_err(|_| bad_request("the form ended early; send it again"))?;
         bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
         if bytes.len() > MAX_TOKEN_FORM_BYTES {
-            return Err(bad("the form is larger than 64 KiB"));
+            return Err(bad_request("the form is larger than 64 KiB"));
         }
     }
     Ok(bytes)

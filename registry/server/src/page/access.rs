@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::account::{TokenForm, show_token};
 use super::accounts::accounts;
-use super::forms::{bad, go_to, typed_image};
+use super::forms::{go_to, invalid_field, typed_image};
 use super::frame::{Done, Frame};
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
@@ -207,7 +207,7 @@ async fn access_page(visit: &Visit, text: &str, subject: String, verdict: Option
     let rows = if text.is_empty() {
         Vec::new()
     } else {
-        let invalid = |error: roadstead_protocol::access::pattern::PatternError| bad(error.to_string());
+        let invalid = |error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string());
         access_rows(visit, t, &text.parse().map_err(invalid)?).await?
     };
     page(&AccessPage {
@@ -243,7 +243,7 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<Question>) -> Pag
     let frame = Frame::new(&visit);
     // People paste the image that was refused.
     let image = typed_image(&visit, &repository);
-    let repository = image.parse::<ImageName>().map_err(|error| bad(error.to_string()))?.repository;
+    let repository = image.parse::<ImageName>().map_err(|error| invalid_field(error.to_string()))?.repository;
     let known = Some(subject.clone()).filter(|subject| subject != "anonymous");
     let groups = groups.split(',').map(str::trim).filter(|group| !group.is_empty());
     let groups = groups.map(|group| group.strip_prefix("group:").unwrap_or(group).to_owned()).collect();
@@ -275,12 +275,12 @@ struct GiveForm {
 }
 
 async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResult {
-    let subject: SubjectPattern = complete(&visit, &form.subject).await?.parse().map_err(bad)?;
+    let subject: SubjectPattern = complete(&visit, &form.subject).await?.parse().map_err(invalid_field)?;
     let pattern: Pattern = form
         .repositories
         .trim()
         .parse()
-        .map_err(|error: roadstead_protocol::access::pattern::PatternError| bad(error.to_string()))?;
+        .map_err(|error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string()))?;
     let known = policies(&visit).await?;
     // Access that is given here goes to one policy for each pattern.
     let is_about = |named: &&NamedPolicy| {

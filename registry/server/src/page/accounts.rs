@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::account::{SessionRow, TokenForm, TokenRow, show_token};
 use super::browse::PAGE_ROWS;
-use super::forms::{bad, go_to};
+use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame, Moment, query};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, page};
@@ -74,11 +74,11 @@ pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
     let grant = |line: &str| {
         let (what, repositories) = line
             .split_once(char::is_whitespace)
-            .ok_or_else(|| bad(format!("{line:?} names no repositories; write a role and a pattern")))?;
+            .ok_or_else(|| invalid_field(format!("{line:?} names no repositories; write a role and a pattern")))?;
         let role: Option<Role> = what.parse().ok();
         let verbs = match role {
             Some(_) => Vec::new(),
-            None => what.split('+').map(str::parse).collect::<Result<_, String>>().map_err(bad)?,
+            None => what.split('+').map(str::parse).collect::<Result<_, String>>().map_err(invalid_field)?,
         };
         Ok(GrantBody { repositories: repositories.trim().to_owned(), role, verbs })
     };

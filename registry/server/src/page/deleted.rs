@@ -47,8 +47,8 @@ struct DeletedRow {
 /// What one entry has deleted.
 #[derive(Default)]
 struct Deletion {
-    tags: Vec<String>,
-    digests: Vec<String>,
+    tags: BTreeSet<String>,
+    digests: BTreeSet<String>,
     time: String,
     until: Option<String>,
     who: Option<String>,
@@ -58,9 +58,10 @@ impl Deletion {
     /// Its tags, or else its digests.
     fn name(&self) -> String {
         let names = if self.tags.is_empty() { &self.digests } else { &self.tags };
-        match names.split_at_checked(MAX_NAMES_PER_ROW) {
-            Some((first, rest)) if !rest.is_empty() => format!("{} +{}", first.join(", "), rest.len()),
-            _ => names.join(", "),
+        let first: Vec<&str> = names.iter().take(MAX_NAMES_PER_ROW).map(String::as_str).collect();
+        match names.len() - first.len() {
+            0 => first.join(", "),
+            more => format!("{} +{more}", first.join(", ")),
         }
     }
 }
@@ -89,7 +90,7 @@ async fn tags(visit: &Visit, name: &RepositoryName) -> Result<Vec<EventBody>, Pa
 /// The deletions by their positions.
 fn deletions(tags: Vec<EventBody>, manifests: Vec<DeletedManifestBody>) -> BTreeMap<u64, Deletion> {
     let mut all: BTreeMap<u64, Deletion> = BTreeMap::new();
-    for event in tags.into_iter().rev() {
+    for event in tags {
         let deletion = all.entry(event.position).or_default();
         // The tags of signatures say nothing to people.
         deletion.tags.extend(event.tag.filter(|tag| !tag.starts_with("sha256-")));
@@ -98,10 +99,7 @@ fn deletions(tags: Vec<EventBody>, manifests: Vec<DeletedManifestBody>) -> BTree
     }
     for manifest in manifests {
         let deletion = all.entry(manifest.position).or_default();
-        let digest = short(&manifest.digest);
-        if deletion.tags.is_empty() && !deletion.digests.contains(&digest) {
-            deletion.digests.push(digest);
-        }
+        deletion.digests.insert(short(&manifest.digest));
         (deletion.time, deletion.who, deletion.until) = (manifest.time, manifest.who, Some(manifest.until));
     }
     all

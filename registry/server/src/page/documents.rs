@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::forms::{bad, go_to};
+use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, page};
@@ -153,7 +153,7 @@ struct DocumentForm {
 
 impl DocumentForm {
     fn read<T: DeserializeOwned>(&self) -> Result<T, PageError> {
-        document::read(&self.text).map_err(|error| bad(error.to_string()))
+        document::read(&self.text).map_err(|error| invalid_field(error.to_string()))
     }
 
     /// Refuses to replace a document that the reader has not seen.
@@ -186,7 +186,7 @@ async fn save_policy(Extension(visit): Visitor, Form(form): Form<DocumentForm>) 
     let before: Option<NamedPolicy> = current(&visit, &Operation::GetPolicy { name: name.clone() }).await?;
     let (before, after) = (before.map(|named| named.policy), form.read::<Policy>()?);
     if after.rules.is_empty() && after.write_once.is_empty() {
-        return Err(bad(NO_RULES));
+        return Err(invalid_field(NO_RULES));
     }
     form.check(before.as_ref())?;
     let warnings = edit(visit.api(), PolicyEdit { name: name.clone(), before, after: Some(after) }).await?;

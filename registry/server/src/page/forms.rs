@@ -16,7 +16,7 @@ use super::frame::{Done, Frame, address, repository_address, theme};
 use super::texts::{Language, Texts};
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::{ApiResult, images};
-use crate::api_error::{ActionError, ApiError, Code};
+use crate::api_error::{ActionError, ApiError, Code, bad_request};
 use crate::http::internal_error;
 use roadstead_protocol::admin_api::images::{Changes, TagMoveBody, TagMoves, UndoBody};
 use roadstead_types::image_name::ImageName;
@@ -40,9 +40,8 @@ pub fn go_to(path: &str, cookies: impl IntoIterator<Item = HeaderValue>) -> Page
     Ok(response)
 }
 
-/// The refusal of a field.
-pub fn bad(message: impl Into<String>) -> PageError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message).into()
+pub fn invalid_field(message: impl Into<String>) -> PageError {
+    bad_request(message).into()
 }
 
 fn image(text: &str) -> Result<ImageName, PageError> {
@@ -61,7 +60,7 @@ pub fn time_field(text: &str) -> Result<Option<RangeInclusive<Time>>, PageError>
         return Ok(None);
     }
     let start = time::parse(&format!("{text}:00Z"));
-    let start = start.ok_or_else(|| bad(format!("{text:?} is not a time; write it as 2026-01-31T23:59")))?;
+    let start = start.ok_or_else(|| invalid_field(format!("{text:?} is not a time; write it as 2026-01-31T23:59")))?;
     Ok(Some(start..=start.after(59_999)))
 }
 
@@ -111,7 +110,7 @@ pub async fn confirm_deletion(Extension(visit): Visitor, Path(text): Path<String
 #[derive(Debug, Deserialize)]
 pub struct DeleteForm {
     image: String,
-    /// `tag`: only the tag. `now`: for good, to free the space.
+    /// `tag`: only the tag. `now`: permanently, to free the space.
     #[serde(default)]
     what: String,
 }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::browse::PAGE_ROWS;
-use super::forms::{bad, go_to, time_field};
+use super::forms::{go_to, invalid_field, time_field};
 use super::frame::{Done, Frame, Moment, query, short};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visitor, page};
@@ -97,14 +97,16 @@ struct QuotaForm {
 fn gigabytes(text: &str) -> Result<u64, PageError> {
     let decimal = text.replace(',', ".");
     if decimal.split_once('.').is_some_and(|(whole, fraction)| fraction.len() == 3 && whole != "0") {
-        return Err(bad(format!("{text:?} can be read in two ways; write it without a separator of thousands")));
+        return Err(invalid_field(format!(
+            "{text:?} can be read in two ways; write it without a separator of thousands"
+        )));
     }
     let number = decimal.parse::<f64>().ok().filter(|number| (0.0..1e9).contains(number));
-    Ok((number.ok_or_else(|| bad(format!("{text:?} is not a number of GB")))? * 1e9) as u64)
+    Ok((number.ok_or_else(|| invalid_field(format!("{text:?} is not a number of GB")))? * 1e9) as u64)
 }
 
 fn count(text: &str) -> Result<u64, PageError> {
-    text.parse().map_err(|_| bad(format!("{text:?} is not a whole number; write only digits")))
+    text.parse().map_err(|_| invalid_field(format!("{text:?} is not a whole number; write only digits")))
 }
 
 fn given(text: &str) -> Option<&str> {
@@ -164,8 +166,10 @@ async fn audit(Extension(visit): Visitor, Query(parameters): Query<AuditParamete
         since: time_field(since)?.map(|minute| *minute.start()),
         until: time_field(until)?.map(|minute| *minute.end()),
     };
-    let name =
-        given(repository).map(str::parse).transpose().map_err(|_| bad("this is not the name of a repository"))?;
+    let name = given(repository)
+        .map(str::parse)
+        .transpose()
+        .map_err(|_| invalid_field("this is not the name of a repository"))?;
     let wanted = AuditQuery { order, limit: PAGE_ROWS, repository: name, who: given(who).map(str::to_owned) };
     let mut found: Value = visit.run(&Operation::Audit(wanted), &()).await?;
     let records: Vec<AuditRecord> = serde_json::from_value(found["records"].take()).unwrap_or_default();

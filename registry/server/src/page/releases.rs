@@ -7,7 +7,7 @@ use axum::{Extension, Form, Router};
 use serde::Deserialize;
 
 use super::browse::PAGE_ROWS;
-use super::forms::{bad, changes, go_to, time_field, typed_image};
+use super::forms::{changes, go_to, invalid_field, time_field, typed_image};
 use super::frame::{Done, Frame, query, repository_address, short};
 use super::texts::Texts;
 use super::{PageResult, Visitor, not_found, page};
@@ -44,7 +44,9 @@ async fn promote(Extension(visit): Visitor, Form(form): Form<PromoteForm>) -> Pa
     let mut moves = Vec::new();
     for line in form.moves.lines().filter(|line| !line.trim().is_empty()) {
         let [from, to] = line.split_whitespace().collect::<Vec<_>>()[..] else {
-            return Err(bad(format!("{line:?} is not an image and a tag; write it as build/app:7f3c prod/app:stable")));
+            return Err(invalid_field(format!(
+                "{line:?} is not an image and a tag; write it as build/app:7f3c prod/app:stable"
+            )));
         };
         let (tag, to) = (typed_image(&visit, to).to_owned(), Some(typed_image(&visit, from).to_owned()));
         moves.push(TagMoveBody { tag, to, ..TagMoveBody::default() });

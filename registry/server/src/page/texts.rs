@@ -309,7 +309,7 @@ pub struct Texts {
     pub people_hint: &'static str,
     pub last_seen: &'static str,
     pub suspended: &'static str,
-    pub end_access: &'static str,
+    pub revoke_access: &'static str,
     pub external_groups: &'static str,
     pub token_limits: &'static str,
 }

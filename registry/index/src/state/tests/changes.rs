@@ -294,7 +294,7 @@ fn what_is_deleted_at_once_is_reclaimed_after_the_reader_pause() {
     let digest = image.digest;
     world.ok(put(image));
     let now = |digest| Command::DeleteImages(DeleteImages { repository: name("a"), digest, now: true });
-    // It was deleted before, and can be restored, until it is deleted for good.
+    // It was deleted before, and can be restored, until it is deleted permanently.
     let position = changed(world.ok(delete("a", Some(digest)))).position;
     world.ok(now(Some(digest)));
     world.expire();

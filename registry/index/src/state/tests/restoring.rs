@@ -1,4 +1,4 @@
-//! What stays restorable when other images are deleted for good, what comes back with a tag, and several undos in a row.
+//! What stays restorable when other images are deleted permanently, what comes back with a tag, and several undos in a row.
 
 use super::changes::{changed, delete, has_manifest, move_tags, tag_move, target, undo, world};
 use super::*;

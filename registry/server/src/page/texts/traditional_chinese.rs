@@ -252,7 +252,7 @@ pub static TEXTS: Texts = Texts {
     people_hint: "最近 30 天內曾透過身分提供者在此登入的人員。他們能否再次登入，由身分提供者決定。",
     last_seen: "上次確認",
     suspended: "已暫停",
-    end_access: "終止權杖與工作階段",
+    revoke_access: "撤銷權杖與工作階段",
     external_groups: "來自 LDAP 或身分提供者的群組（選填）",
     token_limits: "限制範圍（選填）",
 };
