@@ -185,3 +185,19 @@ fn link(directory: &Path, digest: &str) -> Result<()> {
     fs::create_dir_all(directory)?;
     Ok(fs::write(directory.join("link"), digest)?)
 }
+
+/// Consecutive checks without much CPU use. The database may pause between two compactions, so one is not enough.
+const QUIET_CHECKS: usize = 4;
+
+/// Waits until the registry has finished its background work after many writes.
+pub async fn wait_until_idle(server: &Server, plan: &Plan) -> Result<()> {
+    let (started_at, check_interval) = (Instant::now(), plan.time / 5);
+    let mut quiet = 0;
+    while quiet < QUIET_CHECKS && started_at.elapsed() < plan.fill_timeout {
+        let before = server.process.cpu_time()?;
+        tokio::time::sleep(check_interval).await;
+        let worked = server.process.cpu_time()?.saturating_sub(before);
+        quiet = if worked <= check_interval / 20 { quiet + 1 } else { 0 };
+    }
+    Ok(())
+}

@@ -6,10 +6,11 @@ use anyhow::Result;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::{Case, Needs, Plan, Work, Workload};
+use super::{Case, Needs, Plan, Work, Workload, fill};
 use crate::content::Content;
 use crate::figure::{Figures, Target};
-use crate::load::{Until, run};
+use crate::http::Connection;
+use crate::load::{Timings, Until, run};
 use crate::oci_client::Manifest;
 use crate::server::{Product, Server};
 
@@ -69,8 +70,8 @@ impl Workload for Chunks {
 pub const MOVES: Case = Case {
     id: "P23",
     title: "A tag that moves up to 100,000 times",
-    description: "8 clients point one tag at another manifest, again and again. At each step, one client moves the tag, pulls by \
-                  it, pushes a tag of another repository, and lists the repositories by their last push",
+    description: "each step has a registry of its own, in which 8 clients have moved one tag again and again. One client moves \
+                  the tag, pulls by it, pushes a tag of another repository, and lists the repositories by their last push",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
@@ -101,54 +102,78 @@ const OTHER: &str = "bench/other";
 /// Requests of each kind in a run, from one client.
 const SAMPLES: usize = 1000;
 
-/// The figures of each run, over all steps.
+const MOVE_STEPS: [(usize, &str); 3] = [(1000, "1000"), (10_000, "10 000"), (100_000, "100 000")];
+
+/// Each step has a registry of its own, and each run measures them all. So a machine whose speed changes does not look like growth.
 #[derive(Default)]
 struct Moves {
-    runs: Vec<Figures>,
+    steps: Vec<MovedTag>,
+}
+
+/// A registry in which a tag has moved many times.
+struct MovedTag {
+    server: Server,
+    images: [Manifest; 2],
+    /// The image of the other repository.
+    other: Manifest,
+}
+
+impl MovedTag {
+    async fn new(server: Server, plan: &Plan, moves: usize) -> Result<Self> {
+        let mut movers = server.endpoint.connect_many(MOVERS).await?;
+        let config = movers[0].push_bytes(REPOSITORY, Bytes::from_static(b"{}")).await?;
+        let layer = movers[0].push_bytes(REPOSITORY, Bytes::from_static(b"layer")).await?;
+        let images = ["even", "odd"].map(|note| Manifest::of(&config, std::slice::from_ref(&layer), note, 600));
+        let other = movers[0].prepare(OTHER, 600).await?;
+        let moved = Self { server, images, other };
+        moved.move_tag(&mut movers, moves).await?;
+        fill::wait_until_idle(&moved.server, plan).await?;
+        Ok(moved)
+    }
+
+    async fn move_tag(&self, connections: &mut [Connection], count: usize) -> Result<Timings> {
+        run(connections, Until::Started(count), async |it, number| {
+            it.put_manifest(REPOSITORY, "latest", &self.images[number % 2]).await
+        })
+        .await
+    }
+
+    async fn measure(&self, count: usize, turn: usize) -> Result<[(&'static str, Timings); 4]> {
+        let mut one = self.server.endpoint.connect_many(1).await?;
+        let moves = self.move_tag(&mut one, count).await?;
+        one[0].put_manifest(REPOSITORY, "latest", &self.images[0]).await?;
+        let pulls = run(&mut one, Until::Started(count), async |it, _| {
+            it.get_manifest(&format!("/v2/{REPOSITORY}/manifests/latest"), &self.images[0]).await
+        })
+        .await?;
+        let others = run(&mut one, Until::Started(count), async |it, number| {
+            it.put_manifest(OTHER, &format!("at-{turn}-{number}"), &self.other).await
+        })
+        .await?;
+        let latest = run(&mut one, Until::Started(count), async |it, _| {
+            it.page("/api/v1/repositories?sort=pushed").await.map(drop)
+        })
+        .await?;
+        Ok([("move", moves), ("pull", pulls), ("tag of another", others), ("by last push", latest)])
+    }
 }
 
 #[async_trait(?Send)]
 impl Workload for Moves {
     async fn prepare(&mut self, server: &mut Server, plan: &Plan) -> Result<Option<String>> {
-        let mut one = server.endpoint.connect_many(1).await?;
-        let config = one[0].push_bytes(REPOSITORY, Bytes::from_static(b"{}")).await?;
-        let layer = one[0].push_bytes(REPOSITORY, Bytes::from_static(b"layer")).await?;
-        let images = ["even", "odd"].map(|note| Manifest::of(&config, std::slice::from_ref(&layer), note, 600));
-        let other = one[0].prepare(OTHER, 600).await?;
-        let move_tag = async |it: &mut crate::http::Connection, number: usize| {
-            it.put_manifest(REPOSITORY, "latest", &images[number % 2]).await
-        };
-        self.runs = vec![Figures::new(); plan.runs];
-        let (mut movers, mut moved) = (server.endpoint.connect_many(MOVERS).await?, 0);
-        for (count, step) in [(1000, "1000"), (10_000, "10 000"), (100_000, "100 000")] {
-            let wanted = plan.count(count).saturating_sub(moved);
-            run(&mut movers, Until::Started(wanted), &move_tag).await?;
-            moved += wanted;
-            for (turn, seen) in self.runs.iter_mut().enumerate() {
-                let moves = run(&mut one, Until::Started(plan.count(SAMPLES)), &move_tag).await?;
-                one[0].put_manifest(REPOSITORY, "latest", &images[0]).await?;
-                let pulls = run(&mut one, Until::Started(plan.count(SAMPLES)), async |it, _| {
-                    it.get_manifest(&format!("/v2/{REPOSITORY}/manifests/latest"), &images[0]).await
-                })
-                .await?;
-                let others = run(&mut one, Until::Started(plan.count(SAMPLES)), async |it, number| {
-                    it.put_manifest(OTHER, &format!("at-{count}-{turn}-{number}"), &other).await
-                })
-                .await?;
-                let latest = run(&mut one, Until::Started(plan.count(SAMPLES)), async |it, _| {
-                    it.page("/api/v1/repositories?sort=pushed").await.map(drop)
-                })
-                .await?;
-                let all = [("move", moves), ("pull", pulls), ("tag of another", others), ("by last push", latest)];
-                for (name, timings) in all {
-                    seen.insert(format!("{name} p50, µs · {step}"), timings.quantile_micros(0.5));
-                }
-            }
+        for (count, _) in MOVE_STEPS {
+            self.steps.push(MovedTag::new(server.another().await?, plan, plan.count(count)).await?);
         }
         Ok(None)
     }
 
-    async fn measure(&mut self, _: &mut Server, _: &Plan, turn: usize) -> Result<Figures> {
-        Ok(std::mem::take(&mut self.runs[turn]))
+    async fn measure(&mut self, _: &mut Server, plan: &Plan, turn: usize) -> Result<Figures> {
+        let mut seen = Figures::new();
+        for (moved, (_, step)) in self.steps.iter().zip(MOVE_STEPS) {
+            for (name, timings) in moved.measure(plan.count(SAMPLES), turn).await? {
+                seen.insert(format!("{name} p50, µs · {step}"), timings.quantile_micros(0.5));
+            }
+        }
+        Ok(seen)
     }
 }

@@ -1,9 +1,8 @@
 //! P18 to P20: how latency, CPU time and memory grow with the number of manifests, tags and repositories.
 //!
-//! Each case fills a registry in steps, and measures the same operations several times at each step.
+//! Each step has a registry of its own, and each run measures them all. So a machine whose speed changes does not look like growth.
 
 use std::ops::Range;
-use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
@@ -13,7 +12,6 @@ use crate::figure::{Figures, Target};
 use crate::load::{Until, run};
 use crate::oci_client::Manifest;
 use crate::server::{Product, Server};
-use crate::steal_time::least_disturbed;
 
 const REPOSITORY: &str = "bench/tags";
 const PAGE: usize = 100;
@@ -48,7 +46,7 @@ macro_rules! growth_targets {
 pub const MANIFESTS: Case = Case {
     id: "P18",
     title: "Up to a million manifests",
-    description: "a registry is filled with manifests, 100 in each repository. At each step, one client creates tags, \
+    description: "each step has a registry of its own, with 100 manifests in each repository. One client creates tags, \
                   pulls by tag, and lists all tags of a repository",
     figures: step_figures!["1000", "10 000", "100 000", "1 000 000"],
     targets: growth_targets!["1000", "1 000 000"],
@@ -59,7 +57,7 @@ pub const MANIFESTS: Case = Case {
 pub const TAGS: Case = Case {
     id: "P19",
     title: "Up to 100,000 tags in one repository",
-    description: "a repository is filled with tags. At each step, one client creates more tags, pulls by tag, and requests \
+    description: "each step has a registry of its own, with one repository. One client creates more tags, pulls by tag, and requests \
                   a page of 100 tags from the middle of the list",
     figures: step_figures!["100", "1000", "10 000", "100 000"],
     targets: growth_targets!["100", "100 000"],
@@ -70,7 +68,7 @@ pub const TAGS: Case = Case {
 pub const REPOSITORIES: Case = Case {
     id: "P20",
     title: "Up to 10,000 repositories",
-    description: "a registry is filled with repositories of one image each. At each step, one client creates tags, pulls \
+    description: "each step has a registry of its own, with one image in each repository. One client creates tags, pulls \
                   by tag, and requests a page of 100 repositories from the middle of the catalog",
     figures: step_figures!["10", "100", "1000", "10 000"],
     targets: growth_targets!["10", "10 000"],
@@ -114,13 +112,13 @@ const FIGURES_PER_STEP: usize = 5;
 struct Scale {
     entity: Entity,
     steps: [usize; 4],
-    /// The figures of each run, over all steps.
-    runs: Vec<Figures>,
+    /// A registry for each step.
+    servers: Vec<Server>,
 }
 
 impl Scale {
     fn of(entity: Entity, steps: [usize; 4]) -> Self {
-        Self { entity, steps, runs: Vec::new() }
+        Self { entity, steps, servers: Vec::new() }
     }
 
     async fn fill(&self, server: &Server, plan: &Plan, numbers: Range<usize>) -> Result<()> {
@@ -192,44 +190,25 @@ fn repository(number: usize) -> String {
 #[async_trait(?Send)]
 impl Workload for Scale {
     async fn prepare(&mut self, server: &mut Server, plan: &Plan) -> Result<Option<String>> {
-        if let Entity::Tags = self.entity {
-            fill::repositories(server, plan, |_| REPOSITORY.to_owned(), 0..1).await?;
-        }
-        self.runs = vec![Figures::new(); plan.runs];
-        let mut existing = 0;
-        for (step, names) in self.steps.into_iter().zip(self.entity.figures().chunks(FIGURES_PER_STEP)) {
-            let count = plan.count(step);
-            if count > existing {
-                self.fill(server, plan, existing..count).await?;
-                existing = count;
+        for step in self.steps {
+            let server = server.another().await?;
+            if let Entity::Tags = self.entity {
+                fill::repositories(&server, plan, |_| REPOSITORY.to_owned(), 0..1).await?;
             }
-            wait_until_idle(server, plan).await?;
-            let seen =
-                least_disturbed(plan.runs, async |turn| self.measure_step(server, plan, count, turn).await).await?;
-            for (run, seen) in self.runs.iter_mut().zip(seen) {
-                run.extend(names.iter().map(|name| (*name).to_owned()).zip(seen));
-            }
+            self.fill(&server, plan, 0..plan.count(step)).await?;
+            fill::wait_until_idle(&server, plan).await?;
+            self.servers.push(server);
         }
         Ok(None)
     }
 
-    async fn measure(&mut self, _: &mut Server, _: &Plan, turn: usize) -> Result<Figures> {
-        Ok(std::mem::take(&mut self.runs[turn]))
+    async fn measure(&mut self, _: &mut Server, plan: &Plan, turn: usize) -> Result<Figures> {
+        let mut seen = Figures::new();
+        let names = self.entity.figures().chunks(FIGURES_PER_STEP);
+        for ((step, server), names) in self.steps.into_iter().zip(&self.servers).zip(names) {
+            let figures = self.measure_step(server, plan, plan.count(step), turn).await?;
+            seen.extend(names.iter().map(|name| (*name).to_owned()).zip(figures));
+        }
+        Ok(seen)
     }
-}
-
-/// Consecutive checks without much CPU use. The database may pause between two compactions, so one is not enough.
-const QUIET_CHECKS: usize = 4;
-
-/// Waits until the registry has finished its background work after many writes.
-async fn wait_until_idle(server: &Server, plan: &Plan) -> Result<()> {
-    let (started_at, check_interval) = (Instant::now(), plan.time / 5);
-    let mut quiet = 0;
-    while quiet < QUIET_CHECKS && started_at.elapsed() < plan.fill_timeout {
-        let before = server.process.cpu_time()?;
-        tokio::time::sleep(check_interval).await;
-        let worked = server.process.cpu_time()?.saturating_sub(before);
-        quiet = if worked <= check_interval / 20 { quiet + 1 } else { 0 };
-    }
-    Ok(())
 }

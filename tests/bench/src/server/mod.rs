@@ -156,6 +156,7 @@ impl Server {
         let endpoint = Endpoint { address, tls: settings.certificate.as_ref().map(Certificate::client) };
         let start = StartOptions {
             program,
+            programs: programs.clone(),
             directory,
             data,
             port: address.port(),
@@ -166,6 +167,12 @@ impl Server {
         let mut server = Self { product, endpoint, process, store, start };
         server.wait_until_ready().await?;
         Ok(server)
+    }
+
+    /// Starts another, empty registry with the same settings.
+    pub async fn another(&self) -> Result<Self> {
+        let StartOptions { programs, settings, directory, .. } = &self.start;
+        Self::start(self.product, programs, settings, directory.path().parent().context("no parent directory")?).await
     }
 
     /// The data directory.
@@ -218,6 +225,7 @@ const LOG_FILE: &str = "log";
 /// Everything that is needed to start the server again.
 struct StartOptions {
     program: PathBuf,
+    programs: Programs,
     /// Contains the data, the configuration and the log. Removed when this is dropped.
     directory: tempfile::TempDir,
     data: PathBuf,
