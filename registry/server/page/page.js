@@ -37,7 +37,7 @@ document.addEventListener("keydown", (event) => {
 
 const units = /** @type {const} */ ([["year", 31536e6], ["month", 2592e6], ["day", 864e5], ["hour", 36e5], ["minute", 6e4]]);
 const relative = new Intl.RelativeTimeFormat(document.documentElement.lang, { numeric: "auto" });
-const exact = new Intl.DateTimeFormat(document.documentElement.lang, { dateStyle: "medium", timeStyle: "medium" });
+const exact = new Intl.DateTimeFormat(document.documentElement.lang, { dateStyle: "medium", timeStyle: "long" });
 for (const element of document.querySelectorAll("time")) {
   const time = new Date(element.dateTime);
   if (Number.isNaN(time.getTime())) continue;

@@ -64,7 +64,9 @@ impl ApiContext<'_> {
             Some(Reference::Digest(digest)) => return Ok(digest),
             Some(tag) => tag,
             None => {
-                return Err(bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
+                return Err(bad_request(format!(
+                    "{image} names no image; add a tag or a digest, as in {image}:latest"
+                )));
             }
         };
         let query = GetManifest {

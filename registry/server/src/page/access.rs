@@ -104,6 +104,8 @@ struct Verdict {
     question: String,
     is_allowed: bool,
     reason: String,
+    /// The groups of the user, separated by commas. Only administrators see them.
+    groups: String,
 }
 
 #[derive(Template)]
@@ -255,8 +257,15 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<Question>) -> Pag
         verb,
         is_allowed: answer["allowed"] == Value::Bool(true),
         reason: answer["reason"].as_str().unwrap_or_default().to_owned(),
+        groups: groups_of(&visit, &subject).await.unwrap_or_default().join(", "),
     };
     access_page(&visit, repository.as_str(), subject, Some(verdict)).await
+}
+
+async fn groups_of(visit: &Visit, subject: &str) -> Option<Vec<String>> {
+    let name = subject.strip_prefix("user:").filter(|_| visit.manager.is_administrator)?.to_owned();
+    let mut account: Value = visit.run(&Operation::GetAccount { kind: AccountKind::User, name }, &()).await.ok()?;
+    serde_json::from_value(account["groups"].take()).ok()
 }
 
 /// A name without a kind is that of a user or a robot.

@@ -294,7 +294,7 @@ pub struct Texts {
     pub objects: &'static str,
     pub done_saved: &'static str,
     pub done_gone: &'static str,
-    pub back: &'static str,
+    pub finish: &'static str,
 
     pub show: &'static str,
     pub since: &'static str,

@@ -147,9 +147,9 @@ pub static TEXTS: Texts = Texts {
 
     access: "存取權限",
     access_to: "{} 的存取權限",
-    access_hint: "依您可以檢視的原則和機器人帳號，列出可在此執行操作的對象。",
+    access_hint: "依您可以檢視的原則和機器人帳號，列出可在此執行操作的對象。拒絕的規則優先於所有允許的規則。「移除」只會移除該列，範圍是該列所列的所有儲存庫。",
     subject: "對象",
-    subject_hint: "user:alice、group:developers 或 robot:ci",
+    subject_hint: "對象可以是 user:alice、group:developers 或 robot:ci。每個角色都包含清單中位於其上方的角色。",
     role: "權限",
     denied: "拒絕：{}",
     given_in: "授予來源",
@@ -237,7 +237,7 @@ pub static TEXTS: Texts = Texts {
     objects: "{} 個物件",
     done_saved: "已儲存 {}。",
     done_gone: "已移除 {}。",
-    back: "返回",
+    finish: "完成",
 
     show: "顯示",
     since: "起始時間",

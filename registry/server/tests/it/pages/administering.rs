@@ -85,6 +85,7 @@ async fn a_manager_gives_a_ci_system_access_to_one_repository() {
     // And sees why somebody is refused.
     let answer = browser.read("/-/access?subject=bob&verb=delete&repository=team/app:v1").await;
     assert!(answer.contains("no rule, grant or configuration allows it"), "{answer}");
+    assert!(!answer.contains("Groups: "), "only administrators see the groups of users: {answer}");
     browser.get("/-/access?subject=bob&verb=pull&repository=team/other").await.expect(403);
     let audit = browser.read("/-/audit").await;
     assert!(audit.contains("team/app") && !audit.contains("team/other"), "{audit}");
@@ -98,6 +99,8 @@ async fn an_administrator_manages_accounts_documents_and_quotas() {
     let user = [("name", "dora"), ("password", "password of dora"), ("groups", "dev, qa"), ("description", "")];
     browser.post("/-/users", &user).await.expect(303);
     assert!(browser.read("/-/groups").await.contains("dora"));
+    let answer = browser.read("/-/access?subject=dora&verb=pull&repository=lib/app").await;
+    assert!(answer.contains("Groups: dev, qa"), "{answer}");
     browser.post("/-/groups", &[("group", "qa"), ("remove", "dora")]).await.expect(303);
     browser.post("/-/users/dora", &[("description", "left"), ("groups", "dev"), ("disabled", "on")]).await.expect(303);
     let dora = api(&team.root, "GET", "users/dora", &Value::Null).await.expect(200).json();
