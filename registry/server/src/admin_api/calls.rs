@@ -52,7 +52,7 @@ impl CallHandler for AdminRpcServer {
 
 impl AdminRpcServer {
     async fn run(&self, call: &ApiCall) -> super::ApiResult {
-        let method = call.method.parse().map_err(|_| super::bad_request("the HTTP method is invalid"))?;
+        let method = call.method.parse().map_err(|_| bad_request("the HTTP method is invalid"))?;
         let operation = Operation::parse(&method, &call.path, call.query.as_deref()).map_err(ApiError::from)?;
         let context = ApiContext {
             index: &self.index,

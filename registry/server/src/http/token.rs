@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use http::header::{CACHE_CONTROL, HeaderValue};
-use http::{HeaderMap, Response, StatusCode};
+use http::{HeaderMap, Response};
 use http_body_util::BodyExt;
 use serde::Serialize;
 
 use super::response::{self, HandlerResult};
 use super::{RequestSource, access};
-use crate::api_error::{ApiError, Code, bad_request};
+use crate::api_error::{ApiError, bad_request};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
 use crate::login::authenticate::{AuthError, Authentication, Credentials, parse_credentials};
@@ -361,7 +361,7 @@ mod tests {
         let bearer = Credentials::Bearer("x".into());
         assert_eq!(credentials("grant_type=refresh_token&refresh_token=x").unwrap(), bearer);
         for text in ["", "grant_type=password&username=alice", "grant_type=refresh_token", "grant_type=magic"] {
-            assert_eq!(credentials(text).unwrap_err().status, StatusCode::BAD_REQUEST, "{text}");
+            assert_eq!(credentials(text).unwrap_err().status, 400, "{text}");
         }
     }
 }
