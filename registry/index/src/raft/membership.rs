@@ -220,6 +220,7 @@ impl Node {
             return Err(NodeError::NoVoter { node: to });
         }
         let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
+        self.record_quorum_contact();
         self.raft().trigger().transfer_leader(to).await.map_err(|error| stopped(&error))?;
         let own_id = self.id();
         self.raft()

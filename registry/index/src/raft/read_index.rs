@@ -70,17 +70,27 @@ impl Node {
     /// Records a message from a leader. `committed` is the commit index of the cluster, if the leader knows it.
     pub(super) fn record_leader_message(&self, committed: Option<u64>) {
         let now = self.uptime();
-        self.last_leader_contact().store(now.as_millis() as u64 + 1, Ordering::Relaxed);
+        self.record_leader_contact(now);
         if let Some(committed) = committed {
             self.freshness_mark().note(now, committed);
         }
     }
 
+    fn record_leader_contact(&self, at: Duration) {
+        self.last_leader_contact().fetch_max(at.as_millis() as u64 + 1, Ordering::Relaxed);
+    }
+
+    /// How long ago this node, as the leader, was in contact with a majority. Remembers that contact: a leader that steps down has not
+    /// heard from the next one yet, and must not take that moment for a lost quorum.
+    pub(super) fn record_quorum_contact(&self) -> Option<Duration> {
+        let ago = time_since_quorum(&self.raft().metrics().borrow_watched(), self.id())?;
+        self.record_leader_contact(self.uptime().saturating_sub(ago));
+        Some(ago)
+    }
+
     /// How long ago this node was in contact with a leader, or as the leader with a majority; `None` means never.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
-        if let Some(ago) = time_since_quorum(&metrics, self.id()) {
+        if let Some(ago) = self.record_quorum_contact() {
             return Some(ago);
         }
         // A new leader has not heard from a majority yet, but it did hear from the previous leader.
