@@ -14,6 +14,7 @@ expect "Pods" "$(k get pods -o name | wc -l)" 1
 expect "claims" "$(k get persistentvolumeclaims -o name | wc -l)" 1
 # Both documents connect through a forwarded port. Forwarding ends when its Pod ends.
 forward() {
+    : >"$work/forward" # the process in the background may empty it too late
     k port-forward service/images :443 >"$work/forward" 2>&1 &
     echo $! >>"$work/pids"
     forwarding() { grep -q '^Forwarding from 127' "$work/forward"; }
