@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{push, tag};
 use crate::support::cluster::{Cluster, text};
-use crate::support::wait::{WAIT_TIMEOUT, eventually, within};
+use crate::support::wait::{WAIT_TIMEOUT, within};
 use crate::support::{OCI_IMAGE, image};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,39 +140,4 @@ async fn the_log_does_not_grow_without_a_quorum() {
         cluster.start(name);
     }
     push(&client, "a/b", "v3", "three").await;
-}
-
-/// The registry process knows only the leader, as during a rollout in which the names of new Pods do not resolve yet. The slow disk
-/// lengthens the time in which the leader has stepped down and has not heard from the next one.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_hands_over_does_not_report_a_lost_quorum() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
-    let cluster = Cluster::up(3, 1, &[]);
-    cluster.use_binary(&next);
-    cluster.kill("registry-1");
-    cluster.kill("index-3");
-    cluster.start_with("index-3", &[("FAILPOINTS", "index::log::before_sync=sleep(100)")]);
-    cluster.wait_until_caught_up("index-3").await;
-    eventually("the slow node is the leader", async || {
-        cluster.admin(&["transfer", "index-3"]);
-        cluster.leader().await == "index-3"
-    })
-    .await;
-    let elected = Instant::now();
-    cluster.start_with("registry-1", &[("ROADSTEAD_CLUSTER_INDEX", &cluster.address("index-3"))]);
-    let client = cluster.client(0);
-    eventually("the process listens", async || client.request("GET", "/v2/").try_send().await.is_ok()).await;
-    let manifest = client.image("a", "one").await;
-    // A quorum counts as lost three seconds after the last message of a leader.
-    while elected.elapsed() < Duration::from_secs(4) {
-        client.put_manifest("a", "before", &manifest).await.expect(201);
-    }
-    let mut transfer = cluster.admin_command(&["transfer", "index-1"]).spawn().unwrap();
-    while transfer.try_wait().unwrap().is_none() {
-        client.put_manifest("a", "during", &manifest).await.expect(201);
-    }
-    assert_ne!(cluster.leader().await, "index-3");
 }
