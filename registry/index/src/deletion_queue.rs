@@ -1,4 +1,4 @@
-//! Lets pushes pass a mass deletion. All commands are applied one after the other, so a push waits for every deletion that is in
+//! Gives pushes priority over a mass deletion. All commands are applied one after the other, so a push waits for every deletion that is in
 //! flight. While clients of this process push, it therefore submits one deletion at a time. Otherwise deletions do not wait.
 //!
 //! The queue is in front of the batches of [`super::remote`], because a batch is answered only when all of its commands are.
@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use roadstead_protocol::command::Command;
 
-/// How long after the last command of a push the next one is expected.
-const PUSH_PAUSE: Duration = Duration::from_secs(1);
+/// How long pushes have priority after their last command.
+const PUSH_PRIORITY_WINDOW: Duration = Duration::from_secs(1);
 /// After this long a deletion is submitted anyway, so that neither pushes nor a slow deletion can make it time out.
 const MAX_DELETION_WAIT: Duration = Duration::from_secs(1);
 
@@ -55,7 +55,7 @@ impl DeletionQueue {
         let last_push = || self.last_push.lock().unwrap_or_else(PoisonError::into_inner);
         match kind {
             CommandKind::Push => *last_push() = Some(Instant::now()),
-            CommandKind::Deletion if last_push().is_some_and(|at| at.elapsed() < PUSH_PAUSE) => {
+            CommandKind::Deletion if last_push().is_some_and(|at| at.elapsed() < PUSH_PRIORITY_WINDOW) => {
                 return tokio::time::timeout(MAX_DELETION_WAIT, self.turns.acquire()).await.ok()?.ok();
             }
             CommandKind::Deletion | CommandKind::Other => {}
@@ -88,7 +88,7 @@ mod tests {
         assert!(passes(&queue, Deletion));
 
         let _slow = queue.wait(Deletion).await;
-        tokio::time::sleep(PUSH_PAUSE).await;
+        tokio::time::sleep(PUSH_PRIORITY_WINDOW).await;
         assert!(passes(&queue, Deletion));
     }
 

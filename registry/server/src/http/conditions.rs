@@ -2,9 +2,9 @@
 //! (`registry/index/src/state/tags.rs`). For a read it compares `If-Match`, `If-None-Match` and `If-Range` with `ETag: "<digest>"`. Pure.
 
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE};
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
 
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, bad_request};
 use roadstead_protocol::command::Condition;
 use roadstead_types::digest::Digest;
 
@@ -58,13 +58,8 @@ pub fn write_condition(headers: &HeaderMap) -> Result<Option<Condition>, ApiErro
         (None, Some(EntityTags::These(tags))) => {
             Ok(Some(Condition::MatchesNot(tags.into_iter().map(|tag| tag.digest).collect())))
         }
-        (Some(_), Some(_)) => Err(unsupported_condition("send either If-Match or If-None-Match, not both")),
+        (Some(_), Some(_)) => Err(bad_request("send either If-Match or If-None-Match, not both")),
     }
-}
-
-/// The error for a condition that is not supported here.
-pub fn unsupported_condition(message: &str) -> ApiError {
-    ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
 }
 
 fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<EntityTags> {
@@ -89,6 +84,8 @@ fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<EntityTags> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::expect_used)]
 mod tests {
+    use http::StatusCode;
+
     use super::*;
 
     fn digest(content: &str) -> Digest {

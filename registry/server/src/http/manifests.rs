@@ -12,7 +12,7 @@ use self::push::ManifestPush;
 use super::body::Body;
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult, OCI_SUBJECT, OCI_TAG};
 use super::{HandlerContext, announced_length, blobs, conditions, tags};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, bad_request};
 use crate::push::receive::RequestBody;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
@@ -78,7 +78,7 @@ pub async fn put(
     let condition = conditions::write_condition(&call.headers)?;
     if condition.is_some() && (!tags.is_empty() || matches!(reference, Reference::Digest(_))) {
         let text = "a condition applies to the tag in the path; push by tag and without tag parameters";
-        return Err(conditions::unsupported_condition(text));
+        return Err(bad_request(text));
     }
     let limit = call.session.app.config.manifests.max_bytes;
     if announced_length(&call.headers).is_some_and(|length| length > limit) {
@@ -116,9 +116,7 @@ pub async fn put(
 pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
     blobs::check_deletion_enabled(&call.session.app)?;
     if call.headers.contains_key(IF_MATCH) || call.headers.contains_key(IF_NONE_MATCH) {
-        return Err(conditions::unsupported_condition(
-            "a condition applies to tags only; delete by digest without one",
-        ));
+        return Err(bad_request("a condition applies to tags only; delete by digest without one"));
     }
     call.session.submit(Command::DeleteManifest(DeleteManifest { repository, digest })).await?;
     response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
