@@ -1,5 +1,7 @@
 //! P29: the deletion of more and more tags, and the lists afterwards.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,6 +15,8 @@ use crate::server::{Product, Server};
 
 const CLIENTS: usize = 16;
 const LISTS: usize = 1000;
+/// Pushes have priority for a second after the last one. That would slow down only the smallest step.
+const PAUSE_AFTER_PUSHES: Duration = Duration::from_millis(1500);
 
 pub const DELETIONS: Case = Case {
     id: "P29",
@@ -72,6 +76,7 @@ impl Workload for Deletions {
         for (count, step) in [(1000, "1000"), (10_000, "10 000"), (100_000, "100 000")] {
             let repository = format!("deleted-{count}-{turn}");
             create_tags(server, plan, &repository, plan.count(count)).await?;
+            tokio::time::sleep(PAUSE_AFTER_PUSHES).await;
             let deletions = delete_tags(server, &repository, plan.count(count)).await?;
             seen.insert(format!("deletion p50, µs · {step}"), deletions.quantile_micros(0.5));
             let mut one = server.endpoint.connect_many(1).await?;
