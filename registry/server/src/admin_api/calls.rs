@@ -21,6 +21,7 @@ use roadstead_protocol::rpc::server::{CallHandler, read_message};
 pub struct AdminRpcServer {
     pub index: Index,
     pub everyone: AnonymousAccess,
+    pub public_urls: Vec<String>,
     pub backups: BackupRpcHandler,
 }
 
@@ -58,6 +59,7 @@ impl AdminRpcServer {
             index: &self.index,
             by: RequestOrigin::HostAdministrator,
             everyone: self.everyone,
+            public_urls: &self.public_urls,
             area: None,
         };
         context.authorize(&operation).await?.run(&call.body).await

@@ -131,6 +131,15 @@ impl ApiContext<'_> {
         if events.is_empty() || events.iter().any(is_new_tag) { Err(disabled) } else { Ok(()) }
     }
 
+    /// An image name without the host of this registry, which people paste with it. Any other host is part of the repository's name.
+    fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
+        let mut hosts = self.public_urls.iter().filter_map(|url| url.split('/').nth(2));
+        match text.split_once('/') {
+            Some((first, rest)) if hosts.any(|host| host.eq_ignore_ascii_case(first)) => rest,
+            _ => text,
+        }
+    }
+
     /// The image that a move names. A digest alone is one of the tag's repository, and its first characters are enough, as events and
     /// pages show them.
     async fn named_image(&self, repository: &RepositoryName, text: &str) -> Result<ImageName, ApiError> {
@@ -201,7 +210,8 @@ async fn parse_move(
     context: &ApiContext<'_>,
     body: &TagMoveBody,
 ) -> Result<(TagMove, Option<MountManifest>), ApiError> {
-    let name: ImageName = body.tag.parse().map_err(|error| bad_request(format!("{:?}: {error}", body.tag)))?;
+    let name = context.without_own_host(&body.tag);
+    let name: ImageName = name.parse().map_err(|error| bad_request(format!("{name:?}: {error}")))?;
     let ImageName { repository, tag: Some(tag), digest: None } = name else {
         return Err(bad_request(format!("{:?} is not a tag; write it as team/app:1.4", body.tag)));
     };
@@ -227,7 +237,7 @@ async fn parse_move(
         }
         None => {}
         Some(text) => {
-            let image = context.named_image(&repository, text).await?;
+            let image = context.named_image(&repository, context.without_own_host(text)).await?;
             let digest = context.resolve(&image).await?;
             to = Some(digest);
             if image.repository != repository {

@@ -72,6 +72,8 @@ pub struct ApiContext<'a> {
     pub by: RequestOrigin<'a>,
     /// The permissions that the configuration grants to everyone, for explanations and warnings.
     pub everyone: AnonymousAccess,
+    /// `server.public_url`
+    pub public_urls: &'a [String],
     /// The repositories that the caller administers, if it is no administrator of the registry. Answers have nothing about others.
     pub area: Option<&'a ManagedArea>,
 }
@@ -83,6 +85,7 @@ impl<'d> ApiContext<'d> {
             index: &session.app.index,
             by: RequestOrigin::Client(session),
             everyone: session.app.config.access.anonymous_access(),
+            public_urls: &session.app.config.server.public_url,
             area: None,
         }
     }

@@ -106,6 +106,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: app.index.clone(),
             everyone,
+            public_urls: app.config.server.public_url.clone(),
             backups: BackupRpcHandler(backups),
         }));
         background.push(tokio::spawn(socket.serve(stop_background.clone())));

@@ -57,6 +57,18 @@ async fn images_are_promoted_together_with_their_platforms_and_attachments() {
 }
 
 #[tokio::test]
+async fn the_own_host_in_a_promotion_is_not_part_of_the_repository() {
+    let registry = Registry::with(|config| config.server.public_url = vec!["https://images.example/".into()]).await;
+    let manifest = registry.image("build/app", "layer").await;
+    registry.put_manifest("build/app", "7f3c", &manifest).await.expect(201);
+    let to = "images.example/build/app:7f3c";
+    let moves = json!([{ "tag": "images.example/prod/app:1", "to": to }, { "tag": "docker.io/app:1", "to": to }]);
+    api(&registry, "POST", "moves", &json!({ "moves": moves })).await.expect(200);
+    let catalog = registry.get("/v2/_catalog").await.expect(200).json();
+    assert_eq!(catalog["repositories"], json!(["build/app", "docker.io/app", "prod/app"]));
+}
+
+#[tokio::test]
 async fn a_deleted_image_is_listed_and_can_be_restored() {
     let registry = start().await;
     let image = registry.push_image("team/app", "v1", "layer").await.to_string();
