@@ -8,6 +8,7 @@ mod access;
 mod account;
 mod accounts;
 mod assets;
+mod audit;
 mod browse;
 mod changes;
 mod cookies;
@@ -193,6 +194,7 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .merge(account::routes())
         .merge(access::routes())
         .merge(accounts::routes())
+        .merge(audit::routes())
         .merge(documents::routes())
         .merge(people::routes())
         .merge(quotas::routes())

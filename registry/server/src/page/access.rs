@@ -69,7 +69,7 @@ fn verbs_text(verbs: Verbs) -> String {
 }
 
 /// What a rule allows or denies, for people.
-fn rule_text(t: &Texts, rule: &Rule) -> String {
+pub fn rule_text(t: &Texts, rule: &Rule) -> String {
     match rule.role {
         Some(role) => t.role_name(role).to_owned(),
         None if rule.deny.is_empty() => verbs_text(rule.allow),
@@ -392,12 +392,15 @@ async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) ->
     let RobotForm { name, role, repositories, token } = form;
     let (name, repositories) = (name.trim().to_owned(), repositories.trim().to_owned());
     let grant = GrantBody { repositories: repositories.clone(), role: Some(role), verbs: Vec::new() };
-    let change = ChangeAccountFields { grants: Some(vec![grant]), ..ChangeAccountFields::default() };
+    let change = ChangeAccountFields { grants: Some(vec![grant.clone()]), ..ChangeAccountFields::default() };
     let new = NewAccount { name: name.clone(), password: None, change };
     visit.run::<Value>(&Operation::CreateAccount { kind: AccountKind::Robot }, &new).await?;
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name };
-    let issued: IssuedToken = visit.run(&operation, &token.new_token(visit.session.app.index.time())?).await?;
-    show_token(&visit, issued, &format!("/-/access/{repositories}"))
+    let mut new = token.new_token(visit.session.app.index.time())?;
+    let issued: IssuedToken = visit.run(&operation, &new).await?;
+    // The permissions of a token without limits are those of its robot.
+    new.limits.get_or_insert_with(|| vec![grant]);
+    show_token(&visit, issued, new, &format!("/-/access/{repositories}"))
 }
 
 #[cfg(test)]

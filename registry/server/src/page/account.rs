@@ -46,16 +46,20 @@ pub struct TokenRow {
 impl From<Token> for TokenRow {
     fn from(token: Token) -> Self {
         let Token { id, description, created, last_used, expires, limits, .. } = token;
-        let limit = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
         Self {
             id,
             description,
             created: created.into(),
             last_used: last_used.map(Moment::from),
             expires: expires.map(Moment::from),
-            limits: limits.iter().flatten().map(limit).collect::<Vec<_>>().join(", "),
+            limits: grants_text(&limits.unwrap_or_default()),
         }
     }
+}
+
+fn grants_text(grants: &[GrantBody]) -> String {
+    let text = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
+    grants.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
 pub struct SessionRow {
@@ -212,6 +216,9 @@ struct TokenPage {
     t: &'static Texts,
     account: String,
     token: String,
+    /// Empty if the token has all permissions of its account.
+    permissions: String,
+    expires: Option<Moment>,
     login: String,
     /// The same for a script, which has the token in a variable.
     ci_login: String,
@@ -219,7 +226,7 @@ struct TokenPage {
 }
 
 /// Shows a new token. It is never shown again.
-pub fn show_token(visit: &Visit, issued: IssuedToken, next: &str) -> PageResult {
+pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, next: &str) -> PageResult {
     let frame = Frame::new(visit);
     // Any name can be given for an OIDC user.
     let name = if issued.account.contains(':') { "token" } else { &issued.account };
@@ -229,6 +236,8 @@ pub fn show_token(visit: &Visit, issued: IssuedToken, next: &str) -> PageResult 
         ci_login: format!("echo \"$TOKEN\" | docker login {} --username {name} --password-stdin", frame.host),
         account: issued.account.clone(),
         token: issued.token,
+        permissions: grants_text(&asked.limits.unwrap_or_default()),
+        expires: asked.expires.map(Moment::from),
         next: next.to_owned(),
         frame,
     })
@@ -247,10 +256,10 @@ async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) ->
         return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
     } else {
         // The recent login stands for the password.
-        let (_, issued) = tokens::create(visit.api(), &name, new).await?;
+        let (_, issued) = tokens::create(visit.api(), &name, new.clone()).await?;
         serde_json::from_value(issued).map_err(|error| crate::http::internal_error().cause(error))?
     };
-    show_token(&visit, issued, "/-/account")
+    show_token(&visit, issued, new, "/-/account")
 }
 
 #[derive(Deserialize)]

@@ -334,8 +334,9 @@ async fn create_robot_token(
     Form(form): Form<TokenForm>,
 ) -> PageResult {
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name: name.clone() };
-    let issued: IssuedToken = visit.run(&operation, &form.new_token(visit.session.app.index.time())?).await?;
-    show_token(&visit, issued, &format!("/-/robots/{name}"))
+    let new = form.new_token(visit.session.app.index.time())?;
+    let issued: IssuedToken = visit.run(&operation, &new).await?;
+    show_token(&visit, issued, new, &format!("/-/robots/{name}"))
 }
 
 #[derive(Template)]

@@ -46,12 +46,17 @@ struct ChangeRow {
     image: String,
     repository: String,
     change: &'static str,
-    before: Option<String>,
-    after: Option<String>,
+    before: Option<ImageLink>,
+    after: Option<ImageLink>,
     who: String,
     cause: Option<String>,
     position: u64,
     can_undo: bool,
+}
+
+struct ImageLink {
+    text: String,
+    address: String,
 }
 
 pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameters>) -> PageResult {
@@ -134,9 +139,12 @@ fn change_row(
         (None, Some(digest)) => format!("{repository}@{digest}"),
         (None, None) => repository.clone(),
     };
-    let name = |digest: &str| match names.get(&(repository.clone(), digest.to_owned())) {
-        Some(name) if tag.as_ref() != Some(name) => format!("{name} ({})", short(digest)),
-        _ => short(digest),
+    let link = |digest: &str| {
+        let text = match names.get(&(repository.clone(), digest.to_owned())) {
+            Some(name) if tag.as_ref() != Some(name) => format!("{name} ({})", short(digest)),
+            _ => short(digest),
+        };
+        Some(ImageLink { text, address: address(&format!("{repository}@{digest}").parse().ok()?) })
     };
     // Hidden: the events of its tags already show this push.
     if kind == "manifest.pushed" {
@@ -147,8 +155,8 @@ fn change_row(
         address: image.parse::<ImageName>().as_ref().map(address).ok()?,
         image: if tag.is_some() { image } else { format!("{repository}@{}", digest.as_deref().map(short)?) },
         change,
-        after: digest.as_deref().map(name).filter(|_| tag.is_some()),
-        before: before.as_deref().map(name),
+        after: digest.as_deref().and_then(link).filter(|_| tag.is_some()),
+        before: before.as_deref().and_then(link),
         who: person(visit, t, who),
         cause: cause.map(|cause| cause_text(t, cause)),
         position,

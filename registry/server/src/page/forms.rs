@@ -48,6 +48,11 @@ fn image(text: &str) -> Result<ImageName, PageError> {
     text.parse().map_err(|_| PageError::from(ApiError::from(ActionError::Route)))
 }
 
+/// The text of a field, unless it is empty.
+pub fn given(text: &str) -> Option<&str> {
+    Some(text.trim()).filter(|text| !text.is_empty())
+}
+
 /// An image as people type or paste it, without the host of this registry.
 pub fn typed_image<'t>(visit: &Visit, text: &'t str) -> &'t str {
     let text = text.trim();

@@ -1,26 +1,21 @@
-//! Quotas with their usage, and the audit log.
+//! Quotas with their usage.
 
 use askama::Template;
-use axum::extract::Query;
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::browse::PAGE_ROWS;
-use super::forms::{go_to, invalid_field, time_field};
-use super::frame::{Done, Frame, Moment, query, short};
+use super::forms::{given, go_to, invalid_field};
+use super::frame::{Done, Frame};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visitor, page};
-use crate::admin_api::operation::{AuditOrder, AuditQuery, Operation};
+use crate::admin_api::operation::Operation;
 use crate::display_size::display_size;
-use roadstead_protocol::admin_api::{AuditRecord, NamedQuota, QuotaBody};
+use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
 
 pub fn routes() -> Router {
-    Router::new()
-        .route("/-/quotas", get(quotas).post(save_quota))
-        .route("/-/quotas/delete", post(delete_quota))
-        .route("/-/audit", get(audit))
+    Router::new().route("/-/quotas", get(quotas).post(save_quota)).route("/-/quotas/delete", post(delete_quota))
 }
 
 struct QuotaRow {
@@ -109,10 +104,6 @@ fn count(text: &str) -> Result<u64, PageError> {
     text.parse().map_err(|_| invalid_field(format!("{text:?} is not a whole number; write only digits")))
 }
 
-fn given(text: &str) -> Option<&str> {
-    Some(text.trim()).filter(|text| !text.is_empty())
-}
-
 async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
     let body = QuotaBody {
         repositories: form.repositories.trim().to_owned(),
@@ -127,104 +118,4 @@ async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> P
 async fn delete_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
     visit.run::<Value>(&Operation::DeleteQuota { name: form.name.clone() }, &()).await?;
     go_to("/-/quotas", Done::Gone.cookie(&form.name, None))
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct AuditParameters {
-    repository: String,
-    who: String,
-    since: String,
-    until: String,
-    before: Option<u64>,
-}
-
-struct AuditRow {
-    time: Moment,
-    who: String,
-    from: Option<String>,
-    action: String,
-    object: String,
-    detail: Option<String>,
-    is_allowed: bool,
-}
-
-#[derive(Template)]
-#[template(path = "audit.html")]
-struct AuditPage {
-    frame: Frame,
-    t: &'static Texts,
-    filter: AuditParameters,
-    rows: Vec<AuditRow>,
-    next: Option<String>,
-}
-
-async fn audit(Extension(visit): Visitor, Query(parameters): Query<AuditParameters>) -> PageResult {
-    let AuditParameters { repository, who, since, until, before } = &parameters;
-    let order = AuditOrder::NewestFirst {
-        before: *before,
-        since: time_field(since)?.map(|minute| *minute.start()),
-        until: time_field(until)?.map(|minute| *minute.end()),
-    };
-    let name = given(repository)
-        .map(str::parse)
-        .transpose()
-        .map_err(|_| invalid_field("this is not the name of a repository"))?;
-    let wanted = AuditQuery { order, limit: PAGE_ROWS, repository: name, who: given(who).map(str::to_owned) };
-    let mut found: Value = visit.run(&Operation::Audit(wanted), &()).await?;
-    let records: Vec<AuditRecord> = serde_json::from_value(found["records"].take()).unwrap_or_default();
-    let frame = Frame::new(&visit);
-    let t = frame.language.texts();
-    let next = found["next"].as_u64().map(|next| {
-        query([
-            ("repository", repository),
-            ("who", who),
-            ("since", since),
-            ("until", until),
-            ("before", &next.to_string()),
-        ])
-    });
-    let row = |record: AuditRecord| AuditRow {
-        object: [vec![object(&record)], record.others].concat().join(", "),
-        time: record.time.into(),
-        who: match record.who.as_deref() {
-            None => t.anonymous,
-            Some("machine") => t.on_the_host,
-            Some(who) => who,
-        }
-        .to_owned(),
-        from: record.from,
-        action: t.action_name(&record.action),
-        detail: record.detail,
-        is_allowed: record.allowed,
-    };
-    page(&AuditPage { rows: records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
-}
-
-impl Texts {
-    /// The action of a record, for people.
-    fn action_name(&self, action: &str) -> String {
-        let known = match action {
-            "put_manifest" | "mount_manifest" => self.change_pushed,
-            "move_tags" => self.change_moved,
-            "delete_tag" | "delete_manifest" | "delete_images" => self.change_deleted,
-            "undo" => self.undo,
-            "put_account" => self.account,
-            "put_policy" | "edit_policy" => self.rules,
-            "put_token" => self.new_token,
-            "put_session" => self.log_in,
-            _ => return action.replace('_', " "),
-        };
-        known.to_owned()
-    }
-}
-
-/// What a record is about.
-fn object(record: &AuditRecord) -> String {
-    match (&record.repository, record.tags.as_slice(), &record.digest) {
-        (Some(name), [], Some(digest)) => format!("{name}@{}", short(digest)),
-        (Some(name), [], None) => name.clone(),
-        (Some(name), tags, _) => format!("{name}:{}", tags.join(", ")),
-        (None, ..) => record.subject.clone().unwrap_or_default(),
-    }
 }

@@ -269,6 +269,13 @@ pub struct Texts {
     pub denied_short: &'static str,
     pub details: &'static str,
     pub repository: &'static str,
+    pub group: &'static str,
+    pub policy: &'static str,
+    pub quota: &'static str,
+    pub issuer: &'static str,
+    pub object_saved: &'static str,
+    pub object_deleted: &'static str,
+    pub write_once_tags: &'static str,
 
     pub registry: &'static str,
     pub storage: &'static str,

@@ -212,6 +212,13 @@ pub static TEXTS: Texts = Texts {
     denied_short: "已拒絕",
     details: "詳細資料",
     repository: "儲存庫",
+    group: "群組",
+    policy: "原則",
+    quota: "配額",
+    issuer: "簽發者",
+    object_saved: "已儲存{}",
+    object_deleted: "已刪除{}",
+    write_once_tags: "不可變更的標籤 {}",
 
     registry: "登錄伺服器",
     storage: "儲存空間",

@@ -55,6 +55,7 @@ async fn a_manager_gives_a_ci_system_access_to_one_repository() {
     let robot = |repositories| [("name", "ci"), ("role", "push"), ("repositories", repositories), ("days", "")];
     browser.post("/-/access/robot", &robot("team/**")).await.expect(403);
     let page = text(&browser.post("/-/access/robot", &robot("team/app")).await.expect(200));
+    assert!(page.contains("<dd>push team/app</dd>"), "the page says what the token may do: {page}");
     let token = page.split("data-copy=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
     let ci = team.registry.as_user("ci", token);
     ci.push_image("team/app", "v2", "two").await;
@@ -120,5 +121,9 @@ async fn an_administrator_manages_accounts_documents_and_quotas() {
     browser.post("/-/quotas", &quota).await.expect(303);
     let quotas = api(&team.root, "GET", "quotas", &Value::Null).await.expect(200).json();
     assert_eq!(quotas["quotas"][0]["bytes"], 1_500_000_000);
+    let audit = browser.read("/-/audit").await;
+    for line in ["user:bob · pull · lib/**", "Policy deleted", "Quota saved", "team/** · 1."] {
+        assert!(audit.contains(line), "{line}: {audit}");
+    }
     assert!(browser.read("/-/registry").await.contains("Feature level"));
 }

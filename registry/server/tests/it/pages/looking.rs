@@ -28,6 +28,18 @@ async fn a_pasted_image_name_opens_its_page_and_programs_get_what_they_got() {
 }
 
 #[tokio::test]
+async fn a_move_links_to_the_image_before_and_after() {
+    let server = Server::start().await;
+    let client = server.client();
+    let digests = [client.push_image("app", "latest", "one").await, client.push_image("app", "latest", "two").await];
+    let page = Browser::new(client).read("/-/changes").await;
+    let newest_row = page.split("<tr>").nth(2).unwrap();
+    for digest in digests {
+        assert!(newest_row.contains(&format!("href=\"/app@{digest}\"")), "{newest_row}");
+    }
+}
+
+#[tokio::test]
 async fn text_of_strangers_stays_text() {
     let server = Server::start().await;
     let client = server.client();
