@@ -9,6 +9,7 @@ pub mod fill;
 mod growth;
 mod images;
 mod layers;
+mod leaving;
 mod manifests;
 mod mixed;
 mod neighbors;
@@ -139,6 +140,7 @@ pub fn all() -> Vec<Case> {
         pages::PAGES,
         layers::LAYERS,
         deletions::DELETIONS,
+        leaving::LEAVING,
     ]
 }
 

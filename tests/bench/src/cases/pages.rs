@@ -55,7 +55,7 @@ struct Pages {
     image: Manifest,
 }
 
-async fn open(connection: &mut Connection, path: &str) -> Result<()> {
+pub async fn open(connection: &mut Connection, path: &str) -> Result<()> {
     let spec = RequestSpec { accept: Some("text/html"), ..RequestSpec::get(path) };
     let page = connection.call(spec, bytes::Bytes::new()).await?.expect(StatusCode::OK)?;
     ensure!(page.body.windows(9).any(|part| part == b"<td class"), "{path} has no rows");
