@@ -43,6 +43,7 @@ for (const element of document.querySelectorAll("time")) {
   if (Number.isNaN(time.getTime())) continue;
   const passed = time.getTime() - Date.now();
   const [unit, length] = units.find(([, length]) => Math.abs(passed) >= length) ?? ["second", 1e3];
-  element.textContent = relative.format(Math.trunc(passed / length), unit);
+  // A token that was just made for 90 days expires in 3 months, not in 2.
+  element.textContent = relative.format((passed > 0 ? Math.round : Math.trunc)(passed / length), unit);
   element.title = exact.format(time);
 }

@@ -147,9 +147,9 @@ pub static TEXTS: Texts = Texts {
 
     access: "Access",
     access_to: "Access to {}",
-    access_hint: "Who can do what here, by the policies and robots that you can see. A rule that denies wins over all that allow. Remove takes away one row, for all repositories of its pattern.",
+    access_hint: "Who can do what here, by the policies and robots that you can see. A rule that denies wins over all that allow. Removing a row affects all repositories that it names.",
     subject: "Who",
-    subject_hint: "Give it to a user, a group or a robot: user:alice, group:developers, robot:ci. Each role includes those above it.",
+    subject_hint: "Give it to a user, a group or a robot: user:alice, group:developers, robot:ci. Each choice in the list includes the ones before it.",
     role: "May",
     denied: "denied: {}",
     given_in: "Source",
