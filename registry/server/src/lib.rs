@@ -16,6 +16,7 @@ pub mod cli;
 pub mod display_size;
 pub mod fair_semaphore;
 pub mod http;
+pub mod image_kind;
 pub mod listener;
 pub mod login;
 mod page;

@@ -10,6 +10,7 @@ use super::images::image_query;
 use super::table::{Align, print_table};
 use super::terminal::{escape_invisible, print_line};
 use crate::display_size::display_size as size;
+use crate::image_kind::is_container_image;
 use roadstead_protocol::admin_api::browse::{
     AttachmentBody, ConfigBody, ImageBody, RepositoryBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
 };
@@ -78,7 +79,8 @@ fn short(digest: &str) -> String {
 /// The platforms, or what else the image is.
 fn kind(image: &SummaryBody) -> String {
     match (&image.artifact_type, image.platforms.as_slice()) {
-        (Some(artifact), []) => artifact.clone(),
+        (Some(artifact), []) if !is_container_image(image) => artifact.clone(),
+        (_, []) => "not stated".to_owned(),
         (_, platforms) => platforms.join(" "),
     }
 }
@@ -249,4 +251,25 @@ pub(super) fn run_search(arguments: SearchArgs) -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_other_artifacts_show_their_type_in_place_of_platforms() {
+        let kind_of = |artifact_type: &str| {
+            kind(&SummaryBody {
+                digest: String::new(),
+                media_type: String::new(),
+                artifact_type: Some(artifact_type.to_owned()),
+                size: 0,
+                platforms: Vec::new(),
+                signed: false,
+            })
+        };
+        assert_eq!(kind_of("application/vnd.docker.container.image.v1+json"), "not stated");
+        assert_eq!(kind_of("text/markdown"), "text/markdown");
+    }
 }

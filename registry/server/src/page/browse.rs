@@ -8,12 +8,13 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use super::frame::{Frame, Moment, address, query as query_of, repository_address, short};
-use super::pull_command::{is_container_image, pull_command};
+use super::pull_command::pull_command;
 use super::texts::{Texts, fill};
 use super::{PageResult, Visit, Visitor, deleted, not_found, page};
 use crate::admin_api::browse::ListQuery;
 use crate::api_error::ApiError;
 use crate::display_size::display_size;
+use crate::image_kind::is_container_image;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;

@@ -1,10 +1,7 @@
 //! The command with which people pull an artifact.
 
+use crate::image_kind::is_container_image;
 use roadstead_protocol::admin_api::browse::SummaryBody;
-
-/// The configurations of container images. Other artifacts have other types.
-const IMAGE_CONFIGS: [&str; 2] =
-    ["application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json"];
 
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
 pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
@@ -30,10 +27,6 @@ fn is_word(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte))
 }
 
-pub fn is_container_image(image: &SummaryBody) -> bool {
-    !image.platforms.is_empty() || image.artifact_type.as_deref().is_none_or(|kind| IMAGE_CONFIGS.contains(&kind))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -56,7 +49,7 @@ mod tests {
 
     #[test]
     fn the_command_fits_the_kind_of_artifact() {
-        assert_eq!(command(Some(IMAGE_CONFIGS[1]), None), "docker pull r:5000/app:1");
+        assert_eq!(command(Some("application/vnd.docker.container.image.v1+json"), None), "docker pull r:5000/app:1");
         assert_eq!(command(None, None), "docker pull r:5000/app:1");
         assert_eq!(command(Some("text/markdown"), None), "oras pull r:5000/app:1");
         let chart = command(Some("application/vnd.cncf.helm.config.v1+json"), None);
