@@ -99,6 +99,8 @@ impl Client {
 
     pub fn request(&self, method: &str, path: &str) -> RequestBuilder {
         let method = Method::from_bytes(method.as_bytes()).unwrap();
+        // With `server.public_url`, a `Location` is a full URL.
+        let path = path.strip_prefix(self.base.as_str()).unwrap_or(path);
         RequestBuilder(self.http.request(method, format!("{}{path}", self.base)))
     }
 
