@@ -69,6 +69,16 @@ pub fn bad_request(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
 }
 
+/// The error for an internal failure. None of the 14 codes means that. `DENIED` is the one that makes no client draw
+/// conclusions about the content or the capabilities of the registry.
+pub fn internal_error() -> ApiError {
+    ApiError::new(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        Code::Denied,
+        "the registry could not process the request; an administrator can find the cause in its log by the X-Request-Id of this response",
+    )
+}
+
 impl ApiError {
     pub fn new(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
         Self {

@@ -19,6 +19,7 @@ pub mod http;
 pub mod image_kind;
 pub mod listener;
 pub mod login;
+mod origin;
 mod page;
 pub mod push;
 pub mod readiness;

@@ -47,18 +47,16 @@ use tower::ServiceExt;
 
 use crate::admin_api::ApiContext;
 use crate::admin_api::operation::Operation;
-use crate::api_error::{ActionError, ApiError, Code};
-use crate::http::action::Action;
-use crate::http::origin::Origin;
-use crate::http::{Body, internal_error};
+use crate::api_error::{ActionError, ApiError, Code, internal_error};
+use crate::origin::Origin;
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
+pub use cookies::session as session_cookie;
 use cookies::{NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::managed_area::Manager;
 use roadstead_protocol::access::messages::GetManager;
-use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::Refusal;
 
 const MAX_FORM_BYTES: usize = 64 << 10;
@@ -89,7 +87,7 @@ pub struct OpenedPage {
 
 impl OpenedPage {
     /// Style sheets and the like are the same for all readers.
-    fn is_asset(&self) -> bool {
+    pub fn is_asset(&self) -> bool {
         let path = self.uri.path();
         path.starts_with("/-/page.") || path == "/-/icon.svg"
     }
@@ -207,16 +205,6 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .layer(DefaultBodyLimit::max(MAX_FORM_BYTES))
 });
 
-/// The session in the cookie of a browser. It counts only for the pages and their API: a cookie never authenticates `/v2/`.
-pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Option<SessionSecret> {
-    let is_for_people = match action {
-        Action::OpenPage(request) => !request.is_asset(),
-        Action::Administer(_) => true,
-        _ => false,
-    };
-    if is_for_people { cookies::session(headers, is_https) } else { None }
-}
-
 /// CSRF protection: rejects cross-origin requests by `Sec-Fetch-Site`. Old browsers and plain HTTP have only `Origin`.
 pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
     let is_same = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
@@ -240,7 +228,7 @@ pub async fn respond(
     headers: &Arc<HeaderMap>,
     request: &OpenedPage,
     body: RequestBody,
-) -> Result<Response<Body>, ApiError> {
+) -> Result<Response<Bytes>, ApiError> {
     let manager = manager(session).await?;
     let visit =
         Arc::new(Visit { session: session.fork(), headers: Arc::clone(headers), request: request.clone(), manager });
@@ -282,7 +270,7 @@ pub async fn respond(
     }
     parts.headers.append(VARY, HeaderValue::from_static("Accept, Accept-Encoding, Accept-Language, Cookie"));
     parts.headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
-    Ok(Response::from_parts(parts, Body::full(content)))
+    Ok(Response::from_parts(parts, content))
 }
 
 /// What the user administers. Skips the query for anonymous users.

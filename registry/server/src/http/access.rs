@@ -10,21 +10,33 @@ use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
 use super::dns_rebinding::{self, CredentialState, HostVerdict};
-use super::origin::Origin;
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use crate::app::App;
 use crate::http::action::{Action, MountSource, UploadStart};
 use crate::http::permission::{RequiredPermission, required_permission};
 use crate::login::authenticate::{AuthError, Authentication, Credentials};
 use crate::login::page_login::PageLoginError;
+use crate::origin::Origin;
+use crate::page::session_cookie;
 use crate::request_context::RequestContext;
 use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial};
 use roadstead_protocol::access::messages::RequestedPermission;
 use roadstead_protocol::access::policy::{Verb, Verbs};
+use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::Refusal;
 use roadstead_types::repository_name::RepositoryName;
+
+/// The session in the cookie of a browser. It counts only for the pages and their API: a cookie never authenticates `/v2/`.
+pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Option<SessionSecret> {
+    let is_for_people = match action {
+        Action::OpenPage(request) => !request.is_asset(),
+        Action::Administer(_) => true,
+        _ => false,
+    };
+    if is_for_people { session_cookie(headers, is_https) } else { None }
+}
 
 /// The maximum number of attempts to authorize a request when the cached result of a password check is out of date each
 /// time.
@@ -97,8 +109,8 @@ impl From<AuthError> for ApiError {
             AuthError::Provider(error) => error.into(),
             error @ (AuthError::Issuer(_) | AuthError::Kubernetes(_)) => super::error_mapping::unavailable(error),
             AuthError::Ldap(error) => super::error_mapping::ldap_unavailable(error),
-            AuthError::Random(error) => super::response::internal_error().cause(error),
-            AuthError::Hash(error) => super::response::internal_error().cause(error),
+            AuthError::Random(error) => internal_error().cause(error),
+            AuthError::Hash(error) => internal_error().cause(error),
         }
     }
 }
@@ -112,7 +124,7 @@ impl From<PageLoginError> for ApiError {
             E::State | E::Refused { .. } => Self::new(StatusCode::FORBIDDEN, Code::Denied, text),
             E::Token(source) => Self::new(StatusCode::FORBIDDEN, Code::Denied, text).cause(source),
             E::Index(error) => error.into(),
-            error @ (E::Client { .. } | E::Random(_)) => super::response::internal_error().cause(error),
+            error @ (E::Client { .. } | E::Random(_)) => internal_error().cause(error),
             error @ E::Provider { .. } => super::error_mapping::unavailable(error),
         }
     }

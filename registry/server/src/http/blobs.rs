@@ -19,7 +19,7 @@ use http::{Response, StatusCode};
 use super::body::{Body, BodyError};
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult};
 use super::{HandlerContext, conditions, error_mapping, tags};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use crate::app::App;
 use crate::request_context::RequestContext;
 use roadstead_config::PRESIGNED_URL_LIFETIME;
@@ -204,7 +204,7 @@ fn read_failure(app: &Arc<App>, digest: Digest, error: ReadError) -> ApiError {
     mark_damaged(app, digest, &error);
     match error {
         ReadError::Store(error) => error.into(),
-        error => response::internal_error().cause(error),
+        error => internal_error().cause(error),
     }
 }
 

@@ -7,8 +7,8 @@ use http::header::{ALLOW, RETRY_AFTER};
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
 
-use super::response::{DOCKER_CONTENT_DIGEST, internal_error};
-use crate::api_error::{ActionError, ApiError, Code};
+use super::response::DOCKER_CONTENT_DIGEST;
+use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::login::ldap::LdapError;
 use crate::push::PushError;
 use roadstead_index::IndexError;

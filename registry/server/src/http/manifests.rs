@@ -12,7 +12,7 @@ use self::push::ManifestPush;
 use super::body::Body;
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult, OCI_SUBJECT, OCI_TAG};
 use super::{HandlerContext, announced_length, blobs, conditions, tags};
-use crate::api_error::{ApiError, Code, bad_request};
+use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use crate::push::receive::RequestBody;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
@@ -57,8 +57,7 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
             call.session.app.pulls.record(&repository, &manifest.digest);
             response::send(builder, Body::full(bytes))
         }
-        _ => Err(response::internal_error()
-            .cause(anyhow::anyhow!("the content of manifest {} is incomplete", manifest.digest))),
+        _ => Err(internal_error().cause(anyhow::anyhow!("the content of manifest {} is incomplete", manifest.digest))),
     }
 }
 

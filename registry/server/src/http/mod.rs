@@ -19,7 +19,6 @@ mod drain_body;
 mod error_mapping;
 mod event_stream;
 mod manifests;
-pub mod origin;
 mod pagination;
 mod permission;
 mod referrers;
@@ -46,17 +45,16 @@ use http_body_util::BodyExt;
 use tracing::Instrument;
 
 pub use body::{Body, BodyError};
-pub use response::internal_error;
 
-use crate::api_error::{ActionError, ApiError, Code};
+use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::app::{App, audit_log};
 use crate::http::action::{Action, corrected_path};
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
+use crate::origin::{self, Origin, OriginFacts};
 use crate::page::{self, OpenedPage};
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
 use drain_body::UnreadBody;
-use origin::{Origin, OriginFacts};
 use response::HandlerResult;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -267,7 +265,7 @@ async fn answer(
         access::reject_cross_site(action, headers)?;
     }
     let mut credentials = parse_credentials(headers)?;
-    if let (Credentials::None, Some(session)) = (&credentials, page::session_of(action, headers, source.is_https)) {
+    if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source.is_https)) {
         if !source.is_safe {
             page::check_same_origin(headers)?;
         }
@@ -339,9 +337,11 @@ fn empty() -> RequestBody {
 /// that can submit a command are boxed, so that pulls of manifests do not pay for them.
 async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> HandlerResult {
     match action {
-        Action::OpenPage(request) => Box::pin(page::respond(&call.session, &call.headers, &request, body)).await,
+        Action::OpenPage(request) => {
+            Ok(Box::pin(page::respond(&call.session, &call.headers, &request, body)).await?.map(Body::full))
+        }
         Action::IssueToken { .. } | Action::Administer(_) => {
-            Err(response::internal_error().cause(anyhow::anyhow!("another handler answers this action")))
+            Err(internal_error().cause(anyhow::anyhow!("another handler answers this action")))
         }
         Action::CheckVersion => response::json(Response::builder(), "application/json", &serde_json::json!({})),
         Action::ListRepositories { page } => catalog::list(call, &page).await,

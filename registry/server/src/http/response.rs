@@ -6,7 +6,7 @@ use http::{Response, StatusCode};
 use serde::Serialize;
 
 use super::body::Body;
-use crate::api_error::{ApiError, Code, error_json};
+use crate::api_error::{ApiError, error_json, internal_error};
 use crate::app::audit_log::Concealed;
 use roadstead_types::digest::Digest;
 
@@ -52,16 +52,6 @@ pub fn created(location: String, digest: &Digest) -> Builder {
         .header(LOCATION, location)
         .header(DOCKER_CONTENT_DIGEST, digest.to_string())
         .header(CONTENT_LENGTH, 0)
-}
-
-/// The error for an internal failure. None of the 14 codes means that. `DENIED` is the one that makes no client draw
-/// conclusions about the content or the capabilities of the registry.
-pub fn internal_error() -> ApiError {
-    ApiError::new(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        Code::Denied,
-        "the registry could not process the request; an administrator can find the cause in its log by the X-Request-Id of this response",
-    )
 }
 
 /// The response to a failed request.

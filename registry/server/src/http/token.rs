@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::response::{self, HandlerResult};
 use super::{RequestSource, access};
-use crate::api_error::{ApiError, bad_request};
+use crate::api_error::{ApiError, bad_request, internal_error};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
 use crate::login::authenticate::{AuthError, Authentication, Credentials, parse_credentials};
@@ -166,7 +166,7 @@ pub async fn issue(
     let scope = access.iter().filter_map(scope).collect::<Vec<_>>().join(" ");
     let claims = claims(service, authentication.caller, access, now, expires_in)?;
     let token = key.map_or_else(|| Ok(ANONYMOUS_TOKEN.to_owned()), |key| claims.sign(&key));
-    let token = token.map_err(|error| response::internal_error().cause(error))?;
+    let token = token.map_err(|error| internal_error().cause(error))?;
     let is_exchange = request.grant_type.as_deref() == Some(TOKEN_EXCHANGE_GRANT);
     let refresh_token = match credentials {
         Credentials::Bearer(_) if is_exchange => None,
@@ -298,7 +298,7 @@ fn claims(
     lifetime: u64,
 ) -> Result<Claims, ApiError> {
     let mut id = [0; 16];
-    roadstead_types::random::fill(&mut id).map_err(|error| response::internal_error().cause(error))?;
+    roadstead_types::random::fill(&mut id).map_err(|error| internal_error().cause(error))?;
     let seconds = now.0 / 1000;
     Ok(Claims {
         iss: service.to_owned(),

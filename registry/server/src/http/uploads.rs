@@ -11,7 +11,7 @@ use http::{HeaderMap, Response, StatusCode};
 
 use super::response::{self, DOCKER_UPLOAD_UUID, HandlerResult, OCI_CHUNK_MIN_LENGTH};
 use super::{HandlerContext, announced_length};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use crate::http::action::{MountSource, UploadStart};
 use crate::push::receive::RequestBody;
 use crate::push::upload::{self, ChunkRange};
@@ -100,7 +100,7 @@ pub async fn cancel(call: &HandlerContext, repository: &RepositoryName, text: &R
 /// Runs `work` to its end, even if the client disconnects.
 async fn detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Result<T, ApiError> {
     use tracing::Instrument as _;
-    tokio::spawn(work.in_current_span()).await.map_err(|error| response::internal_error().cause(error))
+    tokio::spawn(work.in_current_span()).await.map_err(|error| internal_error().cause(error))
 }
 
 fn begin_session(session: &RequestContext, repository: &RepositoryName, algorithm: Algorithm) -> HandlerResult {

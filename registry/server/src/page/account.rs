@@ -13,7 +13,7 @@ use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, login, page, run_as};
 use crate::admin_api::operation::Operation;
 use crate::admin_api::tokens;
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use crate::login::authenticate::session::RECENT_LOGIN_MS;
 use crate::request_context::{RequestContext, denied};
 use http::StatusCode;
@@ -257,7 +257,7 @@ async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) ->
     } else {
         // The recent login stands for the password.
         let (_, issued) = tokens::create(visit.api(), &name, new.clone()).await?;
-        serde_json::from_value(issued).map_err(|error| crate::http::internal_error().cause(error))?
+        serde_json::from_value(issued).map_err(|error| internal_error().cause(error))?
     };
     show_token(&visit, issued, new, "/-/account")
 }

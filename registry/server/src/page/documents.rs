@@ -14,7 +14,7 @@ use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::operation::Operation;
 use crate::admin_api::policies::{NO_RULES, changed_meanwhile, edit};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use http::StatusCode;
 use roadstead_config::input::document;
 use roadstead_protocol::access::issuer::Issuer;
@@ -99,7 +99,7 @@ fn list_page(visit: &Visit, kind: Kind, rows: Vec<(String, String)>) -> PageResu
 }
 
 fn document_page(visit: &Visit, kind: Kind, name: String, document: &impl Serialize) -> PageResult {
-    let text = serde_saphyr::to_string(document).map_err(|error| crate::http::internal_error().cause(error))?;
+    let text = serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?;
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let delete_address = format!("/-/{}/delete", kind.path());

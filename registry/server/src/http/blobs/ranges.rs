@@ -9,7 +9,7 @@ use http::header::{ACCEPT_RANGES, CONTENT_TYPE};
 
 use super::multipart::{Multipart, RangeGroup};
 use super::{open_stream, response_with_digest, unsatisfiable_range};
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, internal_error};
 use crate::http::HandlerContext;
 use crate::http::body::{Body, BodyError};
 use crate::http::response::{self, HandlerResult};
@@ -27,7 +27,7 @@ pub async fn respond_multipart(
     stale: bool,
 ) -> HandlerResult {
     let mut random = [0; 16];
-    roadstead_types::random::fill(&mut random).map_err(|error| response::internal_error().cause(error))?;
+    roadstead_types::random::fill(&mut random).map_err(|error| internal_error().cause(error))?;
     let multipart = Multipart::new(random, blob.size);
     let length = multipart.length(&ranges);
     let builder = response_with_digest(StatusCode::PARTIAL_CONTENT, &blob.digest)
