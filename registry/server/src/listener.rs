@@ -29,6 +29,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 /// What a handler knows about the connection of a request.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
@@ -41,6 +43,10 @@ pub struct ConnectionInfo {
     /// served.
     pub is_known: Arc<AtomicBool>,
 }
+
+/// An extension of each request that may change something. It is cancelled when the client no longer waits for the response.
+#[derive(Clone, Debug, Default)]
+pub struct ClientLeft(pub CancellationToken);
 
 /// The maximum size of a request line with all headers. Larger ones get status 431.
 pub const MAX_HEAD_BYTES: usize = 64 << 10;

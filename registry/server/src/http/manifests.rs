@@ -83,7 +83,7 @@ pub async fn put(
     if announced_length(&call.headers).is_some_and(|length| length > limit) {
         return Err(too_large(limit));
     }
-    let (bytes, _permit) = collect(body, limit).await?;
+    let (bytes, large_permit) = collect(body, limit).await?;
     let content_type = call.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let manifest = manifest::parse(content_type, &bytes).map_err(|error| invalid(&error))?;
     let (subject, pushed) = (manifest.subject, tags.clone());
@@ -96,7 +96,13 @@ pub async fn put(
         }
     };
     let push = ManifestPush { repository, digest, bytes, tags, condition };
-    let flaws = push.submit(call, manifest).await?;
+    // Large manifests take turns in the index, for seconds if there are many. One that nobody waits for gives up its turn.
+    let left = call.client_left.clone().filter(|_| large_permit.is_some());
+    let submission = push.submit(call, manifest);
+    let flaws = match left {
+        None => submission.await?,
+        Some(left) => left.0.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_has_left)??,
+    };
     let mut builder = response::created(format!("/v2/{}/manifests/{digest}", push.repository), &digest);
     if !flaws.is_empty() {
         builder = builder.header(WARNING, format!("299 - \"{flaws}\""));
@@ -131,6 +137,11 @@ pub async fn delete_tag(call: &HandlerContext, repository: RepositoryName, tag: 
 /// The error for an unknown manifest or tag.
 pub fn unknown() -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, Code::ManifestUnknown, "there is no such manifest in this repository")
+}
+
+/// Only for logs and metrics. As after a timeout, the manifest may have been stored.
+fn client_has_left() -> ApiError {
+    bad_request("the client disconnected before the manifest was stored")
 }
 
 fn too_large(limit: u64) -> ApiError {

@@ -9,17 +9,21 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
 use super::*;
-use crate::listener::accept;
 use crate::listener::body::TimedRequestBody;
 use crate::listener::metrics::ServerMetrics;
+use crate::listener::{ClientLeft, accept};
 
 /// `/panic` panics and `/known` marks its client as authenticated. Other paths return the length of the body, or `slow`
 /// after a timeout.
 struct TestHandler;
+
+/// The path `/wait` notifies this when it begins, and again when its client has left.
+static WAITING: Notify = Notify::const_new();
 
 impl Handler for TestHandler {
     type Body = Full<Bytes>;
@@ -33,6 +37,13 @@ impl Handler for TestHandler {
         async move {
             assert!(request.uri().path() != "/panic", "as asked");
             connection.is_known.store(request.uri().path() == "/known", Ordering::Relaxed);
+            if request.uri().path() == "/wait" {
+                let ClientLeft(left) = request.extensions().get().cloned().unwrap();
+                assert!(!left.is_cancelled());
+                WAITING.notify_one();
+                left.cancelled().await;
+                WAITING.notify_one();
+            }
             let text = match request.into_body().collect().await {
                 Ok(body) => body.to_bytes().len().to_string(),
                 Err(_) => "slow".into(),
@@ -91,6 +102,17 @@ async fn a_panic_ends_one_request_with_500_and_nothing_else() {
     let mut answer = String::new();
     other.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200 ") && answer.ends_with("\r\n\r\n3"), "{answer}");
+}
+
+#[tokio::test]
+async fn the_handler_of_a_write_learns_that_its_client_has_left() {
+    let server = start(limits()).await;
+    let mut socket = TcpStream::connect(server.address).await.unwrap();
+    socket.write_all(b"PUT /wait HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
+    let notified = || tokio::time::timeout(Duration::from_secs(5), WAITING.notified());
+    notified().await.unwrap();
+    drop(socket);
+    notified().await.unwrap();
 }
 
 #[tokio::test]
