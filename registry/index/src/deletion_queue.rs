@@ -31,7 +31,7 @@ impl CommandKind {
             }
             Command::DeleteBlob(_) | Command::DeleteTag(_) | Command::DeleteManifest(_) => Self::Deletion,
             Command::OnBehalf(on_behalf) => Self::of(&on_behalf.command),
-            // `DeleteImages` takes turns anyway, as a large command.
+            // `DeleteImages` is throttled anyway, as a large command.
             _ => Self::Other,
         }
     }

@@ -1,6 +1,6 @@
-//! Lets small commands pass large ones. All commands are applied one after the other, so those behind a manifest of
-//! thousands of layers wait for it. Only one large command is in flight at a time, and the next one waits as long again
-//! as that one took.
+//! Throttles large commands, so that they do not starve small ones. All commands are applied one after the other, so
+//! those behind a manifest of thousands of layers wait for it. Only one large command is in flight at a time, and it is
+//! followed by a pause as long as it took.
 
 use std::sync::Arc;
 
@@ -12,40 +12,40 @@ pub const LARGE_COMMAND_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 pub struct LargeCommands {
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
-/// The right to propose a large command.
+/// The permit to propose a large command.
 #[derive(Debug)]
-pub struct Turn {
+pub struct LargeCommandPermit {
     began: Instant,
     permit: OwnedSemaphorePermit,
 }
 
 impl Default for LargeCommands {
     fn default() -> Self {
-        Self { turns: Arc::new(Semaphore::new(1)) }
+        Self { permits: Arc::new(Semaphore::new(1)) }
     }
 }
 
 impl LargeCommands {
     /// Waits until a command of this estimated size may be proposed. `None` for a small one.
-    pub async fn wait(&self, bytes: usize) -> Option<Turn> {
+    pub async fn wait(&self, bytes: usize) -> Option<LargeCommandPermit> {
         if bytes < LARGE_COMMAND_BYTES {
             return None;
         }
-        let permit = Arc::clone(&self.turns).acquire_owned().await.ok()?;
-        Some(Turn { began: Instant::now(), permit })
+        let permit = Arc::clone(&self.permits).acquire_owned().await.ok()?;
+        Some(LargeCommandPermit { began: Instant::now(), permit })
     }
 }
 
-impl Turn {
-    /// Ends the turn after a rest.
-    pub fn end(self) {
+impl LargeCommandPermit {
+    /// Releases the permit after the pause.
+    pub fn release(self) {
         let Self { began, permit } = self;
-        let rest = began.elapsed();
+        let pause = began.elapsed();
         tokio::spawn(async move {
-            tokio::time::sleep(rest).await;
+            tokio::time::sleep(pause).await;
             drop(permit);
         });
     }
@@ -60,10 +60,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_large_command_waits_for_the_one_before_it_and_as_long_again() {
         let commands = LargeCommands::default();
-        let Some(first) = commands.wait(LARGE_COMMAND_BYTES).await else { panic!("no turn") };
-        assert!(commands.wait(LARGE_COMMAND_BYTES - 1).await.is_none(), "a small command needs no turn");
+        let Some(first) = commands.wait(LARGE_COMMAND_BYTES).await else { panic!("no permit") };
+        assert!(commands.wait(LARGE_COMMAND_BYTES - 1).await.is_none(), "a small command needs no permit");
         tokio::time::sleep(Duration::from_millis(100)).await;
-        first.end();
+        first.release();
         let began = Instant::now();
         assert!(commands.wait(usize::MAX).await.is_some());
         assert_eq!(began.elapsed().as_millis(), 100);

@@ -202,11 +202,11 @@ impl LocalIndex {
         let bytes = command_size::estimate(&command).min(MAX_COMMAND_BYTES_IN_FLIGHT) as u32;
         let (number, size) = (Arc::clone(&inner.in_flight), Arc::clone(&inner.in_flight_bytes));
         let permits = async {
-            let turn = inner.large.wait(bytes as usize).await;
-            (number.acquire_owned().await, size.acquire_many_owned(bytes).await, turn)
+            let large = inner.large.wait(bytes as usize).await;
+            (number.acquire_owned().await, size.acquire_many_owned(bytes).await, large)
         };
-        let (permits, turn) = match tokio::time::timeout(INDEX_CALL_TIMEOUT, permits).await {
-            Ok((Ok(one), Ok(bytes), turn)) => ((one, bytes), turn),
+        let (permits, large) = match tokio::time::timeout(INDEX_CALL_TIMEOUT, permits).await {
+            Ok((Ok(one), Ok(bytes), large)) => ((one, bytes), large),
             Ok(_) => return Err(unavailable("it is closing")),
             Err(_) => return Err(unavailable("too many commands are in flight")),
         };
@@ -217,8 +217,8 @@ impl LocalIndex {
         let written = tokio::spawn(async move {
             let written = Box::pin(node.propose(proposal)).await;
             drop(permits);
-            if let Some(turn) = turn {
-                turn.end();
+            if let Some(permit) = large {
+                permit.release();
             }
             written
         });
@@ -293,11 +293,11 @@ impl LocalIndex {
                 return Ok((answer.map_err(IndexError::State)?, false));
             }
             // A caller that leaves while it waits costs nothing.
-            let turn = Arc::clone(&inner.scans).acquire_owned().await.map_err(|error| unavailable(&error))?;
+            let permit = Arc::clone(&inner.scans).acquire_owned().await.map_err(|error| unavailable(&error))?;
             let node = inner.node.clone();
             let scan = blocking_threads::blocking(move || {
                 let answer = answer_from_state(&node, &query);
-                drop(turn);
+                drop(permit);
                 answer
             });
             return Ok((scan.await.map_err(|error| unavailable(&error))??, false));

@@ -1,6 +1,9 @@
 //! The client of a remote index. It sends commands to the leader and queries to any node, both in batches. A call
-//! without an answer is sent to the next node again, with the same request id.
+//! without an answer is sent to the next node again, with the same request id. Large commands and scans are sent alone,
+//! since a batch is answered only when its slowest call is done.
 
+#[cfg(test)]
+mod large_call_tests;
 mod nodes;
 #[cfg(test)]
 mod tests;
@@ -16,6 +19,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::clock::IndexClock;
+use super::large_commands::LARGE_COMMAND_BYTES;
 use super::local::{FULL_BUT_UNCERTAIN, INDEX_CALL_TIMEOUT};
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
@@ -41,8 +45,8 @@ const MAX_QUEUED_CALLS: usize = 8192;
 /// How long one node may take before the next one is called.
 const COMMAND_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const QUERY_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
-/// For queries that return lists, which may be long.
-const SCAN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// For scans and large commands, which wait behind those of other processes.
+const LARGE_CALL_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before the nodes are tried again when none could help.
 const REMOTE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often the names of index nodes are resolved.
@@ -66,6 +70,8 @@ pub struct RemoteIndex {
     inner: Arc<Inner>,
     commands: mpsc::Sender<PendingCall<SubmittedCommand, Reply>>,
     queries: mpsc::Sender<PendingCall<EncodedQuery, EncodedAnswer>>,
+    /// The permit for the one large command that may be in flight.
+    large_permit: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -118,9 +124,11 @@ impl RemoteIndex {
         let (commands, waiting_commands) = mpsc::channel(MAX_QUEUED_CALLS);
         let (queries, waiting_queries) = mpsc::channel(MAX_QUEUED_CALLS);
         tokio::spawn(follow_names(Arc::downgrade(&inner)));
-        tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, send_commands));
+        tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, |inner, batch| {
+            send_commands(inner, batch, COMMAND_ATTEMPT_TIMEOUT)
+        }));
         tokio::spawn(run_batches(Arc::clone(&inner), waiting_queries, send_queries));
-        (Self { inner, commands, queries }, cluster)
+        (Self { inner, commands, queries, large_permit: Arc::new(Semaphore::new(1)) }, cluster)
     }
 
     pub fn time(&self) -> Time {
@@ -148,7 +156,12 @@ impl RemoteIndex {
         let timer = self.inner.metrics.command_seconds.with_label_values(&[name]).start_timer();
         let bytes = command_size::estimate(&command);
         let submitted = SubmittedCommand { request, who: who.map(str::to_owned), command };
-        match enqueue(&self.commands, submitted, bytes).await {
+        let result = if bytes < LARGE_COMMAND_BYTES {
+            enqueue(&self.commands, submitted, bytes).await
+        } else {
+            Box::pin(self.send_large(submitted, bytes)).await
+        };
+        match result {
             Ok(reply) => {
                 timer.observe_duration();
                 let outcome = if reply.is_ok() { "done" } else { "refused" };
@@ -166,12 +179,28 @@ impl RemoteIndex {
         }
     }
 
+    /// Sends a large command after the previous one is answered. The leader applies them one at a time anyway, and
+    /// while a command waits here, it is dropped with its caller.
+    async fn send_large(&self, command: SubmittedCommand, bytes: usize) -> Result<Reply, CallFailure> {
+        let (done, wait) = oneshot::channel();
+        let call = PendingCall::new(command, bytes, done);
+        let permit = Arc::clone(&self.large_permit).acquire_owned();
+        let Ok(Ok(permit)) = tokio::time::timeout_at(call.until, permit).await else {
+            return Err(CallFailure::Unavailable("too many large commands wait for the index".into()));
+        };
+        let sending = send_commands(Arc::clone(&self.inner), vec![call], LARGE_CALL_ATTEMPT_TIMEOUT);
+        tokio::spawn(async move {
+            sending.await;
+            drop(permit);
+        });
+        wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("it is closing".into())))
+    }
+
     pub async fn query<Q: Query>(&self, mut query: Q) -> Result<(Q::Answer, bool), IndexError> {
         self.inner.metrics.reads.inc();
         let omitted = query.omit_cached(&self.inner.manifest_cache);
         let encoded = EncodedQuery { name: Q::NAME.to_owned(), query: encode(&query).map_err(unavailable)? };
         let answered = if query.is_scan() {
-            // A scan gets a batch of its own: a long list must not delay a pull.
             let (done, wait) = oneshot::channel();
             let waiting = PendingCall::new(encoded, 0, done);
             send_scan(&self.inner, waiting).await;
@@ -353,13 +382,13 @@ fn finish<Q, A>(batch: Vec<PendingCall<Q, A>>, reason: &str) {
     }
 }
 
-async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>) {
+async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>, deadline: Duration) {
     let attempt = |peer: Peer, commands: Vec<SubmittedCommand>| {
         let inner = &inner;
         async move {
             let message =
                 CommandBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), commands };
-            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, COMMAND_ATTEMPT_TIMEOUT).await?;
+            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, deadline).await?;
             inner.clock.advance_to(replies.time);
             Ok(replies.replies)
         }
@@ -385,7 +414,7 @@ async fn send_queries(inner: Arc<Inner>, batch: Vec<PendingCall<EncodedQuery, En
 }
 
 async fn send_scan(inner: &Inner, waiting: PendingCall<EncodedQuery, EncodedAnswer>) {
-    let attempt = |peer: Peer, queries: Vec<EncodedQuery>| query_once(inner, peer, queries, SCAN_ATTEMPT_TIMEOUT);
+    let attempt = |peer: Peer, queries: Vec<EncodedQuery>| query_once(inner, peer, queries, LARGE_CALL_ATTEMPT_TIMEOUT);
     until_answered(inner, vec![waiting], false, attempt).await;
 }
 

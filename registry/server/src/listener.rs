@@ -46,7 +46,7 @@ pub struct ConnectionInfo {
 
 /// An extension of each request that may change something. It is cancelled when the client no longer waits for the response.
 #[derive(Clone, Debug, Default)]
-pub struct ClientLeft(pub CancellationToken);
+pub struct ClientDisconnected(pub CancellationToken);
 
 /// The maximum size of a request line with all headers. Larger ones get status 431.
 pub const MAX_HEAD_BYTES: usize = 64 << 10;

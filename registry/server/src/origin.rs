@@ -110,9 +110,15 @@ impl Origin {
         host.port = host.port.filter(|port| *port != default_port(is_https));
         Some(Self { is_https, host })
     }
-}
 
-impl Origin {
+    /// The rest of an image name that begins with this host: `team/app:1` of `registry.example.com/team/app:1`.
+    pub fn strip_host<'t>(&self, image: &'t str) -> Option<&'t str> {
+        let (first, rest) = image.split_once('/')?;
+        let mut host = Host::parse(first)?;
+        host.port = host.port.filter(|port| *port != default_port(self.is_https));
+        (host == self.host).then_some(rest)
+    }
+
     pub const fn is_https(&self) -> bool {
         self.is_https
     }

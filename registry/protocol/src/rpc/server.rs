@@ -16,11 +16,12 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use super::dial::PeerStream;
 use super::identity::{TlsIdentity, caller_of};
 use super::messages::{self, Fault};
+use super::paths::QUERIES_PATH;
 use super::{Caller, Role};
 use roadstead_config::telemetry::LogDedup;
 
@@ -143,9 +144,11 @@ async fn serve<A: CallHandler>(stream: Box<dyn PeerStream>, caller: Caller, hand
         let (caller, handler) = (Arc::clone(&caller), Arc::clone(&handler));
         async move {
             let (head, body) = request.into_parts();
-            // A call continues when its caller disconnects, since it must not stop halfway.
+            let is_query = head.uri.path() == QUERIES_PATH;
             let work = tokio::spawn(async move { handler.handle(&caller, head.uri.path(), body).await });
-            Ok::<_, std::convert::Infallible>(respond(work.await))
+            // hyper drops this future when the caller cancels the call. Only queries may stop halfway.
+            let result = if is_query { AbortOnDropHandle::new(work).await } else { work.await };
+            Ok::<_, std::convert::Infallible>(respond(result))
         }
     });
     let result = http2::Builder::new(TokioExecutor::new())

@@ -4,7 +4,7 @@ use http::StatusCode;
 use serde_json::json;
 
 use super::{ApiContext, ApiResult, RequestOrigin, done, json as reply, missing};
-use crate::api_error::{ApiError, bad_request};
+use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{
     AccessChange, AccountExpiry, AccountKind, AccountView, GetAccount, GetCredentials, GetFirstAdministratorStatus,
@@ -158,7 +158,7 @@ pub async fn set_password(context: ApiContext<'_>, name: &str, new: NewPassword)
     if context.caller().is_some_and(|caller| caller.session.is_some() && caller.subject == Some(format!("user:{name}")))
     {
         let text = "permission denied: changing your own password needs the present one; change it on the page of your account";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, crate::api_error::Code::Denied, text));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text));
     }
     let credentials = context.index.query(GetCredentials { account: name.to_owned() }).await?;
     let stored = credentials.and_then(|credentials| credentials.password);
@@ -213,23 +213,15 @@ async fn hash(
     let hashed = match context.by {
         RequestOrigin::Client(session) => session.app.auth.run_password_hash(session.client_address(), hash).await?,
         RequestOrigin::HostAdministrator => {
-            tokio::task::spawn_blocking(hash).await.map_err(|error| internal().cause(error))?
+            tokio::task::spawn_blocking(hash).await.map_err(|error| internal_error().cause(error))?
         }
     };
     hashed.map_err(|error| match error {
         SecretError::Length => bad_request(error.to_string()),
-        error => internal().cause(error),
+        error => internal_error().cause(error),
     })
 }
 
-fn internal() -> ApiError {
-    ApiError::new(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        crate::api_error::Code::Denied,
-        "the registry could not complete the request; its log has the reason",
-    )
-}
-
 pub(super) fn random_error(error: roadstead_types::random::RandomError) -> ApiError {
-    internal().cause(anyhow::anyhow!("could not get random numbers: {error}"))
+    internal_error().cause(anyhow::anyhow!("could not get random numbers: {error}"))
 }

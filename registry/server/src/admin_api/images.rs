@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::image_operation::EventQuery;
 use super::{ApiContext, ApiResult, RequestOrigin, json as reply, missing};
 use crate::api_error::{ApiError, Code, bad_request};
+use crate::origin::Origin;
 use crate::request_context::denied;
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
@@ -133,11 +134,8 @@ impl ApiContext<'_> {
 
     /// An image name without the host of this registry, which people paste with it. Any other host is part of the repository's name.
     fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
-        let mut hosts = self.public_urls.iter().filter_map(|url| url.split('/').nth(2));
-        match text.split_once('/') {
-            Some((first, rest)) if hosts.any(|host| host.eq_ignore_ascii_case(first)) => rest,
-            _ => text,
-        }
+        let mut origins = self.public_urls.iter().filter_map(|url| Origin::parse(url));
+        origins.find_map(|origin| origin.strip_host(text)).unwrap_or(text)
     }
 
     /// The image that a move names. A digest alone is one of the tag's repository, and its first characters are enough, as events and

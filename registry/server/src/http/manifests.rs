@@ -13,6 +13,7 @@ use super::body::Body;
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult, OCI_SUBJECT, OCI_TAG};
 use super::{HandlerContext, announced_length, blobs, conditions, tags};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
+use crate::listener::ClientDisconnected;
 use crate::push::receive::RequestBody;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
@@ -96,12 +97,14 @@ pub async fn put(
         }
     };
     let push = ManifestPush { repository, digest, bytes, tags, condition };
-    // Large manifests take turns in the index, for seconds if there are many. One that nobody waits for gives up its turn.
-    let left = call.client_left.clone().filter(|_| large_permit.is_some());
+    // Large manifests queue for the index, for seconds if there are many. They are cancelled when their client disconnects.
+    let disconnected = call.disconnected.clone().filter(|_| large_permit.is_some());
     let submission = push.submit(call, manifest);
-    let flaws = match left {
+    let flaws = match disconnected {
         None => submission.await?,
-        Some(left) => left.0.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_has_left)??,
+        Some(ClientDisconnected(token)) => {
+            token.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_disconnected)??
+        }
     };
     let mut builder = response::created(format!("/v2/{}/manifests/{digest}", push.repository), &digest);
     if !flaws.is_empty() {
@@ -140,7 +143,7 @@ pub fn unknown() -> ApiError {
 }
 
 /// Only for logs and metrics. As after a timeout, the manifest may have been stored.
-fn client_has_left() -> ApiError {
+fn client_disconnected() -> ApiError {
     bad_request("the client disconnected before the manifest was stored")
 }
 

@@ -49,7 +49,7 @@ pub use body::{Body, BodyError};
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::app::{App, audit_log};
 use crate::http::action::{Action, corrected_path};
-use crate::listener::ClientLeft;
+use crate::listener::ClientDisconnected;
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
 use crate::origin::{self, Origin, OriginFacts};
 use crate::page::{self, OpenedPage};
@@ -85,14 +85,14 @@ struct RequestSource {
     is_safe: bool,
     /// Whether the client uses HTTPS. Only found out for requests with cookies, whose names depend on it.
     is_https: bool,
-    client_left: Option<ClientLeft>,
+    disconnected: Option<ClientDisconnected>,
 }
 
 /// What a handler gets in addition to its action.
 struct HandlerContext {
     session: RequestContext,
     headers: Arc<HeaderMap>,
-    client_left: Option<ClientLeft>,
+    disconnected: Option<ClientDisconnected>,
 }
 
 /// Answers one request. Failures become error responses. The caller must catch panics.
@@ -134,8 +134,8 @@ where
         origin::client_origin(&OriginFacts { uri, headers, is_tls, peer: peer_address, trusted, public })
     };
     let is_https = headers.contains_key(COOKIE) && client_origin().is_https();
-    let client_left = parts.extensions.get().cloned();
-    let source = RequestSource { connection, is_host_ours, is_safe: parts.method.is_safe(), is_https, client_left };
+    let disconnected = parts.extensions.get().cloned();
+    let source = RequestSource { connection, is_host_ours, is_safe: parts.method.is_safe(), is_https, disconnected };
     let page_origin = cors::allowed_origin(&headers, &server.cors_origins);
     let mut audited = audit_log::AuditedCaller::default();
     let mut reply = match (cors::preflight(&parts.method, &headers, page_origin.as_ref()), &action) {
@@ -295,7 +295,7 @@ async fn answer(
         audited.known.clone_from(&authentication.caller.subject);
         app.auth.add_cluster_grants(&mut authentication.caller, || access::possible_permissions(action)).await?;
         let session = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
-        let call = HandlerContext { session, headers: Arc::clone(headers), client_left: source.client_left.clone() };
+        let call = HandlerContext { session, headers: Arc::clone(headers), disconnected: source.disconnected.clone() };
         let reply = match (access::check(&call.session, action).await, action) {
             (Ok(()), Action::Administer(operation)) => {
                 Box::pin(administration::run(&call, operation, &mut body, &mut saved_body)).await

@@ -21,7 +21,7 @@ use super::{ConnectionInfo, ConnectionLimits, connection};
 use roadstead_config::telemetry::LogDedup;
 
 /// Answers requests. A handler runs to its end even if the client disconnects, so it must not rely on its caller to
-/// wait. [`super::ClientLeft`] tells it when to give up expensive work.
+/// wait. [`super::ClientDisconnected`] tells it when to cancel expensive work.
 pub trait Handler: Send + Sync + 'static {
     type Body: Body<Data = Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Unpin + Send + 'static;
 

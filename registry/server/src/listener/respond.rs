@@ -14,7 +14,7 @@ use super::accept::{Handler, ListenerService};
 use super::body::{ActiveRequest, TimedRequestBody, TimedResponseBody};
 use super::smuggling::HeadError;
 use super::timeouts::ConnectionTimeouts;
-use super::{ClientLeft, ConnectionInfo, MAX_TARGET_BYTES};
+use super::{ClientDisconnected, ConnectionInfo, MAX_TARGET_BYTES};
 use crate::api_error::Code;
 
 /// Answers one request, even if the handler panics.
@@ -34,9 +34,9 @@ pub(super) async fn respond<H: Handler>(
     let safe = request.method().is_safe();
     // hyper drops this future when the client disconnects.
     let _cancel_on_drop = (!safe).then(|| {
-        let left = ClientLeft::default();
-        request.extensions_mut().insert(left.clone());
-        left.0.drop_guard()
+        let disconnected = ClientDisconnected::default();
+        request.extensions_mut().insert(disconnected.clone());
+        disconnected.0.drop_guard()
     });
     let peer = connection.peer;
     // The future has several kilobytes, which hyper and tokio would copy at each move.

@@ -173,3 +173,14 @@ fn without_a_public_address_clients_of_other_machines_have_no_loopback_default()
         assert_eq!(is_ours(&format!("host: localhost:5000\nx-forwarded-for: {client}")), is_here, "{client}");
     }
 }
+
+#[test]
+fn an_image_name_loses_the_host_of_the_origin_in_any_spelling_and_no_other() {
+    let origin = Origin::parse("https://registry.example.com:443").unwrap();
+    for own in ["registry.example.com", "Registry.Example.com", "registry.example.com:443"] {
+        assert_eq!(origin.strip_host(&format!("{own}/team/app:1")), Some("team/app:1"), "{own}");
+    }
+    for other in ["registry.example.com:5000/team/app:1", "example.com/team/app:1", "team/app:1", "app:1"] {
+        assert_eq!(origin.strip_host(other), None, "{other}");
+    }
+}

@@ -396,11 +396,9 @@ async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) ->
     let new = NewAccount { name: name.clone(), password: None, change };
     visit.run::<Value>(&Operation::CreateAccount { kind: AccountKind::Robot }, &new).await?;
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name };
-    let mut new = token.new_token(visit.session.app.index.time())?;
+    let new = token.new_token(visit.session.app.index.time())?;
     let issued: IssuedToken = visit.run(&operation, &new).await?;
-    // The permissions of a token without limits are those of its robot.
-    new.limits.get_or_insert_with(|| vec![grant]);
-    show_token(&visit, issued, new, &format!("/-/access/{repositories}"))
+    show_token(&visit, issued, new, &[grant], &format!("/-/access/{repositories}"))
 }
 
 #[cfg(test)]

@@ -52,14 +52,15 @@ impl From<Token> for TokenRow {
             created: created.into(),
             last_used: last_used.map(Moment::from),
             expires: expires.map(Moment::from),
-            limits: grants_text(&limits.unwrap_or_default()),
+            limits: grants_text(&limits.unwrap_or_default(), ", "),
         }
     }
 }
 
-fn grants_text(grants: &[GrantBody]) -> String {
+/// Permissions as a form has them: `push team/**`.
+pub fn grants_text(grants: &[GrantBody], separator: &str) -> String {
     let text = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
-    grants.iter().map(text).collect::<Vec<_>>().join(", ")
+    grants.iter().map(text).collect::<Vec<_>>().join(separator)
 }
 
 pub struct SessionRow {
@@ -225,8 +226,8 @@ struct TokenPage {
     next: String,
 }
 
-/// Shows a new token. It is never shown again.
-pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, next: &str) -> PageResult {
+/// Shows a new token. It is never shown again. A token without limits is shown with the `grants` of its account.
+pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, grants: &[GrantBody], next: &str) -> PageResult {
     let frame = Frame::new(visit);
     // Any name can be given for an OIDC user.
     let name = if issued.account.contains(':') { "token" } else { &issued.account };
@@ -236,7 +237,7 @@ pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, next: &st
         ci_login: format!("echo \"$TOKEN\" | docker login {} --username {name} --password-stdin", frame.host),
         account: issued.account.clone(),
         token: issued.token,
-        permissions: grants_text(&asked.limits.unwrap_or_default()),
+        permissions: grants_text(asked.limits.as_deref().unwrap_or(grants), ", "),
         expires: asked.expires.map(Moment::from),
         next: next.to_owned(),
         frame,
@@ -259,7 +260,7 @@ async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) ->
         let (_, issued) = tokens::create(visit.api(), &name, new.clone()).await?;
         serde_json::from_value(issued).map_err(|error| internal_error().cause(error))?
     };
-    show_token(&visit, issued, new, "/-/account")
+    show_token(&visit, issued, new, &[], "/-/account")
 }
 
 #[derive(Deserialize)]

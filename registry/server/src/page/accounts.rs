@@ -7,7 +7,7 @@ use axum::{Extension, Form, Router};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::account::{SessionRow, TokenForm, TokenRow, show_token};
+use super::account::{SessionRow, TokenForm, TokenRow, grants_text, show_token};
 use super::browse::PAGE_ROWS;
 use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame, Moment, query};
@@ -61,12 +61,6 @@ struct AccountsPage {
     is_user: bool,
     rows: Vec<AccountRow>,
     next: Option<String>,
-}
-
-/// Permissions as a form has them: `push team/**`, one in a line.
-fn grants_text(grants: &[GrantBody], separator: &str) -> String {
-    let line = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
-    grants.iter().map(line).collect::<Vec<_>>().join(separator)
 }
 
 pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
@@ -336,7 +330,7 @@ async fn create_robot_token(
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name: name.clone() };
     let new = form.new_token(visit.session.app.index.time())?;
     let issued: IssuedToken = visit.run(&operation, &new).await?;
-    show_token(&visit, issued, new, &format!("/-/robots/{name}"))
+    show_token(&visit, issued, new, &[], &format!("/-/robots/{name}"))
 }
 
 #[derive(Template)]

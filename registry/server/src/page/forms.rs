@@ -55,7 +55,7 @@ pub fn given(text: &str) -> Option<&str> {
 /// An image as people type or paste it, without the host of this registry.
 pub fn typed_image<'t>(visit: &Visit, text: &'t str) -> &'t str {
     let text = text.trim();
-    text.strip_prefix(&format!("{}/", visit.request.origin.host())).unwrap_or(text)
+    visit.request.origin.strip_host(text).unwrap_or(text)
 }
 
 /// The minute in a field of the type `datetime-local`, taken as UTC. `None` if the field is empty.

@@ -9,8 +9,8 @@ use http::{Method, StatusCode};
 
 use super::{Case, Needs, Plan, Work, Workload, fill};
 use crate::figure::{Figures, Target};
-use crate::http::RequestSpec;
-use crate::load::{Timings, Until, run};
+use crate::http::{Connection, RequestSpec};
+use crate::load::{Timings, Until, quantile_micros, run};
 use crate::server::{Product, Server};
 
 const CLIENTS: usize = 16;
@@ -21,8 +21,8 @@ const PAUSE_AFTER_PUSHES: Duration = Duration::from_millis(1500);
 pub const DELETIONS: Case = Case {
     id: "P29",
     title: "Deletion of up to 100,000 tags",
-    description: "16 clients delete all tags of a repository except the oldest. Then one client lists its tags, by name \
-                  and by the last push",
+    description: "Each step has a repository of its own, of which 16 clients delete all tags except the oldest. Then one \
+                  client lists the tags of the three repositories alternately, by name and by the last push",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
@@ -72,23 +72,25 @@ impl Workload for Deletions {
     }
 
     async fn measure(&mut self, server: &mut Server, plan: &Plan, turn: usize) -> Result<Figures> {
-        let mut seen = Figures::new();
+        let (mut seen, mut lists) = (Figures::new(), Vec::new());
         for (count, step) in [(1000, "1000"), (10_000, "10 000"), (100_000, "100 000")] {
             let repository = format!("deleted-{count}-{turn}");
             create_tags(server, plan, &repository, plan.count(count)).await?;
             tokio::time::sleep(PAUSE_AFTER_PUSHES).await;
             let deletions = delete_tags(server, &repository, plan.count(count)).await?;
             seen.insert(format!("deletion p50, µs · {step}"), deletions.quantile_micros(0.5));
-            let mut one = server.endpoint.connect_many(1).await?;
-            for (order, path) in [
-                ("by name", format!("/v2/{repository}/tags/list")),
-                ("by last push", format!("/api/v1/tags?repository={repository}&sort=pushed")),
-            ] {
-                let lists =
-                    run(&mut one, Until::Started(plan.count(LISTS)), async |it, _| it.page(&path).await.map(drop))
-                        .await?;
-                seen.insert(format!("{order} p50, µs · {step}"), lists.quantile_micros(0.5));
-            }
+            lists.push((format!("by name p50, µs · {step}"), format!("/v2/{repository}/tags/list")));
+            let by_push = format!("/api/v1/tags?repository={repository}&sort=pushed");
+            lists.push((format!("by last push p50, µs · {step}"), by_push));
+        }
+        // Interleaved, because the speed of a shared machine changes during the minute between two steps.
+        let mut one = server.endpoint.connect_many(1).await?;
+        let list = async |it: &mut Connection, number: usize| it.page(&lists[number % lists.len()].1).await.map(drop);
+        let timings = run(&mut one, Until::Started(plan.count(LISTS) * lists.len()), list).await?;
+        for (number, (figure, _)) in lists.iter().enumerate() {
+            let latencies: Vec<Duration> =
+                timings.latencies.iter().copied().skip(number).step_by(lists.len()).collect();
+            seen.insert(figure.clone(), quantile_micros(&latencies, 0.5));
         }
         Ok(seen)
     }

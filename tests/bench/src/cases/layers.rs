@@ -18,7 +18,7 @@ const CLIENTS: usize = 16;
 pub const LAYERS: Case = Case {
     id: "P28",
     title: "Manifests of up to 24,000 layers",
-    description: "16 clients each push a new manifest at the same time. From about 300 layers on, the index rests after \
+    description: "16 clients each push a new manifest at the same time. From about 300 layers on, the index pauses after \
                   each manifest for as long as it took, so that small pushes do not wait",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],

@@ -37,7 +37,7 @@ pub fn design_limit(id: &str) -> Option<&'static str> {
             "Limit: with few entries, the database has all of them in memory. With many, an entry may be in one of \
              several tables on disk, and the server checks the filter of each."
         }
-        "P23" | "P29" => {
+        "P23" => {
             "Limit: with few entries, the database has all of them in memory. With many, a list seeks in each level of \
              tables on disk. It does not read the removed entries."
         }

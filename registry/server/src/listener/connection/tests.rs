@@ -16,13 +16,13 @@ use tokio_util::task::TaskTracker;
 use super::*;
 use crate::listener::body::TimedRequestBody;
 use crate::listener::metrics::ServerMetrics;
-use crate::listener::{ClientLeft, accept};
+use crate::listener::{ClientDisconnected, accept};
 
 /// `/panic` panics and `/known` marks its client as authenticated. Other paths return the length of the body, or `slow`
 /// after a timeout.
 struct TestHandler;
 
-/// The path `/wait` notifies this when it begins, and again when its client has left.
+/// The path `/wait` notifies this when it begins, and again when its client has disconnected.
 static WAITING: Notify = Notify::const_new();
 
 impl Handler for TestHandler {
@@ -38,10 +38,10 @@ impl Handler for TestHandler {
             assert!(request.uri().path() != "/panic", "as asked");
             connection.is_known.store(request.uri().path() == "/known", Ordering::Relaxed);
             if request.uri().path() == "/wait" {
-                let ClientLeft(left) = request.extensions().get().cloned().unwrap();
-                assert!(!left.is_cancelled());
+                let ClientDisconnected(token) = request.extensions().get().cloned().unwrap();
+                assert!(!token.is_cancelled());
                 WAITING.notify_one();
-                left.cancelled().await;
+                token.cancelled().await;
                 WAITING.notify_one();
             }
             let text = match request.into_body().collect().await {
@@ -105,7 +105,7 @@ async fn a_panic_ends_one_request_with_500_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn the_handler_of_a_write_learns_that_its_client_has_left() {
+async fn the_handler_of_a_write_learns_that_its_client_has_disconnected() {
     let server = start(limits()).await;
     let mut socket = TcpStream::connect(server.address).await.unwrap();
     socket.write_all(b"PUT /wait HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
