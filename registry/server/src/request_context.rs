@@ -177,8 +177,8 @@ impl RequestContext {
     /// the log. The decision itself is made when the change is applied. So a recent result is good enough, which saves
     /// a round trip to an index node.
     pub async fn precheck(&self, verb: Verb, repository: &RepositoryName) -> Result<(), IndexError> {
-        let caller = Caller { from: None, at: Time::default(), ..self.caller.clone() };
-        let cache_key = serde_json::to_vec(&(caller, verb, repository)).ok().filter(|_| !self.is_strict);
+        let caller = (!self.is_strict).then(|| Caller { from: None, at: Time::default(), ..self.caller.clone() });
+        let cache_key = caller.and_then(|caller| serde_json::to_vec(&(caller, verb, repository)).ok());
         let confirmed_permissions = &self.app.auth.confirmed_permissions;
         if let Some((level, confirmed_at)) =
             cache_key.as_ref().and_then(|cache_key| confirmed_permissions.get(cache_key))

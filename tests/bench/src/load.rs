@@ -63,6 +63,11 @@ impl Timings {
     pub fn quantile_micros(&self, share: f64) -> f64 {
         quantile_micros(&self.latencies, share)
     }
+
+    /// The median of one of several `kinds` of requests that a single client has sent alternately, in microseconds.
+    pub fn median_of_every(&self, kinds: usize, kind: usize) -> f64 {
+        quantile_micros(&self.latencies.iter().copied().skip(kind).step_by(kinds).collect::<Vec<_>>(), 0.5)
+    }
 }
 
 /// See [`Timings::quantile_micros`].

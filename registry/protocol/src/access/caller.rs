@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::groups::Groups;
 use super::pattern::Pattern;
 use super::policy::{Grant, Verb};
 use roadstead_config::AnonymousAccess;
@@ -22,7 +23,7 @@ pub struct Caller {
     pub name: Option<String>,
     /// Groups from LDAP, an issuer or the cluster. The groups of an account are not included: the index looks them up each time.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub groups: BTreeSet<String>,
+    pub groups: Groups,
     /// The credentials, if the caller uses an account. The index checks that they are still valid with each decision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<AccountCredentials>,
@@ -108,7 +109,7 @@ impl Caller {
         Self {
             subject: None,
             name: None,
-            groups: BTreeSet::new(),
+            groups: Groups::new(),
             proof: None,
             vouched: None,
             session: None,

@@ -4,6 +4,7 @@
 pub mod authorize;
 pub mod caller;
 pub mod compiled;
+pub mod groups;
 pub mod issuer;
 pub mod managed_area;
 pub mod messages;

@@ -269,7 +269,7 @@ impl Authenticator {
             caller: Caller {
                 subject: Some(identity.subject),
                 name: identity.name,
-                groups: identity.groups,
+                groups: identity.groups.into(),
                 proof,
                 vouched: Some(voucher.vouched.clone()),
                 ..Caller::anonymous(everyone, Some(from), index.time())
@@ -391,7 +391,11 @@ fn external_authentication(
     from: IpAddr,
 ) -> Authentication {
     let ExternalIdentity { subject, name, groups, .. } = identity;
-    let caller =
-        Caller { subject: Some(subject), name, groups, ..Caller::anonymous(everyone, Some(from), index.time()) };
+    let caller = Caller {
+        subject: Some(subject),
+        name,
+        groups: groups.into(),
+        ..Caller::anonymous(everyone, Some(from), index.time())
+    };
     Authentication { caller, is_strict: true, cache_key: None, expires: None }
 }

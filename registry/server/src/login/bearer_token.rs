@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, IssuerVersion, TokenLimits};
+use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::SigningKey;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs};
@@ -38,7 +39,7 @@ pub struct Claims {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub groups: BTreeSet<String>,
+    pub groups: Groups,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<AccountCredentials>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -140,7 +140,8 @@ pub async fn check_password(visit: &Visit, name: &str, password: String) -> Resu
 
 fn session_of(caller: Caller, visit: &Visit) -> NewSession {
     let Caller { subject, name, groups, proof, vouched, .. } = caller;
-    let identity = SessionIdentity { subject: subject.unwrap_or_default(), name, groups, proof, vouched };
+    let identity =
+        SessionIdentity { subject: subject.unwrap_or_default(), name, groups: (*groups).clone(), proof, vouched };
     NewSession { identity, ends: None, refresh_token: None, from: visit.session.client_address() }
 }
 

@@ -10,7 +10,7 @@ use http::{Method, StatusCode};
 use super::{Case, Needs, Plan, Work, Workload, fill};
 use crate::figure::{Figures, Target};
 use crate::http::{Connection, RequestSpec};
-use crate::load::{Timings, Until, quantile_micros, run};
+use crate::load::{Timings, Until, run};
 use crate::server::{Product, Server};
 
 const CLIENTS: usize = 16;
@@ -88,9 +88,7 @@ impl Workload for Deletions {
         let list = async |it: &mut Connection, number: usize| it.page(&lists[number % lists.len()].1).await.map(drop);
         let timings = run(&mut one, Until::Started(plan.count(LISTS) * lists.len()), list).await?;
         for (number, (figure, _)) in lists.iter().enumerate() {
-            let latencies: Vec<Duration> =
-                timings.latencies.iter().copied().skip(number).step_by(lists.len()).collect();
-            seen.insert(figure.clone(), quantile_micros(&latencies, 0.5));
+            seen.insert(figure.clone(), timings.median_of_every(lists.len(), number));
         }
         Ok(seen)
     }

@@ -26,21 +26,25 @@ pub const RULES: Case = Case {
     title: "Up to 10,000 access rules and 100,000 repositories",
     description: "a user in 1,000 groups may pull one repository. At each step, there are more rules for other groups, \
                   and ten repositories for each rule. One client pulls by tag, and lists the repositories that it can \
-                  see: in the catalog, and by the last push",
+                  see: in the catalog, and by the last push. Its pulls alternate with those of a user in one group",
     needs: Needs { pinned: true, accounts: true, ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[
         "pull p50, µs · 100",
         "list p50, µs · 100",
         "by last push p50, µs · 100",
+        "pull in one group p50, µs · 100",
         "pull p50, µs · 1000",
         "list p50, µs · 1000",
         "by last push p50, µs · 1000",
+        "pull in one group p50, µs · 1000",
         "pull p50, µs · 10 000",
         "list p50, µs · 10 000",
         "by last push p50, µs · 10 000",
+        "pull in one group p50, µs · 10 000",
     ],
     targets: &[
+        Target::flat("pull p50, µs · 10 000", "pull in one group p50, µs · 10 000"),
         Target::flat("pull p50, µs · 10 000", "pull p50, µs · 100"),
         Target::flat("list p50, µs · 10 000", "list p50, µs · 100"),
         Target::flat("by last push p50, µs · 10 000", "by last push p50, µs · 100"),
@@ -67,6 +71,7 @@ impl Workload for Rules {
         let administrator = user(server, "root", &["--administrator"]).await?;
         let groups: Vec<String> = (0..GROUPS).map(|number| format!("--group=mine-{number}")).collect();
         let reader = user(server, "reader", &groups.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        let plain = user(server, "plain", &["--group=mine-7"]).await?;
         let see = format!("{{rules: [{{subjects: [\"group:mine-7\"], repositories: [\"{VISIBLE}\"], role: pull}}]}}");
         server.administer(&["policy", "apply", "visible", "-"], &see).await?;
         let authorize = |connection: &mut Connection| connection.authorization = Some(administrator.clone());
@@ -91,9 +96,10 @@ impl Workload for Rules {
             }
             // A new connection, since filling takes longer than the server keeps an idle one.
             let mut one = server.endpoint.connect_many(1).await?;
-            one[0].authorization = Some(reader.clone());
             for seen in &mut self.runs {
-                let pulls = run(&mut one, Until::Started(plan.count(REQUESTS)), async |it, _| {
+                // The two users alternate. The lists are those of the last one.
+                let pulls = run(&mut one, Until::Started(2 * plan.count(REQUESTS)), async |it, number| {
+                    it.authorization = Some([&plain, &reader][number % 2].clone());
                     it.get_manifest(&format!("/v2/{VISIBLE}/manifests/v1"), &manifest).await
                 })
                 .await?;
@@ -109,7 +115,8 @@ impl Workload for Rules {
                 })
                 .await?;
                 seen.insert(format!("by last push p50, µs · {step}"), latest.quantile_micros(0.5));
-                seen.insert(format!("pull p50, µs · {step}"), pulls.quantile_micros(0.5));
+                seen.insert(format!("pull in one group p50, µs · {step}"), pulls.median_of_every(2, 0));
+                seen.insert(format!("pull p50, µs · {step}"), pulls.median_of_every(2, 1));
                 seen.insert(format!("list p50, µs · {step}"), lists.quantile_micros(0.5));
             }
         }

@@ -1,13 +1,15 @@
 //! The table of accounts. Users and robots share one namespace.
 
-use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
 use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use super::record_cache::RecordCache;
 use super::{invalid, is_account_name, limits, load_counters, save_counters, tokens};
+use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccountExpiry, AccountKind, PutAccount, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};
 use roadstead_protocol::access::secret::PasswordHash;
@@ -33,7 +35,7 @@ pub struct Account {
     #[serde(default)]
     pub expires: Option<Time>,
     #[serde(default)]
-    pub groups: BTreeSet<String>,
+    pub groups: Groups,
     #[serde(default)]
     pub grants: Vec<Grant>,
     #[serde(default)]
@@ -62,6 +64,12 @@ impl Account {
 
 pub fn get(records: &dyn Records, name: &str) -> Result<Option<Account>, RecordsError> {
     load(records, Table::Accounts, name.as_bytes())
+}
+
+/// Like [`get`], for each request of the account.
+pub fn get_cached(records: &dyn Records, name: &str) -> Result<Option<Arc<Account>>, RecordsError> {
+    static ACCOUNTS: LazyLock<RecordCache<Account>> = LazyLock::new(|| RecordCache::new(Table::Accounts));
+    ACCOUNTS.load(records, name)
 }
 
 /// Creates, replaces or deletes an account and updates the counters. Refused if it would remove the last administrator.
@@ -118,7 +126,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccoun
         Some(AccountExpiry::At(time)) => Some(time),
     };
     account.grants = put.grants.clone().unwrap_or(account.grants);
-    account.groups = put.groups.clone().unwrap_or(account.groups);
+    account.groups = put.groups.clone().map_or(account.groups, Groups::from);
     account.password = if before.is_none() { put.password.clone() } else { account.password };
     Ok(replace(transaction, &put.name, before.as_ref(), Some(&account))?.map(|()| Outcome::Done))
 }
@@ -131,7 +139,7 @@ fn new(kind: AccountKind, created: Time) -> Account {
         is_disabled: false,
         is_administrator: false,
         expires: None,
-        groups: BTreeSet::new(),
+        groups: Groups::new(),
         grants: Vec::new(),
         password: None,
         tokens: Vec::new(),

@@ -1,6 +1,5 @@
 //! Authorizes commands and queries with [`roadstead_protocol::access::authorize`], by the accounts and policies of the same log entry or view.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::super::manifests::MAX_TAGS_PER_DELETION;
@@ -12,6 +11,7 @@ use super::{accounts, issuers, managed, people, policies, sessions, tokens};
 use roadstead_protocol::access::authorize::{Decision, DecisionReason, Principal, Rules, denial_for};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial, TokenLimits};
 use roadstead_protocol::access::compiled::CompiledRules;
+use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, SessionIdentity, has_own_record};
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs, anonymous_verbs};
@@ -33,7 +33,7 @@ pub struct ResolvedCaller {
     compiled: OnceLock<Arc<CompiledRules>>,
     subject: Option<String>,
     name: Option<String>,
-    groups: BTreeSet<String>,
+    groups: Groups,
     grants: Vec<Grant>,
     pub is_administrator: bool,
     /// The account that the caller uses.
@@ -69,7 +69,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
         Some(SessionIdentity { subject, name, groups, proof, vouched }) => {
             // People without accounts manage their own tokens.
             resolved.account = (proof.is_none() && vouched.is_some()).then(|| subject.clone());
-            (resolved.subject, resolved.name, resolved.groups) = (Some(subject), name, groups);
+            (resolved.subject, resolved.name, resolved.groups) = (Some(subject), name, groups.into());
             (proof, vouched)
         }
     };
@@ -82,7 +82,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
     if has_own_record(&proof.account) {
         return resolve_person(records, resolved, proof, now);
     }
-    let Some(account) = accounts::get(records, &proof.account)? else { return Ok(Err(Denial::Unauthenticated)) };
+    let Some(account) = accounts::get_cached(records, &proof.account)? else { return Ok(Err(Denial::Unauthenticated)) };
     let is_valid = account.is_usable(now)
         && match &proof.by {
             CredentialKind::Password(version) => {
@@ -98,8 +98,8 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
     }
     resolved.subject = Some(account.subject(&proof.account));
     resolved.name = Some(proof.account.clone());
-    resolved.groups.extend(account.groups);
-    resolved.grants.extend(account.grants);
+    resolved.groups.merge(&account.groups);
+    resolved.grants.extend_from_slice(&account.grants);
     resolved.is_administrator = account.is_administrator;
     resolved.account = Some(proof.account.clone());
     Ok(Ok(resolved))
@@ -114,13 +114,13 @@ fn resolve_person(
 ) -> Result<Result<ResolvedCaller, Denial>, RecordsError> {
     let CredentialKind::Token(id) = &proof.by else { return Ok(Err(Denial::Unauthenticated)) };
     let token = tokens::get(records, id)?.filter(|token| token.account == proof.account && token.is_usable(now));
-    let person = people::get(records, &proof.account)?;
+    let person = people::get_cached(records, &proof.account)?;
     let (Some(_), Some(person)) = (token, person) else { return Ok(Err(Denial::Unauthenticated)) };
     if !person.is_usable(records, now)? {
         return Ok(Err(Denial::Unauthenticated));
     }
     (resolved.subject, resolved.account) = (Some(proof.account.clone()), Some(proof.account.clone()));
-    (resolved.name, resolved.groups) = (person.name, person.groups);
+    (resolved.name, resolved.groups) = (person.name.clone(), person.groups.clone());
     Ok(Ok(resolved))
 }
 
@@ -167,7 +167,7 @@ impl ResolvedCaller {
     }
 
     fn compiled(&self) -> &CompiledRules {
-        self.compiled.get_or_init(|| self.policies.compile(&self.principal()))
+        self.compiled.get_or_init(|| self.policies.compile(&self.principal(), self.groups.content_hash()))
     }
 
     /// Checks a permission, with the limits of the caller's token.

@@ -13,6 +13,7 @@ pub mod people;
 pub mod policies;
 pub mod queries;
 pub mod quotas;
+mod record_cache;
 mod session_queries;
 pub mod sessions;
 pub mod tokens;

@@ -2,14 +2,17 @@
 //! passwords. A person is forgotten some time after the last login, and the tokens with it.
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
 use super::super::queue::{self, Item};
 use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use super::record_cache::RecordCache;
 use super::{issuers, tokens};
 use roadstead_protocol::access::caller::IssuerVersion;
+use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{PERSON_RETENTION_MS, SessionIdentity};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::time::Time;
@@ -20,7 +23,7 @@ pub struct Person {
     pub name: Option<String>,
     /// The groups at the last login.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub groups: BTreeSet<String>,
+    pub groups: Groups,
     pub vouched: IssuerVersion,
     /// When the issuer last said who the person is.
     pub seen: Time,
@@ -52,6 +55,12 @@ pub fn get(records: &dyn Records, subject: &str) -> Result<Option<Person>, Recor
     load(records, Table::People, subject.as_bytes())
 }
 
+/// Like [`get`], for each request of the person.
+pub fn get_cached(records: &dyn Records, subject: &str) -> Result<Option<Arc<Person>>, RecordsError> {
+    static PEOPLE: LazyLock<RecordCache<Person>> = LazyLock::new(|| RecordCache::new(Table::People));
+    PEOPLE.load(records, subject)
+}
+
 /// Records what an issuer has said of a person just now.
 pub fn record_login(
     transaction: &mut Transaction<'_>,
@@ -66,7 +75,7 @@ pub fn record_login(
     }
     let person = Person {
         name: identity.name.clone(),
-        groups: identity.groups.clone(),
+        groups: identity.groups.clone().into(),
         vouched,
         seen: entry.time,
         due,

@@ -53,8 +53,8 @@ static COMPILED_CACHE: LazyLock<Cache<[u8; 32], Arc<CompiledRules>>> = LazyLock:
 const MAX_CACHED_PATTERNS: u64 = 200_000;
 
 impl PoliciesInForce {
-    /// The rules that apply to a caller.
-    pub fn compile(&self, principal: &Principal<'_>) -> Arc<CompiledRules> {
+    /// The rules that apply to a caller. `groups_hash` must be that of its groups.
+    pub fn compile(&self, principal: &Principal<'_>, groups_hash: &[u8]) -> Arc<CompiledRules> {
         let mut key = ContentHash::default();
         let mut add = |part: &[u8]| key.add(part);
         add(&self.sum);
@@ -63,8 +63,7 @@ impl PoliciesInForce {
             add(name.unwrap_or_default().as_bytes());
         }
         add(&[u8::from(principal.everyone.has(Verb::Pull))]);
-        add(&(principal.groups.len() as u64).to_be_bytes());
-        principal.groups.iter().for_each(|group| add(group.as_bytes()));
+        add(groups_hash);
         for grant in principal.grants {
             add(grant.repositories.as_str().as_bytes());
             add(&grant.verbs.iter().map(|verb| verb as u8).collect::<Vec<_>>());

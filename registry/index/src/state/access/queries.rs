@@ -37,7 +37,7 @@ fn view(name: &str, account: Account) -> AccountView {
         is_disabled: account.is_disabled,
         is_administrator: account.is_administrator,
         expires: account.expires,
-        groups: account.groups,
+        groups: (*account.groups).clone(),
         grants: account.grants,
         has_password: account.password.is_some(),
     }
@@ -224,7 +224,7 @@ impl Query for Explain {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut caller = Caller::anonymous(self.everyone, None, Time(0));
-        caller.groups.clone_from(&self.groups);
+        caller.groups = self.groups.clone().into();
         if let Some(subject) = &self.subject {
             let (kind, name) = subject.split_once(':').unwrap_or(("", subject));
             caller.name = Some(name.to_owned());

@@ -52,7 +52,7 @@ impl Query for ListPeople {
         queries::list_page(records, Table::People, &[], last, self.limit, |key, value| {
             let Person { groups, seen, tokens, is_suspended, .. } = decode(Table::People, value)?;
             let subject = queries::parse_key_text(Table::People, key)?;
-            Ok(PersonView { subject, groups, seen, tokens: tokens.len(), is_suspended })
+            Ok(PersonView { subject, groups: (*groups).clone(), seen, tokens: tokens.len(), is_suspended })
         })
     }
 }

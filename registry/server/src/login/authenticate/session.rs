@@ -66,7 +66,7 @@ impl Authenticator {
             caller: Caller {
                 subject: Some(identity.subject),
                 name: identity.name,
-                groups: identity.groups,
+                groups: identity.groups.into(),
                 session: Some(secret.id.clone()),
                 ..Caller::anonymous(everyone, Some(from), index.time())
             },

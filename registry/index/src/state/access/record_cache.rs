@@ -1,0 +1,77 @@
+//! [`RecordCache`]: the decoded form of large records that each request of their owner reads, such as an account in a
+//! thousand groups. An entry is used only if the record still has the same bytes, so it is never outdated.
+
+use std::sync::Arc;
+
+use moka::sync::Cache;
+use serde::de::DeserializeOwned;
+
+use super::super::records::{Records, RecordsError, Table, decode};
+
+/// Smaller records are decoded in a few microseconds.
+const MIN_CACHED_RECORD_BYTES: usize = 1 << 10;
+/// The size of the encoded records. Decoded, they take about five times as much.
+const MAX_CACHED_RECORD_BYTES: u64 = 8 << 20;
+
+/// The bytes of a record, and what they mean.
+type Decoded<T> = (Arc<[u8]>, Arc<T>);
+
+pub struct RecordCache<T> {
+    table: Table,
+    records: Cache<String, Decoded<T>>,
+}
+
+impl<T: DeserializeOwned + Send + Sync + 'static> RecordCache<T> {
+    pub fn new(table: Table) -> Self {
+        let weigh = |_: &String, (bytes, _): &Decoded<T>| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+        Self { table, records: Cache::builder().max_capacity(MAX_CACHED_RECORD_BYTES).weigher(weigh).build() }
+    }
+
+    pub fn load(&self, records: &dyn Records, key: &str) -> Result<Option<Arc<T>>, RecordsError> {
+        let Some(bytes) = records.get(self.table, key.as_bytes())? else { return Ok(None) };
+        if bytes.len() < MIN_CACHED_RECORD_BYTES {
+            return Ok(Some(Arc::new(decode(self.table, &bytes)?)));
+        }
+        if let Some((_, record)) = self.records.get(key).filter(|(cached, _)| **cached == *bytes) {
+            return Ok(Some(record));
+        }
+        let record = Arc::new(decode(self.table, &bytes)?);
+        // A copy, because `bytes` may keep a whole block of the database in memory.
+        self.records.insert(key.to_owned(), (Arc::from(&*bytes), Arc::clone(&record)));
+        Ok(Some(record))
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::super::super::records::{Visit, encode};
+    use super::*;
+
+    /// Has the same value under every key.
+    struct OneRecord(Option<Bytes>);
+
+    impl Records for OneRecord {
+        fn get(&self, _: Table, _: &[u8]) -> Result<Option<Bytes>, RecordsError> {
+            Ok(self.0.clone())
+        }
+
+        fn scan(&self, _: Table, _: &[u8], _: &[u8], _: bool, _: &mut Visit<'_>) -> Result<(), RecordsError> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_large_record_is_decoded_once_and_again_after_each_change() {
+        let cache = RecordCache::<String>::new(Table::Accounts);
+        let load = |text: Option<&String>| cache.load(&OneRecord(text.map(encode)), "bob").unwrap();
+        let [old, new] = ["a", "b"].map(|letter| letter.repeat(MIN_CACHED_RECORD_BYTES));
+        let first = load(Some(&old)).unwrap();
+        assert!(Arc::ptr_eq(&first, &load(Some(&old)).unwrap()));
+        assert_eq!(*load(Some(&new)).unwrap(), new);
+        assert_eq!(*load(Some(&old)).unwrap(), old, "an older view of the state");
+        assert_eq!(load(None), None);
+    }
+}
