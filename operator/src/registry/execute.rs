@@ -100,7 +100,7 @@ impl Executor<'_> {
                 }
                 self.change(&MembershipChange::Remove { id: *id }).await
             }
-            Step::Transfer { ordinal } => {
+            Step::TransferLeadership { ordinal } => {
                 let leader = self.view.leader().ok_or(StepError::NoLeader)?;
                 // Choose a healthy member that stays. The guards have checked that there is one.
                 let successor =

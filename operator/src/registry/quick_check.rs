@@ -33,7 +33,8 @@ pub struct LastReconciliation {
     pub secrets: Vec<String>,
     /// The [`fingerprint`] of the observed state.
     pub observed: String,
-    pub is_stuck: bool,
+    /// The Registry is not ready, and its reconciliations are retried with a backoff.
+    pub is_backing_off: bool,
     /// The resource version after the operator wrote the status. The watch also reports this change.
     pub written_version: Option<String>,
 }
@@ -51,13 +52,13 @@ impl LastReconciliation {
     fn next(&self, spec: &str, version: Option<&str>, now: Instant) -> Next {
         let until_due = self.next_due.saturating_duration_since(now);
         let is_own_change = version.is_some() && version == self.written_version.as_deref();
-        if until_due.is_zero() || self.spec != spec || !(self.is_stuck || is_own_change) {
+        if until_due.is_zero() || self.spec != spec || !(self.is_backing_off || is_own_change) {
             return Next::Reconcile;
         }
         let until_check = MIN_CHECK_INTERVAL.saturating_sub(now.saturating_duration_since(self.checked));
         if until_due <= DUE_SOON {
             Next::Wait(until_due)
-        } else if self.is_stuck && !until_check.is_zero() {
+        } else if self.is_backing_off && !until_check.is_zero() {
             Next::Wait(until_check.min(until_due))
         } else {
             Next::Check
@@ -103,7 +104,7 @@ impl Reconciler {
             return None;
         }
         let left = last.next_due.saturating_duration_since(now());
-        let wait = if last.is_stuck { left.min(MAX_CHECK_INTERVAL) } else { left };
+        let wait = if last.is_backing_off { left.min(MAX_CHECK_INTERVAL) } else { left };
         let checked = LastReconciliation { checked: now(), written_version: None, ..last };
         self.history.note_reconciliation(&uid, checked, began);
         Some(wait)
@@ -118,16 +119,16 @@ mod tests {
     fn a_stuck_registry_is_fully_reconciled_when_due_or_after_a_spec_change() {
         let now = now();
         let seconds = Duration::from_secs;
-        let last = |is_stuck| LastReconciliation {
+        let last = |is_backing_off| LastReconciliation {
             next_due: now + seconds(100),
             checked: now,
             spec: "1".into(),
             secrets: Vec::new(),
             observed: String::new(),
-            is_stuck,
+            is_backing_off,
             written_version: Some("7".into()),
         };
-        for (what, is_stuck, spec, version, at, next) in [
+        for (what, is_backing_off, spec, version, at, next) in [
             ("a pod crashed", true, "1", "8", 5, Next::Wait(seconds(10))),
             ("and again, later", true, "1", "8", 20, Next::Check),
             ("it is due", true, "1", "8", 100, Next::Reconcile),
@@ -136,7 +137,7 @@ mod tests {
             ("the operator itself has written the status", false, "1", "7", 5, Next::Check),
             ("an object of a working registry has changed", false, "1", "8", 5, Next::Reconcile),
         ] {
-            assert_eq!(last(is_stuck).next(spec, Some(version), now + seconds(at)), next, "{what}");
+            assert_eq!(last(is_backing_off).next(spec, Some(version), now + seconds(at)), next, "{what}");
         }
     }
 }

@@ -162,7 +162,7 @@ fn pod_name(view: &IndexState, ordinal: u32) -> String {
 }
 
 fn version(view: &IndexState) -> Option<String> {
-    in_use(view.pods.iter().filter_map(|pod| Some(pod.status()?.version.clone())))
+    in_use(view.pods.iter().filter_map(|pod| Some(pod.node_status()?.version.clone())))
 }
 
 fn in_use(versions: impl Iterator<Item = String>) -> Option<String> {

@@ -76,7 +76,7 @@ pub enum IndexError {
     Full { command: &'static str },
     /// The node that was asked has an older version. Such a node takes part at the first feature level only.
     #[error("the index node does not know the query {query}: it has an older version")]
-    Older { query: &'static str },
+    Unsupported { query: &'static str },
     /// The state cannot be read: the node needs repair.
     #[error("the index could not read its state")]
     State(#[source] RecordsError),
@@ -101,7 +101,7 @@ impl IndexError {
             // taken effect.
             Self::Refused { refusal: Refusal::RequestTooOld | Refusal::LevelNotInForce { .. }, .. }
             | Self::Unavailable { .. }
-            | Self::Older { .. }
+            | Self::Unsupported { .. }
             | Self::State(_) => false,
             Self::Refused { .. } | Self::Full { .. } => true,
         }

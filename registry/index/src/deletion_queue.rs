@@ -1,7 +1,7 @@
 //! Gives pushes priority over a mass deletion. All commands are applied one after the other, so a push waits for every deletion that is in
-//! flight. While clients of this process push, it therefore submits one deletion at a time. Otherwise deletions do not wait.
+//! flight. So while its clients push, a process submits one deletion at a time. Otherwise deletions do not wait.
 //!
-//! The queue is in front of the batches of [`super::remote`], because a batch is answered only when all of its commands are.
+//! Deletions wait here before [`super::remote`] batches them, because a batch is answered only after its slowest command.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -39,24 +39,25 @@ impl CommandKind {
 
 #[derive(Debug)]
 pub struct DeletionQueue {
-    turns: Semaphore,
+    permits: Semaphore,
     last_push: Mutex<Option<Instant>>,
 }
 
 impl Default for DeletionQueue {
     fn default() -> Self {
-        Self { turns: Semaphore::new(1), last_push: Mutex::default() }
+        Self { permits: Semaphore::new(1), last_push: Mutex::default() }
     }
 }
 
 impl DeletionQueue {
-    /// Waits until a command may be submitted. The permit must be held until the command is applied.
+    /// Waits until a command may be submitted. The permit must be held until the command is applied. There is none if the command is
+    /// not throttled or has waited too long.
     pub async fn wait(&self, kind: CommandKind) -> Option<SemaphorePermit<'_>> {
         let last_push = || self.last_push.lock().unwrap_or_else(PoisonError::into_inner);
         match kind {
             CommandKind::Push => *last_push() = Some(Instant::now()),
             CommandKind::Deletion if last_push().is_some_and(|at| at.elapsed() < PUSH_PRIORITY_WINDOW) => {
-                return tokio::time::timeout(MAX_DELETION_WAIT, self.turns.acquire()).await.ok()?.ok();
+                return tokio::time::timeout(MAX_DELETION_WAIT, self.permits.acquire()).await.ok()?.ok();
             }
             CommandKind::Deletion | CommandKind::Other => {}
         }

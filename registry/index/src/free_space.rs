@@ -21,6 +21,7 @@ const RESERVE_DIVISOR: u64 = 4;
 #[derive(Debug)]
 pub struct FreeSpace {
     directory: PathBuf,
+    /// `server.min_free_bytes`
     floor: u64,
     /// When the free space was measured last, and how many bytes it was.
     measured: Mutex<Option<(Instant, u64)>>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// A command of this estimated size takes milliseconds. A manifest has it from about 300 layers on.
+/// Commands of this estimated size or more take milliseconds to apply. A manifest reaches it at about 300 layers.
 pub const LARGE_COMMAND_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]

@@ -32,7 +32,7 @@ const NO_LEADER_RETRY_DELAY: Duration = Duration::from_millis(25);
 pub const INDEX_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The reason that replaces "full" when an earlier attempt of the command may be in the log. A caller that is told
 /// "full" relies on the command having had no effect, and may delete the objects that it names.
-pub const FULL_BUT_UNCERTAIN: &str = "it has no space left, and an earlier attempt may have taken effect";
+pub const DISK_FULL_OUTCOME_UNKNOWN: &str = "it has no space left, and an earlier attempt may have taken effect";
 /// After this long without contact to a leader the quorum counts as lost, and calls fail at once.
 const QUORUM_LOST_AFTER: Duration = Duration::from_secs(3);
 const MEMBER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -207,7 +207,7 @@ impl LocalIndex {
         };
         let (permits, large) = match tokio::time::timeout(INDEX_CALL_TIMEOUT, permits).await {
             Ok((Ok(one), Ok(bytes), large)) => ((one, bytes), large),
-            Ok(_) => return Err(unavailable("it is closing")),
+            Ok(_) => return Err(unavailable("the process is shutting down")),
             Err(_) => return Err(unavailable("too many commands are in flight")),
         };
         let timer = inner.metrics.command_seconds.with_label_values(&[name]).start_timer();
@@ -248,7 +248,9 @@ impl LocalIndex {
                     Ok(Err(NodeError::NoLeader(_))) if !self.has_lost_quorum() => {}
                     Ok(Err(NodeError::Discarded(_))) if !self.has_lost_quorum() => may_have_happened = true,
                     Ok(Err(error)) => return Err(unavailable(&error)),
-                    Err(IndexError::Full { .. }) if may_have_happened => return Err(unavailable(FULL_BUT_UNCERTAIN)),
+                    Err(IndexError::Full { .. }) if may_have_happened => {
+                        return Err(unavailable(DISK_FULL_OUTCOME_UNKNOWN));
+                    }
                     Err(error) => return Err(error),
                 }
                 tokio::time::sleep(NO_LEADER_RETRY_DELAY).await;
@@ -317,12 +319,12 @@ impl LocalIndex {
         }
         let (done, wait) = oneshot::channel();
         if self.inner.barrier.send(done).is_err() {
-            return Err(unavailable("it is closing"));
+            return Err(unavailable("the process is shutting down"));
         }
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, wait).await {
             Ok(Ok(Ok(()))) => Ok(()),
             Ok(Ok(Err(reason))) => Err(unavailable(&reason)),
-            Ok(Err(_)) => Err(unavailable("it is closing")),
+            Ok(Err(_)) => Err(unavailable("the process is shutting down")),
             Err(_) => Err(unavailable("no quorum answered in time")),
         }
     }

@@ -1,6 +1,6 @@
 //! The client of a remote index. It sends commands to the leader and queries to any node, both in batches. A call
-//! without an answer is sent to the next node again, with the same request id. Large commands and scans are sent alone,
-//! since a batch is answered only when its slowest call is done.
+//! without an answer is sent to the next node again, with the same request id. Large commands and scans (queries
+//! of a range of keys) are sent alone, since a batch is answered only when its slowest call is done.
 
 #[cfg(test)]
 mod large_call_tests;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::clock::IndexClock;
 use super::large_commands::LARGE_COMMAND_BYTES;
-use super::local::{FULL_BUT_UNCERTAIN, INDEX_CALL_TIMEOUT};
+use super::local::{DISK_FULL_OUTCOME_UNKNOWN, INDEX_CALL_TIMEOUT};
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
 use super::state::query::Query;
@@ -55,13 +55,15 @@ const NODE_RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The index nodes, and how to call them.
 #[derive(Clone, Debug)]
 pub struct RemoteOptions {
+    /// `cluster.index`
     pub index: Vec<String>,
+    /// `cluster.addresses`: for names that DNS does not resolve.
     pub addresses: BTreeMap<String, SocketAddr>,
     pub dialer: Arc<dyn Dialer>,
     /// The maximum size of the manifest cache, in bytes.
     pub manifest_cache_bytes: u64,
     /// The node to start with, so that processes do not all start with the same one.
-    pub first: usize,
+    pub first_node: usize,
 }
 
 /// The client of a remote index. Cheap to clone.
@@ -90,7 +92,7 @@ struct Inner {
 struct PendingCall<Q, A> {
     payload: Q,
     bytes: usize,
-    until: Instant,
+    deadline: Instant,
     /// Whether an attempt without an answer may have taken effect.
     may_have_happened: bool,
     done: oneshot::Sender<Result<A, CallFailure>>,
@@ -98,7 +100,7 @@ struct PendingCall<Q, A> {
 
 impl<Q, A> PendingCall<Q, A> {
     fn new(payload: Q, bytes: usize, done: oneshot::Sender<Result<A, CallFailure>>) -> Self {
-        Self { payload, bytes, until: Instant::now() + INDEX_CALL_TIMEOUT, may_have_happened: false, done }
+        Self { payload, bytes, deadline: Instant::now() + INDEX_CALL_TIMEOUT, may_have_happened: false, done }
     }
 }
 
@@ -107,8 +109,8 @@ impl<Q, A> PendingCall<Q, A> {
 enum CallFailure {
     Unavailable(String),
     Full,
-    /// The node does not know the query, because it has an older version.
-    Older,
+    /// The node does not know the call, because it has an older version.
+    Unsupported,
 }
 
 impl RemoteIndex {
@@ -123,7 +125,7 @@ impl RemoteIndex {
         let inner = Arc::new(Inner { cluster: cluster.clone(), replaced, nodes, clock, metrics, manifest_cache });
         let (commands, waiting_commands) = mpsc::channel(MAX_QUEUED_CALLS);
         let (queries, waiting_queries) = mpsc::channel(MAX_QUEUED_CALLS);
-        tokio::spawn(follow_names(Arc::downgrade(&inner)));
+        tokio::spawn(refresh_nodes(Arc::downgrade(&inner)));
         tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, |inner, batch| {
             send_commands(inner, batch, COMMAND_ATTEMPT_TIMEOUT)
         }));
@@ -172,7 +174,7 @@ impl RemoteIndex {
                 timer.stop_and_discard();
                 Err(match failure {
                     CallFailure::Full => IndexError::Full { command: name },
-                    CallFailure::Older => IndexError::Older { query: name },
+                    CallFailure::Unsupported => IndexError::Unsupported { query: name },
                     CallFailure::Unavailable(reason) => unavailable(reason),
                 })
             }
@@ -180,12 +182,12 @@ impl RemoteIndex {
     }
 
     /// Sends a large command after the previous one is answered. The leader applies them one at a time anyway, and
-    /// while a command waits here, it is dropped with its caller.
+    /// while a command waits here, it is cancelled if its caller goes away.
     async fn send_large(&self, command: SubmittedCommand, bytes: usize) -> Result<Reply, CallFailure> {
         let (done, wait) = oneshot::channel();
         let call = PendingCall::new(command, bytes, done);
         let permit = Arc::clone(&self.large_permit).acquire_owned();
-        let Ok(Ok(permit)) = tokio::time::timeout_at(call.until, permit).await else {
+        let Ok(Ok(permit)) = tokio::time::timeout_at(call.deadline, permit).await else {
             return Err(CallFailure::Unavailable("too many large commands wait for the index".into()));
         };
         let sending = send_commands(Arc::clone(&self.inner), vec![call], LARGE_CALL_ATTEMPT_TIMEOUT);
@@ -193,9 +195,10 @@ impl RemoteIndex {
             sending.await;
             drop(permit);
         });
-        wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("it is closing".into())))
+        wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("the process is shutting down".into())))
     }
 
+    /// Answers a query. The flag is true if the answer may be stale.
     pub async fn query<Q: Query>(&self, mut query: Q) -> Result<(Q::Answer, bool), IndexError> {
         self.inner.metrics.reads.inc();
         let omitted = query.omit_cached(&self.inner.manifest_cache);
@@ -204,13 +207,13 @@ impl RemoteIndex {
             let (done, wait) = oneshot::channel();
             let waiting = PendingCall::new(encoded, 0, done);
             send_scan(&self.inner, waiting).await;
-            wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("it is closing".into())))
+            wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("the process is shutting down".into())))
         } else {
             enqueue(&self.queries, encoded, 0).await
         };
         let answered = answered.map_err(|failure| match failure {
             CallFailure::Full => unavailable("the index is full"),
-            CallFailure::Older => IndexError::Older { query: Q::NAME },
+            CallFailure::Unsupported => IndexError::Unsupported { query: Q::NAME },
             CallFailure::Unavailable(reason) => unavailable(reason),
         })?;
         let mut answer: Q::Answer = decode(&answered.answer).map_err(unavailable)?;
@@ -225,7 +228,7 @@ async fn enqueue<Q, A>(queue: &mpsc::Sender<PendingCall<Q, A>>, payload: Q, byte
     let waiting = PendingCall::new(payload, bytes, done);
     let failure = |reason: &str| CallFailure::Unavailable(reason.to_owned());
     queue.try_send(waiting).map_err(|_| failure("too many calls wait for the index"))?;
-    wait.await.unwrap_or_else(|_| Err(failure("it is closing")))
+    wait.await.unwrap_or_else(|_| Err(failure("the process is shutting down")))
 }
 
 /// Groups waiting calls into batches. The first call is sent at once. Calls that arrive while the maximum number of
@@ -240,10 +243,10 @@ async fn run_batches<Q, A, F>(
     A: Send + 'static,
 {
     let permits = Arc::new(Semaphore::new(REMOTE_BATCHES_IN_FLIGHT));
-    let mut first = None;
+    let mut carried_over = None;
     loop {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let Some(next) = (match first.take() {
+        let Some(next) = (match carried_over.take() {
             Some(next) => Some(next),
             None => waiting.recv().await,
         }) else {
@@ -254,7 +257,7 @@ async fn run_batches<Q, A, F>(
         while batch.len() < REMOTE_BATCH_CALLS {
             match waiting.try_recv() {
                 Ok(next) if bytes + next.bytes > REMOTE_BATCH_BYTES => {
-                    first = Some(next);
+                    carried_over = Some(next);
                     break;
                 }
                 Ok(next) => {
@@ -288,22 +291,22 @@ async fn until_answered<Q, A, F>(
     Q: Clone,
     F: Future<Output = Result<Vec<Result<A, Fault>>, CallError>>,
 {
-    // How many nodes in a row could not help at all. Once all of them have failed, the callers get an error at once.
+    // How many nodes in a row could not help at all. After two rounds over all nodes, the callers get an error.
     let mut failed_nodes = 0;
     loop {
         let Some(peer) = inner.nodes.pick(leader_only) else {
-            finish(batch, "no index node is known");
+            fail_all(batch, "no index node is known");
             return;
         };
-        let questions = batch.iter().map(|waiting| waiting.payload.clone()).collect();
+        let payloads = batch.iter().map(|waiting| waiting.payload.clone()).collect();
         let (mut reason, mut later) = (String::new(), Vec::new());
-        match attempt(peer.clone(), questions).await {
+        match attempt(peer.clone(), payloads).await {
             Ok(answers) => {
                 for (mut waiting, answer) in batch.into_iter().zip(answers) {
                     waiting.may_have_happened |= matches!(&answer, Err(Fault::Unavailable { .. }));
                     match attempt_result(answer, inner, &peer) {
                         AttemptResult::Done(Err(CallFailure::Full)) if waiting.may_have_happened => {
-                            let failure = CallFailure::Unavailable(FULL_BUT_UNCERTAIN.to_owned());
+                            let failure = CallFailure::Unavailable(DISK_FULL_OUTCOME_UNKNOWN.to_owned());
                             let _ = waiting.done.send(Err(failure)); // the caller may be gone
                         }
                         AttemptResult::Done(result) => {
@@ -339,16 +342,16 @@ async fn until_answered<Q, A, F>(
             }
         }
         let now = Instant::now();
-        let (over, rest): (Vec<_>, Vec<_>) = batch.into_iter().partition(|waiting| waiting.until <= now);
-        finish(over, &reason);
-        if rest.is_empty() {
+        let (expired, pending): (Vec<_>, Vec<_>) = batch.into_iter().partition(|waiting| waiting.deadline <= now);
+        fail_all(expired, &reason);
+        if pending.is_empty() {
             return;
         }
         if failed_nodes >= inner.nodes.count().max(1) * 2 {
-            finish(rest, &reason);
+            fail_all(pending, &reason);
             return;
         }
-        batch = rest;
+        batch = pending;
         if failed_nodes == 0 || failed_nodes % inner.nodes.count().max(1) == 0 {
             tokio::time::sleep(REMOTE_RETRY_DELAY).await;
         }
@@ -364,31 +367,31 @@ fn attempt_result<A>(answer: Result<A, Fault>, inner: &Inner, peer: &Peer) -> At
         Err(Fault::Full) => AttemptResult::Done(Err(CallFailure::Full)),
         Err(Fault::NotLeader { leader }) => {
             inner.nodes.record_leader(leader, peer);
-            AttemptResult::Retry("no leader is known".into())
+            AttemptResult::Retry("no leader was found".into())
         }
         Err(Fault::Unavailable { reason }) => AttemptResult::Retry(reason),
         Err(fault @ (Fault::Empty | Fault::OtherCluster { .. })) => {
             inner.nodes.skip_node(peer);
             AttemptResult::Retry(fault.to_string())
         }
-        Err(Fault::NoSuchCall) => AttemptResult::Done(Err(CallFailure::Older)),
+        Err(Fault::NoSuchCall) => AttemptResult::Done(Err(CallFailure::Unsupported)),
         Err(fault) => AttemptResult::Done(Err(CallFailure::Unavailable(fault.to_string()))),
     }
 }
 
-fn finish<Q, A>(batch: Vec<PendingCall<Q, A>>, reason: &str) {
+fn fail_all<Q, A>(batch: Vec<PendingCall<Q, A>>, reason: &str) {
     for waiting in batch {
         let _ = waiting.done.send(Err(CallFailure::Unavailable(reason.to_owned()))); // the caller may be gone
     }
 }
 
-async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>, deadline: Duration) {
+async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>, attempt_timeout: Duration) {
     let attempt = |peer: Peer, commands: Vec<SubmittedCommand>| {
         let inner = &inner;
         async move {
             let message =
                 CommandBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), commands };
-            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, deadline).await?;
+            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, attempt_timeout).await?;
             inner.clock.advance_to(replies.time);
             Ok(replies.replies)
         }
@@ -400,10 +403,10 @@ async fn query_once(
     inner: &Inner,
     peer: Peer,
     queries: Vec<EncodedQuery>,
-    deadline: Duration,
+    attempt_timeout: Duration,
 ) -> Result<Vec<Result<EncodedAnswer, Fault>>, CallError> {
     let message = QueryBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), queries };
-    let replies: QueryReplies = peer.call(QUERIES_PATH, &message, deadline).await?;
+    let replies: QueryReplies = peer.call(QUERIES_PATH, &message, attempt_timeout).await?;
     inner.clock.advance_to(replies.time);
     Ok(replies.replies)
 }
@@ -420,7 +423,7 @@ async fn send_scan(inner: &Inner, waiting: PendingCall<EncodedQuery, EncodedAnsw
 
 /// Resolves the names of the index nodes periodically while the client is in use, and checks which cluster the nodes
 /// belong to.
-async fn follow_names(inner: Weak<Inner>) {
+async fn refresh_nodes(inner: Weak<Inner>) {
     let mut before = None;
     while let Some(inner) = inner.upgrade() {
         inner.nodes.resolve_names().await;

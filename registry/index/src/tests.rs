@@ -74,8 +74,13 @@ fn image(number: u32) -> (Command, Digest) {
 
 async fn tag(index: &Index, number: u32) -> Option<Digest> {
     let reference = Reference::Tag(format!("t{number}").parse().unwrap());
-    let query =
-        GetManifest { repository: "a/b".parse().unwrap(), reference, bytes: false, held: None, as_it_stands: false };
+    let query = GetManifest {
+        repository: "a/b".parse().unwrap(),
+        reference,
+        bytes: false,
+        cached_digest: None,
+        allow_stale: false,
+    };
     index.query(query).await.unwrap().into_option().map(|manifest| manifest.digest)
 }
 
@@ -238,8 +243,8 @@ async fn only_a_node_with_peers_needs_read_barriers_and_not_for_content_named_by
         repository: "a/b".parse().unwrap(),
         reference: Reference::Digest(digest),
         bytes: true,
-        held: None,
-        as_it_stands: false,
+        cached_digest: None,
+        allow_stale: false,
     };
     let absent = Digest::of(b"other");
     let before = metrics.read_rounds.get();

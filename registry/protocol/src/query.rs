@@ -48,11 +48,11 @@ pub struct GetManifest {
     /// Whether to return the bytes, too.
     pub bytes: bool,
     /// The manifest whose bytes the caller has cached, so that they are not returned.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub held: Option<Digest>,
+    #[serde(rename = "held", default, skip_serializing_if = "Option::is_none")]
+    pub cached_digest: Option<Digest>,
     /// Whether a stale answer from the local state is acceptable for a tag.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub as_it_stands: bool,
+    #[serde(rename = "as_it_stands", default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_stale: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

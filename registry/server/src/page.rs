@@ -101,7 +101,7 @@ impl OpenedPage {
 /// A request with its caller, as the handlers of the pages see it.
 #[derive(Debug)]
 struct Visit {
-    session: RequestContext,
+    context: RequestContext,
     headers: Arc<HeaderMap>,
     request: OpenedPage,
     /// What the reader administers.
@@ -110,24 +110,24 @@ struct Visit {
 
 impl Visit {
     fn api(&self) -> ApiContext<'_> {
-        ApiContext::of(&self.session)
+        ApiContext::of(&self.context)
     }
 
     /// Runs an operation of the API.
     async fn run<T: DeserializeOwned>(&self, operation: &Operation, body: &impl Serialize) -> Result<T, PageError> {
-        run_as(&self.session, operation, body).await
+        run_as(&self.context, operation, body).await
     }
 }
 
 /// Runs an operation of the API for a caller.
 async fn run_as<T: DeserializeOwned>(
-    session: &RequestContext,
+    context: &RequestContext,
     operation: &Operation,
     body: &impl Serialize,
 ) -> Result<T, PageError> {
     let failed = |error: serde_json::Error| PageError::from(internal_error().cause(error));
     let body = serde_json::to_vec(body).map_err(failed)?;
-    let (_, answer) = ApiContext::of(session).authorize(operation).await?.run(&body.into()).await?;
+    let (_, answer) = ApiContext::of(context).authorize(operation).await?.run(&body.into()).await?;
     serde_json::from_value(answer).map_err(failed)
 }
 
@@ -224,17 +224,17 @@ pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
 
 /// Answers a request for a page.
 pub async fn respond(
-    session: &RequestContext,
+    context: &RequestContext,
     headers: &Arc<HeaderMap>,
     request: &OpenedPage,
     body: RequestBody,
 ) -> Result<Response<Bytes>, ApiError> {
-    let manager = manager(session).await?;
+    let manager = manager(context).await?;
     let visit =
-        Arc::new(Visit { session: session.fork(), headers: Arc::clone(headers), request: request.clone(), manager });
+        Arc::new(Visit { context: context.fork(), headers: Arc::clone(headers), request: request.clone(), manager });
     let checked = if !request.method.is_safe() {
         check_same_origin(headers)
-    } else if !request.is_for_all() && session.lacks_loopback_default() {
+    } else if !request.is_for_all() && context.lacks_loopback_default() {
         Err(ApiError::unknown_host())
     } else {
         Ok(())
@@ -274,13 +274,13 @@ pub async fn respond(
 }
 
 /// What the user administers. Skips the query for anonymous users.
-async fn manager(session: &RequestContext) -> Result<Manager, ApiError> {
-    if session.caller.subject.is_none() {
+async fn manager(context: &RequestContext) -> Result<Manager, ApiError> {
+    if context.caller.subject.is_none() {
         return Ok(Manager::default());
     }
-    match session.query_authorized(GetManager { caller: session.caller.clone() }).await {
+    match context.query_authorized(GetManager { caller: context.caller.clone() }).await {
         // An index node of an older version does not know. Or the session has just ended, as the page will say.
-        Err(IndexError::Older { .. } | IndexError::Refused { refusal: Refusal::Forbidden { .. }, .. }) => {
+        Err(IndexError::Unsupported { .. } | IndexError::Refused { refusal: Refusal::Forbidden { .. }, .. }) => {
             Ok(Manager::default())
         }
         manager => Ok(manager?),

@@ -74,7 +74,7 @@ impl RequestContext {
         let authorized_query =
             AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query: query.clone() };
         match self.app.index.query(authorized_query).await {
-            Err(IndexError::Older { .. }) => {
+            Err(IndexError::Unsupported { .. }) => {
                 self.authorize_without_index(query.required_permission().0)?;
                 self.app.index.query(query).await
             }
@@ -84,11 +84,14 @@ impl RequestContext {
 
     /// Like [`Self::query`]. Without a quorum, content that was found by its digest is returned as well, marked as
     /// stale.
-    pub async fn query_any<Q: RepositoryQuery + Clone>(&self, query: Q) -> Result<QueryAnswer<Q::Answer>, IndexError> {
+    pub async fn query_allow_stale<Q: RepositoryQuery + Clone>(
+        &self,
+        query: Q,
+    ) -> Result<QueryAnswer<Q::Answer>, IndexError> {
         let authorized_query =
             AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query: query.clone() };
         match self.app.index.query_allow_stale(authorized_query).await {
-            Err(IndexError::Older { .. }) => {
+            Err(IndexError::Unsupported { .. }) => {
                 self.authorize_without_index(query.required_permission().0)?;
                 self.app.index.query_allow_stale(query).await
             }
@@ -108,7 +111,7 @@ impl RequestContext {
             let rest = limit - page.items.len();
             let query = VisibleRepositories { caller, last: after, limit: rest, in_steps: true };
             let step = match self.query_authorized(query).await {
-                Err(IndexError::Older { .. }) => {
+                Err(IndexError::Unsupported { .. }) => {
                     self.authorize_without_index(Verb::Pull)?;
                     return self.app.index.query(ListRepositories { last, limit }).await;
                 }
@@ -126,7 +129,7 @@ impl RequestContext {
     /// Repositories that contain a blob and that the caller can pull.
     pub async fn sources(&self, digest: Digest, limit: usize) -> Result<Vec<RepositoryName>, IndexError> {
         match self.query_authorized(ReadableSources { caller: self.caller.clone(), digest, limit }).await {
-            Err(IndexError::Older { .. }) => {
+            Err(IndexError::Unsupported { .. }) => {
                 self.authorize_without_index(Verb::Pull)?;
                 self.app.index.query(BlobRepositories { digest, limit }).await
             }
@@ -150,10 +153,10 @@ impl RequestContext {
     pub async fn authorize(&self, asks: RequestedPermission, is_strict: bool) -> Result<Authorized, IndexError> {
         let query = Authorize { caller: self.caller.clone(), asks: asks.clone(), is_strict };
         let authorized = match (self.query_authorized(query).await, asks) {
-            (Err(IndexError::Older { .. }), RequestedPermission::Nothing) => {
+            (Err(IndexError::Unsupported { .. }), RequestedPermission::Nothing) => {
                 Authorized { level: feature_level::FIRST_LEVEL }
             }
-            (Err(IndexError::Older { .. }), RequestedPermission::On(verb, _)) => {
+            (Err(IndexError::Unsupported { .. }), RequestedPermission::On(verb, _)) => {
                 self.authorize_without_index(verb)?;
                 Authorized { level: feature_level::FIRST_LEVEL }
             }
@@ -168,7 +171,7 @@ impl RequestContext {
         let query =
             Authorize { caller: self.caller.clone(), asks: RequestedPermission::Nothing, is_strict: self.is_strict };
         match self.app.index.query_allow_stale(query).await {
-            Err(IndexError::Older { .. }) => Ok(()),
+            Err(IndexError::Unsupported { .. }) => Ok(()),
             answer => answer?.answer.map(drop).map_err(denied),
         }
     }

@@ -15,7 +15,7 @@ pub(super) fn next(view: &IndexState) -> Next {
     // One node that reports members under this cluster ID is enough: the operator may have missed the reply to the
     // bootstrap. The cluster keeps the members that it was bootstrapped with, even if the spec has changed since.
     let is_bootstrapped = |pod: &Pod| {
-        pod.status().is_some_and(|status| status.cluster.as_ref() == Some(cluster) && knows_members(status))
+        pod.node_status().is_some_and(|status| status.cluster.as_ref() == Some(cluster) && knows_members(status))
     };
     if let Some(pod) = view.pods.iter().find(|pod| is_bootstrapped(pod)) {
         return match view.leader() {
@@ -64,7 +64,7 @@ fn choose_cluster(view: &IndexState) -> Next {
     let mut unknown = Vec::new();
     for ordinal in 0..first_pods(view) {
         let pod = view.pod(ordinal);
-        let Some((pod, status)) = pod.and_then(|pod| Some((pod, pod.status()?))) else {
+        let Some((pod, status)) = pod.and_then(|pod| Some((pod, pod.node_status()?))) else {
             let is_lost = pod.is_some_and(|pod| pod.lost().is_some());
             let has_left = view.claim(ordinal).is_some_and(|claim| claim.departed_member.is_some());
             unknown.push((ordinal, is_lost || has_left));

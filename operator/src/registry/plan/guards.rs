@@ -110,7 +110,7 @@ pub fn no_member_joining(view: &IndexState, except: Option<u32>) -> GuardResult 
 pub fn one_pod_at_a_time(view: &IndexState, ordinal: u32) -> GuardResult {
     for pod in view.pods.iter().filter(|pod| pod.ordinal != ordinal) {
         let is_new = pod.template.as_ref() == Some(&view.template);
-        if pod.terminating || pod.status().is_none() || (is_new && !pod.ready) {
+        if pod.terminating || pod.node_status().is_none() || (is_new && !pod.ready) {
             return refuse_for_now("one_pod_at_a_time", format!("the pod of index node {} is not ready", pod.ordinal));
         }
     }
@@ -126,7 +126,7 @@ pub fn one_pod_at_a_time(view: &IndexState, ordinal: u32) -> GuardResult {
 pub fn new_pods_answer(view: &IndexState) -> GuardResult {
     // A pod whose Kubernetes node is lost says nothing about the template.
     let is_new = |pod: &&Pod| pod.template.as_ref() == Some(&view.template) && pod.lost().is_none();
-    match view.pods.iter().filter(is_new).find(|pod| !pod.ready && pod.status().is_none()) {
+    match view.pods.iter().filter(is_new).find(|pod| !pod.ready && pod.node_status().is_none()) {
         None => Ok(()),
         Some(pod) => refuse_for_now(
             "new_pods_answer",
@@ -161,7 +161,7 @@ pub fn backup_is_not_skipped(view: &IndexState) -> GuardResult {
 
 /// The volume of a pod does not belong to another cluster.
 pub fn volumes_are_ours(cluster: Option<&String>, pod: &Pod) -> GuardResult {
-    let other = pod.status().and_then(|status| status.cluster.as_ref()).filter(|other| cluster != Some(*other));
+    let other = pod.node_status().and_then(|status| status.cluster.as_ref()).filter(|other| cluster != Some(*other));
     match other {
         None => Ok(()),
         Some(other) => refuse_permanently(
@@ -176,7 +176,7 @@ pub fn volumes_are_ours(cluster: Option<&String>, pod: &Pod) -> GuardResult {
 
 /// The volume of a pod does not belong to the cluster as it was before a restore.
 pub fn volumes_are_of_this_epoch(view: &IndexState, pod: &Pod) -> GuardResult {
-    match pod.status().filter(|status| view.is_of_earlier_epoch(status)) {
+    match pod.node_status().filter(|status| view.is_of_earlier_epoch(status)) {
         None => Ok(()),
         Some(_) => refuse_permanently(
             "volumes_are_of_this_epoch",
@@ -210,7 +210,7 @@ pub fn class_allows_expansion(claim: &Claim) -> GuardResult {
 
 /// No existing volume is larger than the desired size.
 pub fn volumes_never_shrink(view: &IndexState) -> GuardResult {
-    if view.size >= view.set_size {
+    if view.size >= view.statefulset_size {
         return Ok(());
     }
     match view.claims.iter().filter(|claim| !claim.terminating).find(|claim| claim.requested > view.size) {
@@ -228,9 +228,9 @@ pub fn volumes_never_shrink(view: &IndexState) -> GuardResult {
 
 /// The existing volumes have the desired storage class.
 pub fn volumes_keep_their_class(view: &IndexState) -> GuardResult {
-    let is_other = |claim: &&Claim| !claim.terminating && !claim.is_unprovisioned && claim.class.is_some();
+    let has_class = |claim: &&Claim| !claim.terminating && !claim.is_unprovisioned && claim.class.is_some();
     let wanted = view.class.as_deref();
-    match view.claims.iter().filter(is_other).find(|claim| wanted.is_some() && claim.class.as_deref() != wanted) {
+    match view.claims.iter().filter(has_class).find(|claim| wanted.is_some() && claim.class.as_deref() != wanted) {
         None => Ok(()),
         Some(claim) => refuse_permanently(
             "volumes_keep_their_class",
@@ -246,8 +246,10 @@ pub fn volumes_keep_their_class(view: &IndexState) -> GuardResult {
 
 /// All members support the feature level.
 pub fn all_know_the_level(view: &IndexState, level: u32) -> GuardResult {
-    let outdated =
-        view.pods.iter().find_map(|pod| pod.status().filter(|status| status.level < level).map(|status| (pod, status)));
+    let outdated = view
+        .pods
+        .iter()
+        .find_map(|pod| pod.node_status().filter(|status| status.level < level).map(|status| (pod, status)));
     match outdated {
         None => Ok(()),
         Some((pod, status)) => refuse_for_now(

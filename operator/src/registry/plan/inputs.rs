@@ -79,7 +79,7 @@ pub fn view(
         pods,
         skips_backup: is_from_backup && has_earlier_volumes,
         restores: is_from_backup && !has_earlier_volumes,
-        is_stuck: is_stuck(registry, now),
+        is_leaderless: is_leaderless(registry, now),
         enables_levels: spec.index.feature_level == FeatureLevel::Automatic,
         addresses: names.all_nodes(),
         ..volumes(registry, observed)
@@ -94,7 +94,7 @@ pub fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
         replicas: set.as_ref().and_then(|set| set.pointer("/spec/replicas")?.as_u64()).unwrap_or_default() as u32,
         claims: claims(&Names::of(registry).stateful_set(registry), observed),
         size: bytes(&registry.spec.volume().size).unwrap_or_default(),
-        set_size: volume.as_ref().and_then(|volume| bytes(&volume.size)).unwrap_or_default(),
+        statefulset_size: volume.as_ref().and_then(|volume| bytes(&volume.size)).unwrap_or_default(),
         class: registry.spec.volume().storage_class_name.clone(),
         set_class: volume.and_then(|volume| volume.storage_class_name),
         pods: if registry.spec.is_single() { single_pod(registry, observed) } else { Vec::new() },
@@ -147,7 +147,7 @@ fn claims(workload: &str, observed: &Observed) -> Vec<Claim> {
 }
 
 /// Whether the index has had no leader for longer than an election takes, according to the last status.
-fn is_stuck(registry: &Registry, now: Timestamp) -> bool {
+fn is_leaderless(registry: &Registry, now: Timestamp) -> bool {
     let quorum = registry.condition("QuorumAvailable").filter(|quorum| quorum.status != "True");
     quorum.is_some_and(|quorum| now.duration_since(quorum.last_transition_time.0) > MAX_ELECTION_TIME)
 }

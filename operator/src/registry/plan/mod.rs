@@ -38,7 +38,7 @@ pub enum Step {
     /// Remove a member permanently.
     Remove { id: u64, name: String },
     /// Transfer the leadership away from a node that will stop.
-    Transfer { ordinal: u32 },
+    TransferLeadership { ordinal: u32 },
     /// Evict a pod, so that Kubernetes creates it again.
     Restart { ordinal: u32, uid: String, reason: String },
     /// Delete the claim of a volume whose Kubernetes node is gone or whose member has left the cluster.
@@ -70,7 +70,7 @@ impl Step {
             Self::Promote { replace: None, .. } => "NodePromoted",
             Self::Promote { .. } => "NodeReplaced",
             Self::Remove { .. } => "NodeRemoved",
-            Self::Transfer { .. } => "LeadTransferred",
+            Self::TransferLeadership { .. } => "LeadTransferred",
             Self::Restart { .. } => "PodRestarted",
             Self::DeleteClaim { .. } => "VolumeDeleted",
             Self::Expand { .. } => "VolumeExpanded",
@@ -110,7 +110,7 @@ impl std::fmt::Display for Step {
                 write!(f, "index node {ordinal} has caught up and replaces member {old}, whose volume is lost")
             }
             Self::Remove { id, name } => write!(f, "removing member {id} ({name}) from the index"),
-            Self::Transfer { ordinal } => {
+            Self::TransferLeadership { ordinal } => {
                 write!(f, "transferring the leadership from index node {ordinal}, which will stop")
             }
             Self::Restart { ordinal, reason, .. } => write!(f, "restarting the pod of index node {ordinal}: {reason}"),

@@ -37,7 +37,7 @@ pub(super) fn next(view: &IndexState) -> Next {
     // A node that is already a member just does not know it yet.
     let is_empty = |pod: &&Pod| pod.is_empty() && !pod.terminating && view.member_in(pod).is_none();
     // A volume from before a restore prevents the current member from starting.
-    let is_of_earlier_epoch = |pod: &&Pod| pod.status().is_some_and(|status| view.is_of_earlier_epoch(status));
+    let is_of_earlier_epoch = |pod: &&Pod| pod.node_status().is_some_and(|status| view.is_of_earlier_epoch(status));
     for pod in wanted_pods().filter(|pod| is_empty(pod) || is_of_earlier_epoch(pod)) {
         let Some(old) = view.member_of(pod.ordinal) else { continue };
         let action = format!("replace member {1} with index node {0}", pod.ordinal, old.id);
@@ -65,10 +65,11 @@ pub(super) fn promote(view: &IndexState) -> Next {
         if let Err(refusal) = has_leader(view) {
             return Next::Refused { action, refusal };
         }
-        let is_running = view.pod(ordinal).and_then(|pod| pod.status()).is_some_and(|status| status.id == learner.id);
+        let is_running =
+            view.pod(ordinal).and_then(|pod| pod.node_status()).is_some_and(|status| status.id == learner.id);
         if !is_running {
             // Its volume was lost while it joined: remove it, and let its successor join.
-            if view.pod(ordinal).is_some_and(|pod| pod.status().is_some()) {
+            if view.pod(ordinal).is_some_and(|pod| pod.node_status().is_some()) {
                 return Next::Step(Step::Remove { id: learner.id, name: learner.name.clone() });
             }
             return Next::Waiting(format!("index node {ordinal} is joining, but does not answer"));

@@ -10,10 +10,9 @@ fn is_outdated(view: &IndexState, pod: &Pod) -> bool {
     pod.template.as_ref() != Some(&view.template)
 }
 
-/// Restarts an outdated pod that does not run. The same applies to nodes that answer but have been without a leader for
-/// long.
+/// Restarts an outdated, unready pod whose node does not answer, or whose cluster has long had no leader.
 pub(super) fn restart_broken(view: &IndexState) -> Next {
-    let is_down = |pod: &Pod| !pod.ready && (pod.status().is_none() || view.is_stuck);
+    let is_down = |pod: &Pod| !pod.ready && (pod.node_status().is_none() || view.is_leaderless);
     let is_broken = |pod: &&Pod| is_outdated(view, pod) && !pod.terminating && is_down(pod);
     let Some(pod) = view.pods.iter().find(is_broken) else { return Next::Done };
     if view.is_bootstrapped
@@ -49,7 +48,7 @@ pub(super) fn restart_outdated(view: &IndexState) -> Next {
         return Next::Refused { action: format!("restart the pod of index node {}", pod.ordinal), refusal };
     }
     if leader_last(view, pod.ordinal).is_err() {
-        return Next::Step(Step::Transfer { ordinal: pod.ordinal });
+        return Next::Step(Step::TransferLeadership { ordinal: pod.ordinal });
     }
     restart(pod, "its template has changed")
 }

@@ -63,7 +63,7 @@ fn shrink(view: &IndexState) -> Next {
             Err(refusal) => {
                 refused = refused.or(Some(Next::Refused { action: format!("remove index node {ordinal}"), refusal }));
             }
-            Ok(()) if leader_last(view, ordinal).is_err() => return Next::Step(Step::Transfer { ordinal }),
+            Ok(()) if leader_last(view, ordinal).is_err() => return Next::Step(Step::TransferLeadership { ordinal }),
             Ok(()) => return Next::Step(Step::Remove { id: member.id, name: member.name.clone() }),
         }
     }

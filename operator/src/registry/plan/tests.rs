@@ -92,7 +92,7 @@ fn index(nodes: u32) -> TestIndex {
             template: "new".into(),
             replicas: nodes,
             size: 10 * GIB,
-            set_size: 10 * GIB,
+            statefulset_size: 10 * GIB,
             enables_levels: true,
             addresses: addresses(),
             ..IndexState::default()
@@ -213,7 +213,7 @@ impl TestIndex {
 
     /// The node answers again, and its pod is not ready.
     fn node_again(self, ordinal: u32) -> Self {
-        let status = self.view.pods.iter().find_map(Pod::status).unwrap().clone();
+        let status = self.view.pods.iter().find_map(Pod::node_status).unwrap().clone();
         self.pod(ordinal, |pod| {
             pod.reply = NodeReply::Status(Box::new(NodeStatus { id: id(ordinal), name: address(ordinal), ..status }));
         })
@@ -291,7 +291,7 @@ impl TestIndex {
     /// That learner has caught up and follows the leader.
     fn caught_up(mut self, ordinal: u32) -> Self {
         self.new_learners.retain(|learner| *learner != new_id(ordinal));
-        let members = self.view.pods.iter().filter_map(Pod::status).find(|status| Some(status.id) == self.leader);
+        let members = self.view.pods.iter().filter_map(Pod::node_status).find(|status| Some(status.id) == self.leader);
         let members = members.unwrap().members.clone();
         self.node(ordinal, |status| {
             status.members = members;
@@ -369,7 +369,7 @@ fn remove_id(id: u64, ordinal: u32) -> Expected {
 }
 
 fn transfer(ordinal: u32) -> Expected {
-    Expected::Step(Step::Transfer { ordinal })
+    Expected::Step(Step::TransferLeadership { ordinal })
 }
 
 /// Deletes a volume, and with `pod` also the pod that uses it.

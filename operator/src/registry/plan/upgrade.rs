@@ -8,7 +8,7 @@ pub(super) fn next(view: &IndexState) -> Next {
         return Next::Done;
     }
     let Some(leader) = view.leader() else { return Next::Done };
-    let highest = view.pods.iter().filter_map(Pod::status).map(|status| status.level).max().unwrap_or_default();
+    let highest = view.pods.iter().filter_map(Pod::node_status).map(|status| status.level).max().unwrap_or_default();
     if highest <= leader.level_in_force {
         return Next::Done;
     }

@@ -26,10 +26,10 @@ pub struct IndexState {
     /// The index is restored from a backup.
     pub restores: bool,
     /// The index has had no leader for so long that it will not recover by itself.
-    pub is_stuck: bool,
+    pub is_leaderless: bool,
     /// The desired volume size in bytes, and the one in the StatefulSet.
     pub size: u64,
-    pub set_size: u64,
+    pub statefulset_size: u64,
     /// The desired storage class, and the one in the StatefulSet. `None` means the default class of the cluster.
     pub class: Option<String>,
     pub set_class: Option<String>,
@@ -97,7 +97,7 @@ pub struct Claim {
 }
 
 impl Pod {
-    pub fn status(&self) -> Option<&NodeStatus> {
+    pub fn node_status(&self) -> Option<&NodeStatus> {
         match &self.reply {
             NodeReply::Status(status) => Some(status),
             NodeReply::Missing(_) => None,
@@ -119,7 +119,7 @@ impl Pod {
 
     /// Whether the node runs and belongs to no cluster.
     pub fn is_empty(&self) -> bool {
-        self.status().is_some_and(|status| status.members.is_empty())
+        self.node_status().is_some_and(|status| status.members.is_empty())
     }
 }
 
@@ -132,7 +132,7 @@ impl IndexState {
 
     /// Whether the volume settings of the StatefulSet differ from the desired ones.
     pub fn set_differs(&self) -> bool {
-        self.set_size != 0 && (self.set_size != self.size || self.set_class != self.class)
+        self.statefulset_size != 0 && (self.statefulset_size != self.size || self.set_class != self.class)
     }
 
     pub fn pod(&self, ordinal: u32) -> Option<&Pod> {
@@ -149,13 +149,13 @@ impl IndexState {
 
     /// The epoch of the cluster. A restore next to existing volumes starts a new epoch.
     fn epoch(&self) -> Option<u64> {
-        let statuses = self.pods.iter().filter_map(Pod::status).filter(|status| self.is_of_cluster(status));
+        let statuses = self.pods.iter().filter_map(Pod::node_status).filter(|status| self.is_of_cluster(status));
         statuses.filter_map(|status| status.epoch).max()
     }
 
     /// The leader that a majority of the voters follows, according to their own reports.
     pub fn leader(&self) -> Option<&NodeStatus> {
-        let statuses = || self.pods.iter().filter_map(Pod::status).filter(|status| self.is_current(status));
+        let statuses = || self.pods.iter().filter_map(Pod::node_status).filter(|status| self.is_current(status));
         let candidate =
             statuses().filter(|status| status.leader == Some(status.id)).max_by_key(|status| status.term)?;
         let voters: Vec<u64> = candidate.members.iter().filter(|member| member.voter).map(|member| member.id).collect();
@@ -181,7 +181,7 @@ impl IndexState {
 
     /// The members according to the leader. Without a leader, according to the node that has applied most entries.
     pub fn members(&self) -> &[Member] {
-        let statuses = self.pods.iter().filter_map(Pod::status).filter(|status| self.is_current(status));
+        let statuses = self.pods.iter().filter_map(Pod::node_status).filter(|status| self.is_current(status));
         let source = self.leader().or_else(|| statuses.max_by_key(|status| status.applied));
         source.map_or(&[], |status| &status.members)
     }
@@ -194,13 +194,13 @@ impl IndexState {
 
     /// The member whose ID the pod reports.
     pub fn member_in(&self, pod: &Pod) -> Option<&Member> {
-        let status = pod.status()?;
+        let status = pod.node_status()?;
         self.members().iter().find(|member| member.id == status.id)
     }
 
     /// Whether the node of a pod was a member and has left: the cluster rejects its ID forever.
     pub fn has_left(&self, pod: &Pod) -> bool {
-        let (Some(leader), Some(status)) = (self.leader(), pod.status()) else { return false };
+        let (Some(leader), Some(status)) = (self.leader(), pod.node_status()) else { return false };
         // A node that joined after the leader reported has more entries than the leader had then.
         let is_known = status.end <= leader.end;
         is_known && self.is_current(status) && !pod.is_empty() && self.member_in(pod).is_none()
@@ -208,7 +208,7 @@ impl IndexState {
 
     /// Whether this member may be on the volume at this ordinal: there is one, and its node does not report another ID.
     pub fn may_be_on_volume(&self, ordinal: u32, id: u64) -> bool {
-        let has_other_id = self.pod(ordinal).and_then(Pod::status).is_some_and(|status| status.id != id);
+        let has_other_id = self.pod(ordinal).and_then(Pod::node_status).is_some_and(|status| status.id != id);
         self.claim(ordinal).is_some() && !has_other_id
     }
 
@@ -217,14 +217,14 @@ impl IndexState {
     pub fn has_volume_of_former_member(&self, claim: &Claim, pod: &Pod) -> bool {
         let is_member = |id: u64| self.members().iter().any(|member| member.id == id);
         let has_left = claim.departed_member.is_some_and(|id| !is_member(id));
-        has_left && pod.status().is_none() && self.leader().is_some()
+        has_left && pod.node_status().is_none() && self.leader().is_some()
     }
 
     /// Checks that a member answers, follows the leader and has caught up.
     pub fn check_health(&self, member: &Member) -> Result<(), String> {
         let Some(leader) = self.leader() else { return Err("the index has no leader".into()) };
-        let pod = self.pods.iter().find(|pod| pod.status().is_some_and(|status| status.id == member.id));
-        let Some((pod, status)) = pod.and_then(|pod| Some((pod, pod.status()?))) else {
+        let pod = self.pods.iter().find(|pod| pod.node_status().is_some_and(|status| status.id == member.id));
+        let Some((pod, status)) = pod.and_then(|pod| Some((pod, pod.node_status()?))) else {
             return Err(format!("index node {} does not answer", host(&member.name)));
         };
         if pod.terminating {

@@ -95,7 +95,7 @@ impl Reconciler {
             spec: spec_fingerprint(registry),
             observed: fingerprint(observed, &secrets),
             secrets,
-            is_stuck: !is_ready && delay >= MIN_CHECK_INTERVAL,
+            is_backing_off: !is_ready && delay >= MIN_CHECK_INTERVAL,
             written_version,
         };
         self.history.note_reconciliation(&uid, last, now());

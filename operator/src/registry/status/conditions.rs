@@ -218,7 +218,7 @@ pub(super) fn quorum(view: &IndexState) -> ConditionDraft {
     if !view.is_bootstrapped {
         return ConditionDraft::new(kind, "False", "NotBegun", "the index is not bootstrapped yet");
     }
-    if view.pods.iter().all(|pod| pod.status().is_none()) {
+    if view.pods.iter().all(|pod| pod.node_status().is_none()) {
         let why = view.pods.iter().find_map(plan::Pod::why_no_status);
         return ConditionDraft::new(
             kind,

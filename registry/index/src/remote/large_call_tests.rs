@@ -56,7 +56,7 @@ async fn connect(directory: &tempfile::TempDir) -> (RemoteIndex, mpsc::Unbounded
         addresses: [("index-1:5001".into(), SocketAddr::from(([127, 0, 0, 1], 0)))].into(),
         dialer: Arc::new(UnixSocketDialer(path)),
         manifest_cache_bytes: 0,
-        first: 0,
+        first_node: 0,
     };
     let metrics = IndexMetrics::register(&prometheus::Registry::new()).unwrap();
     (RemoteIndex::connect(options, metrics).await.0, arrived)
@@ -87,7 +87,7 @@ async fn a_small_command_does_not_wait_for_large_ones() {
 }
 
 #[tokio::test]
-async fn a_waiting_large_command_is_dropped_with_its_caller() {
+async fn a_waiting_large_command_is_cancelled_with_its_caller() {
     let directory = tempfile::tempdir().unwrap();
     let (index, mut arrived) = connect(&directory).await;
     tokio::spawn(submit(index.clone(), 1, LARGE));

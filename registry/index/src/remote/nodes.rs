@@ -40,7 +40,7 @@ impl IndexNodes {
             peers: Mutex::default(),
             known: Mutex::new(options.index.clone()),
             leader: Mutex::default(),
-            next: AtomicUsize::new(options.first),
+            next: AtomicUsize::new(options.first_node),
         }
     }
 

@@ -22,7 +22,7 @@ async fn result_after(tries: Vec<Result<Result<u8, Fault>, CallError>>) -> Resul
         addresses: BTreeMap::new(),
         dialer: Arc::new(Nowhere),
         manifest_cache_bytes: 0,
-        first: 0,
+        first_node: 0,
     };
     let cluster = Cluster { id: "c".into(), epoch: 1, upload_key: bytes::Bytes::new(), owned: vec![], claim: None };
     let inner = Inner {
@@ -52,7 +52,7 @@ async fn full_is_reported_only_when_no_earlier_attempt_may_have_taken_effect() {
     assert_eq!(result_after(vec![full()]).await, Err(CallFailure::Full));
     assert_eq!(result_after(vec![Err(unreachable), full()]).await, Err(CallFailure::Full));
     assert_eq!(result_after(vec![Ok(Err(Fault::NotLeader { leader: None })), full()]).await, Err(CallFailure::Full));
-    let uncertain = Err(CallFailure::Unavailable(FULL_BUT_UNCERTAIN.into()));
+    let uncertain = Err(CallFailure::Unavailable(DISK_FULL_OUTCOME_UNKNOWN.into()));
     assert_eq!(result_after(vec![Err(unanswered), full()]).await, uncertain);
     let discarded = Fault::Unavailable { reason: "another node became the leader".into() };
     assert_eq!(result_after(vec![Ok(Err(discarded)), full()]).await, uncertain);

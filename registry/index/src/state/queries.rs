@@ -44,7 +44,7 @@ impl Query for GetManifest {
         let Some(record) = manifests::get(records, &self.repository, &digest)? else {
             return not_found(records, &self.repository);
         };
-        let bytes = if self.bytes && self.held != Some(digest) {
+        let bytes = if self.bytes && self.cached_digest != Some(digest) {
             records.get(Table::ManifestBytes, &keys::digest(&digest))?
         } else {
             None
@@ -68,7 +68,7 @@ impl Query for GetManifest {
     }
 
     fn accepts_stale(&self) -> bool {
-        self.as_it_stands
+        self.allow_stale
     }
 
     fn is_final(&self, answer: &Self::Answer) -> bool {
@@ -78,7 +78,7 @@ impl Query for GetManifest {
     fn omit_cached(&mut self, cache: &dyn ManifestCache) -> Option<Bytes> {
         let guess = if self.bytes { cache.last_digest(&self.repository, &self.reference) } else { None };
         let bytes = cache.get(&guess?)?;
-        self.held = guess;
+        self.cached_digest = guess;
         Some(bytes)
     }
 

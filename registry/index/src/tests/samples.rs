@@ -416,8 +416,8 @@ fn snapshots_of_all_released_versions_can_be_read_and_queried() {
             repository: "team/app".parse().unwrap(),
             reference,
             bytes: true,
-            held: None,
-            as_it_stands: false,
+            cached_digest: None,
+            allow_stale: false,
         };
         let Lookup::Here(manifest) = query.answer(&records).unwrap() else { panic!("{name}: no manifest") };
         assert_eq!(manifest.bytes.unwrap(), &b"{\"schemaVersion\":2}"[..], "{name}");

@@ -9,8 +9,8 @@ use sha2::{Digest as _, Sha256};
 
 static NO_GROUPS: BTreeSet<String> = BTreeSet::new();
 
-/// A set of group names that is copied on write and hashed only once. Each request of a caller clones and hashes the
-/// groups, and there may be a thousand. It is serialized as a plain set.
+/// A copy-on-write set of group names with a cached hash, because each request needs a clone and the hash, and there
+/// may be a thousand groups. It is serialized as a plain set.
 #[derive(Clone, Debug, Default)]
 pub struct Groups(Option<Arc<SharedGroups>>);
 

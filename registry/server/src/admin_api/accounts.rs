@@ -24,16 +24,16 @@ const FIRST_ADMINISTRATOR_TOKEN_LIFETIME_MS: u64 = 24 * 3_600_000;
 /// Returns the caller's subject, groups and account.
 #[utoipa::path(get, path = "/api/v1/self", responses((status = 200, description = "The caller's subject and groups, and its account if it has one")))]
 pub async fn who_am_i(context: ApiContext<'_>) -> ApiResult {
-    let RequestOrigin::Client(session) = context.by else {
+    let RequestOrigin::Client(request) = context.by else {
         return reply(StatusCode::OK, &json!({ "subject": "machine" }));
     };
-    let account = match &session.caller.proof {
+    let account = match &request.caller.proof {
         Some(proof) => context.index.query(GetAccount { name: proof.account.clone() }).await?.map(Account::from),
         None => None,
     };
     reply(
         StatusCode::OK,
-        &json!({ "subject": session.caller.subject, "groups": session.caller.groups, "account": account }),
+        &json!({ "subject": request.caller.subject, "groups": request.caller.groups, "account": account }),
     )
 }
 
@@ -76,8 +76,8 @@ pub async fn take_first(context: ApiContext<'_>, take: TakeFirst) -> ApiResult {
         .ok_or_else(|| bad_request("the token is malformed; check that you copied all of it"))?;
     // This operation needs no login, so invalid requests are rejected before a password is hashed or an entry is
     // written.
-    if let RequestOrigin::Client(session) = context.by {
-        session.app.auth.check_rate_limit(session.client_address())?;
+    if let RequestOrigin::Client(request) = context.by {
+        request.app.auth.check_rate_limit(request.client_address())?;
     }
     let first = context.index.query(GetFirstAdministratorStatus).await?;
     if first.administrators > 0 {
@@ -88,15 +88,15 @@ pub async fn take_first(context: ApiContext<'_>, take: TakeFirst) -> ApiResult {
     }
     let password = hash(context, take.password, None).await?;
     let from = match context.by {
-        RequestOrigin::Client(session) if session.level().await? >= AUDIT_LEVEL => Some(session.client_address()),
+        RequestOrigin::Client(request) if request.level().await? >= AUDIT_LEVEL => Some(request.client_address()),
         _ => None,
     };
     let change = AccessChange::TakeFirst { hash: token.hash(), name: take.name.clone(), password, from };
     // The caller has no account yet. The token authorizes the change.
     context.index.submit(None, roadstead_protocol::command::Command::Access(Box::new(change))).await?;
-    if let RequestOrigin::Client(session) = context.by {
-        session.app.auth.refund_attempt(session.client_address());
-        tracing::info!(name = take.name, from = %session.client_address(), "created the first administrator");
+    if let RequestOrigin::Client(request) = context.by {
+        request.app.auth.refund_attempt(request.client_address());
+        tracing::info!(name = take.name, from = %request.client_address(), "created the first administrator");
     }
     account_reply(context, StatusCode::CREATED, AccountKind::User, &take.name).await
 }
@@ -211,7 +211,7 @@ async fn hash(
         _ => PasswordHash::new(&password),
     };
     let hashed = match context.by {
-        RequestOrigin::Client(session) => session.app.auth.run_password_hash(session.client_address(), hash).await?,
+        RequestOrigin::Client(request) => request.app.auth.run_password_hash(request.client_address(), hash).await?,
         RequestOrigin::HostAdministrator => {
             tokio::task::spawn_blocking(hash).await.map_err(|error| internal_error().cause(error))?
         }

@@ -152,14 +152,14 @@ impl ApiContext<'_> {
         repository: &RepositoryName,
         config: &Descriptor,
     ) -> Result<Option<ImageConfig>, ApiError> {
-        let RequestOrigin::Client(session) = self.by else { return Ok(None) };
+        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
         let query =
             GetBlob { repository: repository.clone(), digest: config.digest, linearizable: false, for_push: false };
-        let Lookup::Here(blob) = session.query(query).await? else { return Ok(None) };
+        let Lookup::Here(blob) = request.query(query).await? else { return Ok(None) };
         if blob.damaged || blob.size > MAX_CONFIG_BYTES {
             return Ok(None);
         }
-        let store = std::sync::Arc::clone(&session.app.store);
+        let store = std::sync::Arc::clone(&request.app.store);
         let pieces: Result<Vec<_>, _> = blob_reader::read(store, blob.segments, 0..blob.size).try_collect().await;
         // The rest of the image can be shown without it.
         Ok(pieces.ok().map(|pieces| ImageConfig::read(&pieces.concat())))
@@ -183,9 +183,9 @@ impl ApiContext<'_> {
 
     /// What the caller may do in a repository.
     pub async fn rights(&self, repository: &RepositoryName) -> Result<Verbs, ApiError> {
-        let RequestOrigin::Client(session) = self.by else { return Ok(Verbs::ALL) };
-        let query = Allowed { caller: session.caller.clone(), wanted: vec![(repository.clone(), Verbs::ALL)] };
-        let answer = session.query_authorized(query).await?;
+        let RequestOrigin::Client(request) = self.by else { return Ok(Verbs::ALL) };
+        let query = Allowed { caller: request.caller.clone(), wanted: vec![(repository.clone(), Verbs::ALL)] };
+        let answer = request.query_authorized(query).await?;
         Ok(answer.into_iter().next().map_or(Verbs::NONE, |(_, verbs)| verbs))
     }
 }

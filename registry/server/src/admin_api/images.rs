@@ -40,7 +40,7 @@ impl ApiContext<'_> {
     /// Refuses a deletion by a client if the configuration disables them.
     fn check_deletion(&self) -> Result<(), ApiError> {
         match self.by {
-            RequestOrigin::Client(session) if !session.app.config.delete.enabled => {
+            RequestOrigin::Client(request) if !request.app.config.delete.enabled => {
                 let text = "deletion is disabled in this registry (delete.enabled)";
                 Err(ApiError::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unsupported, text))
             }
@@ -74,8 +74,8 @@ impl ApiContext<'_> {
             repository: image.repository.clone(),
             reference,
             bytes: false,
-            held: None,
-            as_it_stands: false,
+            cached_digest: None,
+            allow_stale: false,
         };
         match self.query(query).await? {
             Lookup::Here(manifest) => Ok(manifest.digest),
@@ -296,8 +296,8 @@ pub async fn undo(context: ApiContext<'_>, body: UndoBody) -> ApiResult {
     let repository =
         body.repository.map(|name| name.parse().map_err(|error| bad_request(format!("{name:?}: {error}"))));
     let undo = Undo { position: body.position, repository: repository.transpose()? };
-    if let RequestOrigin::Client(session) = context.by {
-        let check = CheckUndo { caller: session.caller.clone(), undo: undo.clone() };
+    if let RequestOrigin::Client(request) = context.by {
+        let check = CheckUndo { caller: request.caller.clone(), undo: undo.clone() };
         if let Err(denial) = context.index.query(check).await? {
             if denial != Denial::Absent {
                 return Err(denied(denial).into());

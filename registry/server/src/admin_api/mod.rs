@@ -80,12 +80,12 @@ pub struct ApiContext<'a> {
 
 impl<'d> ApiContext<'d> {
     /// The context of a client's request.
-    pub fn of(session: &'d RequestContext) -> Self {
+    pub fn of(request: &'d RequestContext) -> Self {
         Self {
-            index: &session.app.index,
-            by: RequestOrigin::Client(session),
-            everyone: session.app.config.access.anonymous_access(),
-            public_urls: &session.app.config.server.public_url,
+            index: &request.app.index,
+            by: RequestOrigin::Client(request),
+            everyone: request.app.config.access.anonymous_access(),
+            public_urls: &request.app.config.server.public_url,
             area: None,
         }
     }
@@ -94,7 +94,7 @@ impl<'d> ApiContext<'d> {
     async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => self.index.submit(Some("machine"), command).await,
-            RequestOrigin::Client(session) => session.submit(command).await,
+            RequestOrigin::Client(request) => request.submit(command).await,
         }
     }
 
@@ -120,7 +120,7 @@ impl<'d> ApiContext<'d> {
     async fn query<Q: RepositoryQuery + Clone>(&self, query: Q) -> Result<Q::Answer, IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => self.index.query(query).await,
-            RequestOrigin::Client(session) => session.query(query).await,
+            RequestOrigin::Client(request) => request.query(query).await,
         }
     }
 
@@ -128,7 +128,7 @@ impl<'d> ApiContext<'d> {
     async fn precheck(&self, verb: Verb, repository: &RepositoryName) -> Result<(), IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => Ok(()),
-            RequestOrigin::Client(session) => session.precheck(verb, repository).await,
+            RequestOrigin::Client(request) => request.precheck(verb, repository).await,
         }
     }
 
@@ -136,7 +136,7 @@ impl<'d> ApiContext<'d> {
     fn caller(&self) -> Option<Caller> {
         match self.by {
             RequestOrigin::HostAdministrator => None,
-            RequestOrigin::Client(session) => Some(session.caller.clone()),
+            RequestOrigin::Client(request) => Some(request.caller.clone()),
         }
     }
 
@@ -144,14 +144,14 @@ impl<'d> ApiContext<'d> {
     async fn check_level(&self, needed: u32) -> Result<(), ApiError> {
         let in_force = match self.by {
             RequestOrigin::HostAdministrator => self.index.query(GetStatus).await?.level,
-            RequestOrigin::Client(session) => session.level().await?,
+            RequestOrigin::Client(request) => request.level().await?,
         };
         if in_force < needed { Err(Refusal::LevelNotInForce { needed, in_force }.into()) } else { Ok(()) }
     }
 
     /// Only authenticated callers see the names of accounts.
     fn hides_names(&self) -> bool {
-        matches!(self.by, RequestOrigin::Client(session) if session.caller.subject.is_none())
+        matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())
     }
 
     /// Checks that the caller has the permission that the operation needs.
@@ -167,8 +167,8 @@ impl<'d> ApiContext<'d> {
     }
 
     async fn managed_area(&self) -> Result<Option<ManagedArea>, ApiError> {
-        let RequestOrigin::Client(session) = self.by else { return Ok(None) };
-        let manager = session.query_authorized(GetManager { caller: session.caller.clone() }).await?;
+        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
+        let manager = request.query_authorized(GetManager { caller: request.caller.clone() }).await?;
         Ok(Some(manager.area))
     }
 
@@ -188,23 +188,23 @@ impl<'d> ApiContext<'d> {
     }
 
     async fn check(&self, permission: &Permission<'_>) -> Result<(), ApiError> {
-        let RequestOrigin::Client(session) = self.by else { return Ok(()) };
+        let RequestOrigin::Client(request) = self.by else { return Ok(()) };
         let (asks, message) = match permission {
             // The answer would be empty without a reason.
-            Permission::Index if session.lacks_loopback_default() => {
+            Permission::Index if request.lacks_loopback_default() => {
                 return Err(ApiError::unknown_host());
             }
             Permission::Public | Permission::Index => return Ok(()),
             Permission::HostAccess => {
                 return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, HOST_ACCESS_REQUIRED));
             }
-            Permission::Authenticated if session.caller.subject.is_none() => {
+            Permission::Authenticated if request.caller.subject.is_none() => {
                 return Err(denied(Denial::Unauthenticated).into());
             }
             Permission::Authenticated => {
-                return Ok(session.authorize(RequestedPermission::Nothing, true).await.map(drop)?);
+                return Ok(request.authorize(RequestedPermission::Nothing, true).await.map(drop)?);
             }
-            Permission::OwnerByPassword(_) if !has_logged_in_by_password(session) => {
+            Permission::OwnerByPassword(_) if !has_logged_in_by_password(request) => {
                 (RequestedPermission::Administrate, PASSWORD_LOGIN_REQUIRED)
             }
             Permission::Owner(account) | Permission::OwnerByPassword(account) => {
@@ -212,7 +212,7 @@ impl<'d> ApiContext<'d> {
             }
             Permission::Administrator => (RequestedPermission::Administrate, ADMINISTRATOR_REQUIRED),
         };
-        match session.authorize(asks, true).await {
+        match request.authorize(asks, true).await {
             Err(IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. }) => {
                 Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message))
             }
@@ -247,9 +247,9 @@ fn outside_of(area: &ManagedArea) -> ApiError {
     ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
 }
 
-fn has_logged_in_by_password(session: &RequestContext) -> bool {
-    session.caller.session.is_none()
-        && matches!(session.caller.proof, None | Some(AccountCredentials { by: Proven::Password(_), .. }))
+fn has_logged_in_by_password(request: &RequestContext) -> bool {
+    request.caller.session.is_none()
+        && matches!(request.caller.proof, None | Some(AccountCredentials { by: Proven::Password(_), .. }))
 }
 
 /// An operation that the caller is permitted to run.

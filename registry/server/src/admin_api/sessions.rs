@@ -13,7 +13,7 @@ use roadstead_protocol::command::Command;
 /// Checks that the caller can see the sessions of a person.
 async fn authorize(context: ApiContext<'_>, subject: &str) -> Result<(), ApiError> {
     match context.by {
-        RequestOrigin::Client(session) if session.subject() == Some(subject) => Ok(()),
+        RequestOrigin::Client(request) if request.subject() == Some(subject) => Ok(()),
         _ => context.check(&Permission::Administrator).await,
     }
 }
@@ -22,7 +22,7 @@ async fn authorize(context: ApiContext<'_>, subject: &str) -> Result<(), ApiErro
 #[utoipa::path(get, path = "/api/v1/sessions", params(("subject" = Option<String>, Query, description = "Such as `user:alice`. Default: the caller")), responses((status = 200, description = "The sessions, the newest first")))]
 pub async fn list(context: ApiContext<'_>, subject: Option<&str>) -> ApiResult {
     let own = match context.by {
-        RequestOrigin::Client(session) => session.subject(),
+        RequestOrigin::Client(request) => request.subject(),
         RequestOrigin::HostAdministrator => None,
     };
     let subject = subject.or(own).ok_or_else(|| bad_request("name a person, as in ?subject=user:alice"))?;

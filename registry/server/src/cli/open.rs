@@ -119,7 +119,7 @@ pub(super) async fn open_remote(
         addresses: config.cluster.addresses.clone(),
         dialer: peers::dialer(&config, identity),
         manifest_cache_bytes: config.manifests.cache_bytes,
-        first: std::process::id() as usize,
+        first_node: std::process::id() as usize,
     };
     let (remote, cluster) = RemoteIndex::connect(options, index_metrics).await;
     let index = Index::with_remote(remote, cluster);

@@ -152,9 +152,9 @@ pub fn possible_permissions(action: &Action) -> Vec<(Option<RepositoryName>, Ver
 }
 
 /// Rejects an action that the caller may not begin. Reads are authorized where they are answered.
-pub async fn check(session: &RequestContext, action: &Action) -> Result<(), ApiError> {
-    let everyone = session.caller.everyone;
-    let is_unknown = session.caller.subject.is_none() && session.caller.limits.is_none();
+pub async fn check(context: &RequestContext, action: &Action) -> Result<(), ApiError> {
+    let everyone = context.caller.everyone;
+    let is_unknown = context.caller.subject.is_none() && context.caller.limits.is_none();
     match required_permission(action) {
         RequiredPermission::Identity if is_unknown && everyone < AnonymousAccess::Delete => {
             Err(denial_error(Denial::Unauthenticated))
@@ -162,14 +162,14 @@ pub async fn check(session: &RequestContext, action: &Action) -> Result<(), ApiE
         RequiredPermission::Filter if is_unknown && everyone < AnonymousAccess::Pull => {
             Err(denial_error(Denial::Unauthenticated))
         }
-        RequiredPermission::Identity if !is_unknown => Ok(session.check_credentials().await?),
+        RequiredPermission::Identity if !is_unknown => Ok(context.check_credentials().await?),
         RequiredPermission::Nothing
         | RequiredPermission::Identity
         | RequiredPermission::On(Verb::Pull, _)
         | RequiredPermission::Filter => Ok(()),
-        RequiredPermission::On(verb, repository) if is_entry(action) => Ok(session.precheck(verb, repository).await?),
-        RequiredPermission::On(verb, repository) => Ok(session
-            .authorize(RequestedPermission::On(verb, repository.clone()), session.is_strict)
+        RequiredPermission::On(verb, repository) if is_entry(action) => Ok(context.precheck(verb, repository).await?),
+        RequiredPermission::On(verb, repository) => Ok(context
+            .authorize(RequestedPermission::On(verb, repository.clone()), context.is_strict)
             .await
             .map(drop)?),
     }

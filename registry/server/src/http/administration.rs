@@ -36,7 +36,7 @@ pub async fn run(
     body: &mut Option<RequestBody>,
     saved_body: &mut Bytes,
 ) -> HandlerResult {
-    let authorized = ApiContext::of(&call.session).authorize(operation).await?;
+    let authorized = ApiContext::of(&call.context).authorize(operation).await?;
     if let Operation::Images(ImageOperation::ListEvents(query)) = operation
         && event_stream::is_accepted(&call.headers)
     {

@@ -34,7 +34,7 @@ use roadstead_types::segment::{Segment, SegmentLocation};
 use roadstead_types::time::Time;
 
 pub async fn get(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
-    let (blob, stale) = find(&call.session, &repository, digest, false).await?;
+    let (blob, stale) = find(&call.context, &repository, digest, false).await?;
     if conditions::not_modified(&call.headers, &digest) {
         return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, &digest));
     }
@@ -46,7 +46,7 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, digest: Dige
         ByteRange::TooMany => return Err(ranges::too_many_ranges()),
     };
     let length = range.end - range.start;
-    if let Some(address) = redirect(&call.session.app, &blob, length).await? {
+    if let Some(address) = redirect(&call.context.app, &blob, length).await? {
         let builder = response_with_digest(StatusCode::TEMPORARY_REDIRECT, &digest).header(LOCATION, address);
         let builder = response::mark_stale(builder, stale);
         return response::empty(builder.header(CONTENT_LENGTH, 0));
@@ -55,19 +55,19 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, digest: Dige
     if status == StatusCode::PARTIAL_CONTENT {
         builder = builder.header(CONTENT_RANGE, format!("bytes {}-{}/{}", range.start, range.end - 1, blob.size));
     }
-    let stream = open_stream(&call.session, &repository, blob, range).await?;
+    let stream = open_stream(&call.context, &repository, blob, range).await?;
     response::send(builder, Body::stream(stream, length))
 }
 
 /// Answers from a linearizable read, because a client that sees the blob does not push it. For the same reason a link
 /// whose grace is running out is renewed, and a damaged blob is reported as missing.
 pub async fn head(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
-    let (blob, _) = find(&call.session, &repository, digest, true).await?;
+    let (blob, _) = find(&call.context, &repository, digest, true).await?;
     if blob.damaged {
         return Err(unknown());
     }
-    if needs_renewal(&blob, call.session.app.index.time()) {
-        call.session.submit(Command::RenewLink(BlobLink { repository, digest })).await?;
+    if needs_renewal(&blob, call.context.app.index.time()) {
+        call.context.submit(Command::RenewLink(BlobLink { repository, digest })).await?;
     }
     if conditions::not_modified(&call.headers, &digest) {
         return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, &digest));
@@ -76,8 +76,8 @@ pub async fn head(call: &HandlerContext, repository: RepositoryName, digest: Dig
 }
 
 pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
-    check_deletion_enabled(&call.session.app)?;
-    call.session.submit(Command::DeleteBlob(BlobLink { repository, digest })).await?;
+    check_deletion_enabled(&call.context.app)?;
+    call.context.submit(Command::DeleteBlob(BlobLink { repository, digest })).await?;
     response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
 }
 
@@ -111,13 +111,13 @@ fn unsatisfiable_range(size: u64) -> ApiError {
 
 /// Finds a blob. Also returns whether the answer may be stale.
 async fn find(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     digest: Digest,
     linearizable: bool,
 ) -> Result<(Blob, bool), ApiError> {
     let query = GetBlob { repository: repository.clone(), digest, linearizable, for_push: false };
-    let answer = session.query_any(query).await?;
+    let answer = context.query_allow_stale(query).await?;
     match answer.answer {
         Lookup::Here(blob) => Ok((blob, answer.stale)),
         Lookup::Nothing => Err(unknown()),
@@ -163,15 +163,15 @@ async fn redirect(app: &App, blob: &Blob, length: u64) -> Result<Option<String>,
 /// Opens the content and waits for its first bytes, so that an early failure gets an error response. If the object is
 /// gone, it was condemned after the index was queried: the index is then asked again for the current location.
 async fn open_stream(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     blob: Blob,
     range: Range<u64>,
 ) -> Result<BoxStream<'static, Result<Bytes, BodyError>>, ApiError> {
-    let (app, digest) = (&session.app, blob.digest);
+    let (app, digest) = (&context.app, blob.digest);
     match start_read(app, blob, range.clone()).await {
         Err(error) if error.is_gone() => {
-            let (blob, _) = find(session, repository, digest, true).await?;
+            let (blob, _) = find(context, repository, digest, true).await?;
             start_read(app, blob, range).await.map_err(|error| read_failure(app, digest, error))
         }
         Err(error) => Err(read_failure(app, digest, error)),

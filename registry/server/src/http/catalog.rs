@@ -15,7 +15,7 @@ struct Catalog {
 
 pub async fn list(call: &HandlerContext, page: &PageRequest) -> HandlerResult {
     let limit = pagination::page_size(page);
-    let repositories = call.session.repositories(page.last.clone(), limit).await?;
+    let repositories = call.context.repositories(page.last.clone(), limit).await?;
     let mut builder = Response::builder();
     if let (true, Some(last)) = (repositories.more, repositories.items.last()) {
         builder = pagination::add_next_link(builder, "/v2/_catalog", &[], limit, last.as_str());

@@ -90,7 +90,7 @@ impl From<IndexError> for ApiError {
             IndexError::Refused { refusal, .. } => refusal.into(),
             IndexError::Full { .. } => out_of_space(error),
             error @ IndexError::State(_) => internal_error().cause(error),
-            error @ IndexError::Older { .. } => unavailable(error),
+            error @ IndexError::Unsupported { .. } => unavailable(error),
             error @ IndexError::Unavailable { .. } => {
                 temporary_failure("the index of the registry has no quorum or does not answer; try again", error)
             }

@@ -40,30 +40,30 @@ pub async fn respond(call: &HandlerContext, query: &EventQuery) -> HandlerResult
         let last = last.to_str().unwrap_or_default().parse().map_err(ActionError::Cursor)?;
         query.order = EventOrder::After(last);
     }
-    let latest = ApiContext::of(&call.session).check_cursor(&query).await?;
+    let latest = ApiContext::of(&call.context).check_cursor(&query).await?;
     if matches!(query.order, EventOrder::Before(_)) {
         query.order = EventOrder::After(latest);
     }
     // An error of the first page is an ordinary response. Later ones end the stream, and the client connects again.
-    let first = ApiContext::of(&call.session).events(&query).await?;
-    let (session, end) = (call.session.fork(), Instant::now() + MAX_STREAM_AGE);
-    let pages = stream::unfold((session, query, Some(first)), move |(session, mut query, page)| async move {
+    let first = ApiContext::of(&call.context).events(&query).await?;
+    let (context, end) = (call.context.fork(), Instant::now() + MAX_STREAM_AGE);
+    let pages = stream::unfold((context, query, Some(first)), move |(context, mut query, page)| async move {
         let page = if let Some(page) = page {
             page
         } else if Instant::now() > end {
             return None;
         } else {
-            let context = ApiContext::of(&session);
+            let api = ApiContext::of(&context);
             tokio::select! {
-                page = context.wait_for_events(&query) => page.ok()?,
-                () = session.app.drain.begun() => return None,
+                page = api.wait_for_events(&query) => page.ok()?,
+                () = context.app.drain.begun() => return None,
             }
         };
         if let Some(next) = page.next {
             query.order = EventOrder::After(next);
         }
         query.wait_seconds = HEARTBEAT_SECONDS;
-        Some((Ok(encode(&page)), (session, query, None)))
+        Some((Ok(encode(&page)), (context, query, None)))
     });
     let builder = Response::builder()
         .header(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"))

@@ -26,16 +26,21 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// The size that nearly all manifests stay below.
 const SMALL_MANIFEST_BYTES: usize = 64 << 10;
-/// Limits the larger manifests in memory at once, so that clients that send slowly cannot exhaust it.
+/// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
 static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 
 /// Returns the manifest with the media type that it was pushed with, regardless of `Accept`. Another type would have
 /// another digest.
 pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: Reference, head: bool) -> HandlerResult {
-    let query =
-        GetManifest { repository: repository.clone(), reference, bytes: !head, held: None, as_it_stands: false };
-    let answer = match call.session.query_any(query.clone()).await {
-        Err(error @ IndexError::Unavailable { .. }) if call.session.app.config.manifests.stale_tags => {
+    let query = GetManifest {
+        repository: repository.clone(),
+        reference,
+        bytes: !head,
+        cached_digest: None,
+        allow_stale: false,
+    };
+    let answer = match call.context.query_allow_stale(query.clone()).await {
+        Err(error @ IndexError::Unavailable { .. }) if call.context.app.config.manifests.stale_tags => {
             Box::pin(last_known_manifest(call, query)).await.ok_or(error)?
         }
         answer => answer?,
@@ -55,16 +60,16 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
     match manifest.bytes {
         _ if head => response::empty(builder),
         Some(bytes) if bytes.len() as u64 == manifest.size => {
-            call.session.app.pulls.record(&repository, &manifest.digest);
+            call.context.app.pulls.record(&repository, &manifest.digest);
             response::send(builder, Body::full(bytes))
         }
         _ => Err(internal_error().cause(anyhow::anyhow!("the content of manifest {} is incomplete", manifest.digest))),
     }
 }
 
-/// The last known answer of an index node, if it has the manifest. A missing manifest proves nothing in this case.
+/// The last known answer of an index node, if it has the manifest. A stale "not found" may be wrong, so it is not returned.
 async fn last_known_manifest(call: &HandlerContext, query: GetManifest) -> Option<QueryAnswer<Lookup<Manifest>>> {
-    let answer = call.session.query_any(GetManifest { as_it_stands: true, ..query }).await.ok()?;
+    let answer = call.context.query_allow_stale(GetManifest { allow_stale: true, ..query }).await.ok()?;
     matches!(answer.answer, Lookup::Here(_)).then_some(answer)
 }
 
@@ -80,14 +85,14 @@ pub async fn put(
         let text = "a condition applies to the tag in the path; push by tag and without tag parameters";
         return Err(bad_request(text));
     }
-    let limit = call.session.app.config.manifests.max_bytes;
+    let limit = call.context.app.config.manifests.max_bytes;
     if announced_length(&call.headers).is_some_and(|length| length > limit) {
         return Err(too_large(limit));
     }
     let (bytes, large_permit) = collect(body, limit).await?;
     let content_type = call.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let manifest = manifest::parse(content_type, &bytes).map_err(|error| invalid(&error))?;
-    let (subject, pushed) = (manifest.subject, tags.clone());
+    let (subject, tag_parameters) = (manifest.subject, tags.clone());
     let digest = match &reference {
         Reference::Digest(expected) => verify_digest(*expected, &bytes)?,
         Reference::Tag(tag) => {
@@ -98,9 +103,9 @@ pub async fn put(
     };
     let push = ManifestPush { repository, digest, bytes, tags, condition };
     // Large manifests queue for the index, for seconds if there are many. They are cancelled when their client disconnects.
-    let disconnected = call.disconnected.clone().filter(|_| large_permit.is_some());
+    let cancel_on_disconnect = call.disconnected.clone().filter(|_| large_permit.is_some());
     let submission = push.submit(call, manifest);
-    let flaws = match disconnected {
+    let flaws = match cancel_on_disconnect {
         None => submission.await?,
         Some(ClientDisconnected(token)) => {
             token.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_disconnected)??
@@ -113,27 +118,27 @@ pub async fn put(
     if let Some(subject) = subject {
         builder = builder.header(OCI_SUBJECT, subject.to_string());
     }
-    if !pushed.is_empty() {
+    if !tag_parameters.is_empty() {
         // One header for all tags: clients reject responses with more than about a hundred headers.
-        let tags: Vec<&str> = pushed.iter().map(Tag::as_str).collect();
+        let tags: Vec<&str> = tag_parameters.iter().map(Tag::as_str).collect();
         builder = builder.header(OCI_TAG, tags.join(", "));
     }
     response::empty(builder)
 }
 
 pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
-    blobs::check_deletion_enabled(&call.session.app)?;
+    blobs::check_deletion_enabled(&call.context.app)?;
     if call.headers.contains_key(IF_MATCH) || call.headers.contains_key(IF_NONE_MATCH) {
         return Err(bad_request("a condition applies to tags only; delete by digest without one"));
     }
-    call.session.submit(Command::DeleteManifest(DeleteManifest { repository, digest })).await?;
+    call.context.submit(Command::DeleteManifest(DeleteManifest { repository, digest })).await?;
     response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
 }
 
 pub async fn delete_tag(call: &HandlerContext, repository: RepositoryName, tag: Tag) -> HandlerResult {
-    blobs::check_deletion_enabled(&call.session.app)?;
+    blobs::check_deletion_enabled(&call.context.app)?;
     let condition = conditions::write_condition(&call.headers)?;
-    call.session.submit(Command::DeleteTag(DeleteTag { repository, tag, condition })).await?;
+    call.context.submit(Command::DeleteTag(DeleteTag { repository, tag, condition })).await?;
     response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
 }
 
@@ -152,7 +157,7 @@ fn too_large(limit: u64) -> ApiError {
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, Code::ManifestInvalid, text)
 }
 
-/// Status 503 and not 429, after which Docker does not retry (`retryOnError` in moby's `distribution/errors.go`).
+/// Status 503, because Docker does not retry after 429 (`retryOnError` in moby's `distribution/errors.go`).
 fn too_many() -> ApiError {
     let text = "too many large manifests are being pushed; try again";
     ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, text)

@@ -90,7 +90,7 @@ struct RequestSource {
 
 /// What a handler gets in addition to its action.
 struct HandlerContext {
-    session: RequestContext,
+    context: RequestContext,
     headers: Arc<HeaderMap>,
     disconnected: Option<ClientDisconnected>,
 }
@@ -294,9 +294,9 @@ async fn answer(
         let cache_key = authentication.cache_key;
         audited.known.clone_from(&authentication.caller.subject);
         app.auth.add_cluster_grants(&mut authentication.caller, || access::possible_permissions(action)).await?;
-        let session = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
-        let call = HandlerContext { session, headers: Arc::clone(headers), disconnected: source.disconnected.clone() };
-        let reply = match (access::check(&call.session, action).await, action) {
+        let context = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
+        let call = HandlerContext { context, headers: Arc::clone(headers), disconnected: source.disconnected.clone() };
+        let reply = match (access::check(&call.context, action).await, action) {
             (Ok(()), Action::Administer(operation)) => {
                 Box::pin(administration::run(&call, operation, &mut body, &mut saved_body)).await
             }
@@ -307,12 +307,12 @@ async fn answer(
         // read or changed.
         let is_outdated = reply.as_ref().is_err_and(access::has_invalid_credentials);
         let Some(cache_key) = cache_key.filter(|_| is_outdated) else {
-            let caller = &call.session.caller;
+            let caller = &call.context.caller;
             return reply.map_err(|error| {
                 access::log_rejected_login(caller, &error);
                 match error.status {
                     StatusCode::UNAUTHORIZED if was_placeholder => AuthError::Wrong.into(),
-                    _ if call.session.lacks_loopback_default() => access::convert_unknown_host_error(action, error),
+                    _ if call.context.lacks_loopback_default() => access::convert_unknown_host_error(action, error),
                     _ if caller.subject.is_none() && caller.limits.is_some() => access::mark_insufficient_scope(error),
                     _ => error,
                 }
@@ -342,7 +342,7 @@ fn empty() -> RequestBody {
 async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> HandlerResult {
     match action {
         Action::OpenPage(request) => {
-            Ok(Box::pin(page::respond(&call.session, &call.headers, &request, body)).await?.map(Body::full))
+            Ok(Box::pin(page::respond(&call.context, &call.headers, &request, body)).await?.map(Body::full))
         }
         Action::IssueToken { .. } | Action::Administer(_) => {
             Err(internal_error().cause(anyhow::anyhow!("another handler answers this action")))

@@ -51,7 +51,7 @@ pub async fn list(
     let query =
         ListReferrers { repository: repository.clone(), subject, artifact_type: artifact_type.clone(), last, limit };
     let mut builder = Response::builder();
-    let referrers = match call.session.query(query).await {
+    let referrers = match call.context.query(query).await {
         // The same response as for a repository that does not exist.
         Err(error) if access::hides_repository(&error) => {
             builder = builder.extension(Concealed);

@@ -21,7 +21,7 @@ struct TagList {
 pub async fn list(call: &HandlerContext, repository: RepositoryName, page: &PageRequest) -> HandlerResult {
     let limit = pagination::page_size(page);
     let query = ListTags { repository: repository.clone(), last: page.last.clone(), limit };
-    let tags = call.session.query(query).await?.ok_or_else(unknown_repository)?;
+    let tags = call.context.query(query).await?.ok_or_else(unknown_repository)?;
     let mut builder = Response::builder();
     if let (true, Some(last)) = (tags.more, tags.items.last()) {
         builder = pagination::add_next_link(builder, &format!("/v2/{repository}/tags/list"), &[], limit, last.as_str());
@@ -46,11 +46,11 @@ pub async fn history(call: &HandlerContext, repository: RepositoryName, tag: Tag
     let limit = pagination::page_size(page);
     // A limit of 0 must still show whether the tag exists.
     let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: limit.max(1) };
-    match call.session.query(query).await? {
+    match call.context.query(query).await? {
         Lookup::Here(mut changes) => {
             changes.truncate(limit);
             // Only authenticated callers see the names of accounts.
-            if call.session.caller.subject.is_none() {
+            if call.context.caller.subject.is_none() {
                 for change in &mut changes {
                     change.who = None;
                 }

@@ -30,31 +30,31 @@ pub async fn start(
 ) -> HandlerResult {
     match start {
         UploadStart::Session { algorithm } => {
-            begin_session(&call.session, &repository, algorithm.unwrap_or(Algorithm::Sha256))
+            begin_upload(&call.context, &repository, algorithm.unwrap_or(Algorithm::Sha256))
         }
         UploadStart::Whole { digest } => {
-            let (session, name) = (call.session.fork(), repository.clone());
-            detached(async move { upload::upload_whole(&session, &name, digest, body).await }).await??;
+            let (context, name) = (call.context.fork(), repository.clone());
+            detached(async move { upload::upload_whole(&context, &name, digest, body).await }).await??;
             response::empty(blob_created(&repository, &digest))
         }
         UploadStart::Mount { digest, from } => {
             let from = match from {
                 MountSource::Repository(name) => vec![name],
-                MountSource::Anywhere => mount::mount_sources(&call.session, digest).await?,
+                MountSource::Anywhere => mount::mount_sources(&call.context, digest).await?,
                 MountSource::Nowhere => Vec::new(),
             };
-            let (session, name) = (call.session.fork(), repository.clone());
-            if detached(async move { mount::mount(&session, &name, digest, from).await }).await?? {
+            let (context, name) = (call.context.fork(), repository.clone());
+            if detached(async move { mount::mount(&context, &name, digest, from).await }).await?? {
                 return response::empty(blob_created(&repository, &digest));
             }
-            begin_session(&call.session, &repository, digest.algorithm())
+            begin_upload(&call.context, &repository, digest.algorithm())
         }
     }
 }
 
 pub async fn status(call: &HandlerContext, repository: &RepositoryName, text: &RawUploadId) -> HandlerResult {
-    let upload = upload::verify_upload_id(&call.session, repository, text)?;
-    let offset = upload::offset(&call.session, repository, &upload).await?;
+    let upload = upload::verify_upload_id(&call.context, repository, text)?;
+    let offset = upload::offset(&call.context, repository, &upload).await?;
     response::empty(status_response(StatusCode::NO_CONTENT, repository, &upload, offset))
 }
 
@@ -64,12 +64,12 @@ pub async fn append(
     repository: RepositoryName,
     text: RawUploadId,
 ) -> HandlerResult {
-    let session = call.session.fork();
-    let upload = upload::verify_upload_id(&session, &repository, &text)?;
+    let context = call.context.fork();
+    let upload = upload::verify_upload_id(&context, &repository, &text)?;
     let claim = claim(&call.headers).map_err(|error| at_offset(error, &repository, &upload, None))?;
     check_length(&call.headers, claim)?;
     let (name, target) = (repository.clone(), upload.clone());
-    let result = detached(async move { upload::append(&session, &name, &target, claim, body).await }).await?;
+    let result = detached(async move { upload::append(&context, &name, &target, claim, body).await }).await?;
     let offset = result.map_err(|error| convert_error(error, &repository, &upload))?;
     response::empty(status_response(StatusCode::ACCEPTED, &repository, &upload, offset).header(CONTENT_LENGTH, 0))
 }
@@ -81,19 +81,19 @@ pub async fn finish(
     text: RawUploadId,
     digest: Digest,
 ) -> HandlerResult {
-    let session = call.session.fork();
-    let upload = upload::verify_upload_id(&session, &repository, &text)?;
+    let context = call.context.fork();
+    let upload = upload::verify_upload_id(&context, &repository, &text)?;
     let claim = claim(&call.headers).map_err(|error| at_offset(error, &repository, &upload, None))?;
     check_length(&call.headers, claim)?;
     let (name, target) = (repository.clone(), upload.clone());
-    let result = detached(async move { upload::finish(&session, &name, &target, digest, claim, body).await }).await?;
+    let result = detached(async move { upload::finish(&context, &name, &target, digest, claim, body).await }).await?;
     result.map_err(|error| convert_error(error, &repository, &upload))?;
     response::empty(blob_created(&repository, &digest))
 }
 
 pub async fn cancel(call: &HandlerContext, repository: &RepositoryName, text: &RawUploadId) -> HandlerResult {
-    let upload = upload::verify_upload_id(&call.session, repository, text)?;
-    upload::cancel(&call.session, repository, &upload).await?;
+    let upload = upload::verify_upload_id(&call.context, repository, text)?;
+    upload::cancel(&call.context, repository, &upload).await?;
     response::empty(Response::builder().status(StatusCode::NO_CONTENT))
 }
 
@@ -103,9 +103,9 @@ async fn detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'sta
     tokio::spawn(work.in_current_span()).await.map_err(|error| internal_error().cause(error))
 }
 
-fn begin_session(session: &RequestContext, repository: &RepositoryName, algorithm: Algorithm) -> HandlerResult {
-    let upload = upload::begin(session, repository, algorithm)?;
-    let app = &session.app;
+fn begin_upload(context: &RequestContext, repository: &RepositoryName, algorithm: Algorithm) -> HandlerResult {
+    let upload = upload::begin(context, repository, algorithm)?;
+    let app = &context.app;
     let mut builder = status_response(StatusCode::ACCEPTED, repository, &upload, 0).header(CONTENT_LENGTH, 0);
     if app.config.uploads.chunk_min_bytes > 0 {
         builder = builder.header(OCI_CHUNK_MIN_LENGTH, app.config.uploads.chunk_min_bytes);

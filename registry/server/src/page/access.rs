@@ -149,7 +149,7 @@ async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Res
         .filter(|account| account.disabled)
         .map(|account| format!("{}:{}", account.kind, account.name))
         .collect();
-    let everyone = match visit.session.app.config.access.anonymous_access() {
+    let everyone = match visit.context.app.config.access.anonymous_access() {
         AnonymousAccess::Nothing => None,
         AnonymousAccess::Pull => Some(Role::Pull),
         AnonymousAccess::Push => Some(Role::Push),
@@ -396,7 +396,7 @@ async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) ->
     let new = NewAccount { name: name.clone(), password: None, change };
     visit.run::<Value>(&Operation::CreateAccount { kind: AccountKind::Robot }, &new).await?;
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name };
-    let new = token.new_token(visit.session.app.index.time())?;
+    let new = token.new_token(visit.context.app.index.time())?;
     let issued: IssuedToken = visit.run(&operation, &new).await?;
     show_token(&visit, issued, new, &[grant], &format!("/-/access/{repositories}"))
 }

@@ -105,8 +105,8 @@ struct Reader {
 
 async fn reader(visit: &Visit) -> Result<Reader, PageError> {
     let unknown = || PageError::from(ApiError::from(denied(Denial::Unauthenticated)));
-    let index = &visit.session.app.index;
-    let id = visit.session.caller.session.clone().ok_or_else(unknown)?;
+    let index = &visit.context.app.index;
+    let id = visit.context.caller.session.clone().ok_or_else(unknown)?;
     let session =
         index.query(GetSession { id, at: index.time() }).await.map_err(ApiError::from)?.ok_or_else(unknown)?;
     let identity = &session.identity;
@@ -128,7 +128,7 @@ impl Reader {
 
 async fn show(Extension(visit): Visitor) -> PageResult {
     let reader = reader(&visit).await?;
-    let index = &visit.session.app.index;
+    let index = &visit.context.app.index;
     let tokens = match reader.account.clone() {
         Some(account) => index.query(ListTokens { account }).await.map_err(ApiError::from)?,
         None => None,
@@ -164,7 +164,7 @@ async fn confirm(visit: &Visit, reader: &Reader, password: String) -> Result<Req
         }
         error => error.into(),
     })?;
-    Ok(RequestContext::new(std::sync::Arc::clone(&visit.session.app), caller, true))
+    Ok(RequestContext::new(std::sync::Arc::clone(&visit.context.app), caller, true))
 }
 
 /// What a form asks of a new token.
@@ -247,7 +247,7 @@ pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, grants: &
 async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) -> PageResult {
     let reader = reader(&visit).await?;
     let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
-    let now = visit.session.app.index.time();
+    let now = visit.context.app.index.time();
     let new = form.new_token(now)?;
     let operation = Operation::CreateToken { kind: AccountKind::User, name: name.clone() };
     let issued: IssuedToken = if reader.has_password {
@@ -284,17 +284,17 @@ struct PasswordForm {
 
 async fn change_password(Extension(visit): Visitor, Form(form): Form<PasswordForm>) -> PageResult {
     let reader = reader(&visit).await?;
-    let session = confirm(&visit, &reader, form.password).await?;
+    let confirmed = confirm(&visit, &reader, form.password).await?;
     let name = reader.account.unwrap_or_default();
     let operation = Operation::SetPassword { name };
-    run_as::<Value>(&session, &operation, &NewPassword { password: form.new }).await?;
+    run_as::<Value>(&confirmed, &operation, &NewPassword { password: form.new }).await?;
     // All sessions have ended with the old password.
     go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&visit).language.texts().new_password, None))
 }
 
 async fn end_session(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
     let reader = reader(&visit).await?;
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let list = ListSessions { subject: reader.session.identity.subject, at: app.index.time() };
     let own = app.index.query(list).await.map_err(ApiError::from)?;
     if own.iter().any(|session| session.id == form.id) {

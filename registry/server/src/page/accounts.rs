@@ -328,7 +328,7 @@ async fn create_robot_token(
     Form(form): Form<TokenForm>,
 ) -> PageResult {
     let operation = Operation::CreateToken { kind: AccountKind::Robot, name: name.clone() };
-    let new = form.new_token(visit.session.app.index.time())?;
+    let new = form.new_token(visit.context.app.index.time())?;
     let issued: IssuedToken = visit.run(&operation, &new).await?;
     show_token(&visit, issued, new, &[], &format!("/-/robots/{name}"))
 }

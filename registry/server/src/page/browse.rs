@@ -172,7 +172,7 @@ fn artifact_name(media_type: &str) -> String {
 
 /// Whether the reader can delete images of a repository.
 pub async fn may_delete(visit: &Visit, image: &ImageName) -> Result<bool, ApiError> {
-    let is_enabled = visit.session.app.config.delete.enabled;
+    let is_enabled = visit.context.app.config.delete.enabled;
     Ok(is_enabled && visit.api().rights(&image.repository).await?.has(Verb::Delete))
 }
 

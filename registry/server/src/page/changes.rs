@@ -111,7 +111,7 @@ async fn tag_names(visit: &Visit, events: &[EventBody]) -> BTreeMap<(String, Str
         async move {
             let reference = Reference::Digest(digest.parse().ok()?);
             let query = GetImage { repository: repository.parse().ok()?, reference, platform: None };
-            let image = visit.session.query(query).await.ok()?.into_option()?;
+            let image = visit.context.query(query).await.ok()?.into_option()?;
             let tags: Vec<String> = image.tags.iter().map(ToString::to_string).collect();
             // A tag that stays says more than one that moves.
             let name = tags.iter().find(|tag| !moved.contains(&(&repository, *tag))).or(tags.first())?.clone();
@@ -167,7 +167,7 @@ fn change_row(
 
 /// Who made a change. Readers without a login do not learn it.
 pub fn person(visit: &Visit, t: &Texts, who: Option<String>) -> String {
-    let unknown = if visit.session.caller.subject.is_none() { "–" } else { t.anonymous };
+    let unknown = if visit.context.caller.subject.is_none() { "–" } else { t.anonymous };
     who.unwrap_or_else(|| unknown.to_owned())
 }
 
@@ -203,9 +203,9 @@ pub async fn history(Extension(visit): Visitor, Path(text): Path<String>) -> Pag
     let name: ImageName = text.parse().map_err(|_| not_found())?;
     let ImageName { repository, tag: Some(tag), digest: None } = name else { return Err(not_found()) };
     let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: PAGE_ROWS };
-    let changes = visit.session.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
+    let changes = visit.context.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
     let rights = visit.api().rights(&repository).await?;
-    let hides_names = visit.session.caller.subject.is_none();
+    let hides_names = visit.context.caller.subject.is_none();
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
     let current = changes.first().and_then(|change| change.digest);

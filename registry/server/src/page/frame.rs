@@ -125,7 +125,7 @@ impl Frame {
             language,
             theme: cookie(headers, THEME_COOKIE).and_then(theme),
             host: visit.request.origin.host().to_string(),
-            person: visit.session.subject().map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
+            person: visit.context.subject().map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
             is_manager: visit.manager.is_any(),
             is_administrator: visit.manager.is_administrator,
             version: &VERSION,

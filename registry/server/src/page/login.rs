@@ -75,7 +75,7 @@ async fn show(Extension(visit): Visitor, Query(Next { next }): Query<Next>) -> P
 }
 
 async fn login_page(visit: &Visit, next: String, error: Option<fn(&Texts) -> &'static str>) -> PageResult {
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let names = app.auth.page_login(&app.index).providers().await.map_err(ApiError::from)?;
@@ -114,10 +114,10 @@ async fn log_in(Extension(visit): Visitor, Form(form): Form<LoginForm>) -> PageR
 
 /// Checks the password of a person. Tokens are for programs.
 pub async fn check_password(visit: &Visit, name: &str, password: String) -> Result<Caller, AuthError> {
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let credentials = Credentials::Basic { name: name.to_owned(), secret: password };
     let everyone = app.config.access.anonymous_access();
-    let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, visit.session.client_address());
+    let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, visit.context.client_address());
     let mut found = authenticate().await?;
     // A cached result can be from before the password was changed, also to the same one.
     if let Some(cache_key) = found.cache_key {
@@ -142,19 +142,19 @@ fn session_of(caller: Caller, visit: &Visit) -> NewSession {
     let Caller { subject, name, groups, proof, vouched, .. } = caller;
     let identity =
         SessionIdentity { subject: subject.unwrap_or_default(), name, groups: (*groups).clone(), proof, vouched };
-    NewSession { identity, ends: None, refresh_token: None, from: visit.session.client_address() }
+    NewSession { identity, ends: None, refresh_token: None, from: visit.context.client_address() }
 }
 
 /// Starts a session and redirects to `next`.
 async fn start(visit: &Visit, session: NewSession, next: &str) -> PageResult {
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let secret = app.auth.start_session(&app.index, session).await.map_err(ApiError::from)?;
     go_to(next, cookies::set_session(Some(&secret), visit.request.origin.is_https()))
 }
 
 async fn log_out(Extension(visit): Visitor) -> PageResult {
-    if let Some(id) = &visit.session.caller.session {
-        let app = &visit.session.app;
+    if let Some(id) = &visit.context.caller.session {
+        let app = &visit.context.app;
         app.auth.end_session(&app.index, id).await.map_err(ApiError::from)?;
     }
     go_to("/", cookies::set_session(None, visit.request.origin.is_https()))
@@ -166,7 +166,7 @@ fn callback(visit: &Visit) -> String {
 
 /// Redirects to the OIDC provider.
 async fn begin(Extension(visit): Visitor, Path(name): Path<String>, Query(Next { next }): Query<Next>) -> PageResult {
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let next = own_path(&next).to_owned();
     let (address, pending) =
         app.auth.page_login(&app.index).begin(&name, &callback(&visit), next).await.map_err(ApiError::from)?;
@@ -178,14 +178,14 @@ async fn begin(Extension(visit): Visitor, Path(name): Path<String>, Query(Next {
 
 /// The provider has sent the browser back.
 async fn complete(Extension(visit): Visitor) -> PageResult {
-    let app = &visit.session.app;
+    let app = &visit.context.app;
     let pending = cookie(&visit.headers, PENDING_LOGIN_COOKIE).and_then(PendingLogin::parse);
     let lost = || ApiError::from(crate::login::page_login::PageLoginError::State);
     let pending = pending.ok_or_else(lost)?;
     let query = visit.request.uri.query().unwrap_or_default();
     let login = app.auth.page_login(&app.index);
     let person = login.complete(&pending, &callback(&visit), query).await.map_err(ApiError::from)?;
-    let mut response = start(&visit, person.into_session(visit.session.client_address()), &pending.next).await?;
+    let mut response = start(&visit, person.into_session(visit.context.client_address()), &pending.next).await?;
     let forget: Option<HeaderValue> = set_cookie(PENDING_LOGIN_COOKIE, "", 0);
     response.headers_mut().extend(forget.map(|cookie| (SET_COOKIE, cookie)));
     Ok(response)

@@ -85,7 +85,7 @@ async fn show(Extension(visit): Visitor) -> PageResult {
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
     let storage = &status.storage;
-    let free = free_space(&visit.session.app.config).map_or_else(|| t.no_limit.to_owned(), display_size);
+    let free = free_space(&visit.context.app.config).map_or_else(|| t.no_limit.to_owned(), display_size);
     let facts = vec![
         (t.stored, display_size(storage.bytes)),
         (t.free, free),

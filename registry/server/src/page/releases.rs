@@ -84,7 +84,7 @@ async fn past(
 ) -> PageResult {
     let name: RepositoryName = text.parse().map_err(|_| not_found())?;
     let PastParameters { at, last } = parameters;
-    let moment = Moment::Time(time_field(&at)?.map_or_else(|| visit.session.app.index.time(), |minute| *minute.end()));
+    let moment = Moment::Time(time_field(&at)?.map_or_else(|| visit.context.app.index.time(), |minute| *minute.end()));
     let (_, mut found) = images::list_tags_at(visit.api(), name.clone(), moment, last, PAGE_ROWS).await?;
     let tags: Vec<PastTag> = serde_json::from_value(found["tags"].take()).unwrap_or_default();
     let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));

@@ -31,17 +31,17 @@ static MERGING: Semaphore = Semaphore::const_new(1);
 
 /// Starts to merge a blob that was just pushed as `segments` segments, if these are many and small, and one object can hold all of them.
 pub fn start_if_many(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     digest: Digest,
     size: u64,
     segments: usize,
 ) {
-    let most = (segments as u64 * MAX_SMALL_SEGMENT_BYTES).min(session.app.store.max_object_bytes());
+    let most = (segments as u64 * MAX_SMALL_SEGMENT_BYTES).min(context.app.store.max_object_bytes());
     if segments < MIN_MANY_SEGMENTS || size > most {
         return;
     }
-    let (app, repository) = (Arc::clone(&session.app), repository.clone());
+    let (app, repository) = (Arc::clone(&context.app), repository.clone());
     tokio::spawn(async move {
         let Ok(_permit) = MERGING.acquire().await else { return };
         let query = GetBlob { repository, digest, linearizable: true, for_push: false };

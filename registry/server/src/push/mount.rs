@@ -14,13 +14,13 @@ use roadstead_types::repository_name::RepositoryName;
 const MAX_MOUNT_SOURCES: usize = 100;
 
 /// The repositories that have the blob and that the caller may read.
-pub async fn mount_sources(session: &RequestContext, digest: Digest) -> Result<Vec<RepositoryName>, PushError> {
-    Ok(session.sources(digest, MAX_MOUNT_SOURCES).await?)
+pub async fn mount_sources(context: &RequestContext, digest: Digest) -> Result<Vec<RepositoryName>, PushError> {
+    Ok(context.sources(digest, MAX_MOUNT_SOURCES).await?)
 }
 
 /// Links the blob from the first repository in `from` that has it. Returns whether one did.
 pub async fn mount(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     digest: Digest,
     from: Vec<RepositoryName>,
@@ -29,12 +29,12 @@ pub async fn mount(
         return Ok(false);
     }
     let command = Command::MountBlob(MountBlob { repository: repository.clone(), digest, from });
-    match session.submit(command).await.map_err(PushError::from) {
+    match context.submit(command).await.map_err(PushError::from) {
         // A damaged blob counts as missing, so that the client pushes it, which repairs it. This needs a linearizable
         // read.
         Ok(_) => {
             let get = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
-            let lookup = session.query(get).await?;
+            let lookup = context.query(get).await?;
             Ok(matches!(lookup, Lookup::Here(blob) if !blob.damaged))
         }
         Err(PushError::Refused(Refusal::MountSourceUnknown)) => Ok(false),

@@ -34,17 +34,17 @@ pub const MAX_UPLOAD_SEGMENTS: usize = 10_000;
 
 /// Begins an upload. Nothing is recorded: the upload ID contains everything.
 pub fn begin(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     algorithm: Algorithm,
 ) -> Result<SignedUploadId, PushError> {
     let mut random = [0; 10];
     roadstead_types::random::fill(&mut random).map_err(|error| PushError::Hash(error.into()))?;
     SignedUploadId::create(
-        &session.app.index.cluster().upload_key,
+        &context.app.index.cluster().upload_key,
         repository,
-        session.subject(),
-        session.app.index.time(),
+        context.subject(),
+        context.app.index.time(),
         algorithm,
         random,
     )
@@ -53,21 +53,21 @@ pub fn begin(
 
 /// Verifies the upload ID of a client.
 pub fn verify_upload_id(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     text: &RawUploadId,
 ) -> Result<SignedUploadId, PushError> {
-    SignedUploadId::verify(&session.app.index.cluster().upload_key, repository, session.subject(), text)
+    SignedUploadId::verify(&context.app.index.cluster().upload_key, repository, context.subject(), text)
         .ok_or(PushError::UploadUnknown)
 }
 
 /// The number of bytes of an upload that are durable.
 pub async fn offset(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
 ) -> Result<u64, PushError> {
-    match find(session, repository, upload, true).await? {
+    match find(context, repository, upload, true).await? {
         None => Ok(0),
         Some(query::Upload::Open { offset, .. }) => Ok(offset),
         Some(query::Upload::Finished { .. } | query::Upload::Cancelled) => Err(PushError::UploadUnknown),
@@ -76,20 +76,20 @@ pub async fn offset(
 
 /// Appends `body` and returns the new position of the upload.
 pub async fn append(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
     claim: Option<ChunkRange>,
     body: RequestBody,
 ) -> Result<u64, PushError> {
-    let mut target = OpenUpload::open(upload, find(session, repository, upload, true).await?)?;
+    let mut target = OpenUpload::open(upload, find(context, repository, upload, true).await?)?;
     if target.segment_count() >= MAX_UPLOAD_SEGMENTS {
         return Err(PushError::TooManyChunks);
     }
     check_claim(claim, target.offset)?;
     let begin = target.offset;
     let hashes = UploadHashes::new(target.resume(upload.algorithm)?);
-    let received = target.receive(session, repository, hashes, body).await?;
+    let received = target.receive(context, repository, hashes, body).await?;
     let actual = target.offset - begin + received.length;
     let received = match (&received.ending, claim.map(|claim| claim.end - claim.start)) {
         (BodyEnd::Complete, Some(expected)) if expected != actual => {
@@ -98,21 +98,21 @@ pub async fn append(
         }
         _ => received,
     };
-    target.record(session, repository, received).await
+    target.record(context, repository, received).await
 }
 
 /// Appends `body` and commits the whole upload as a blob of the repository.
 pub async fn finish(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
     digest: Digest,
     claim: Option<ChunkRange>,
     body: RequestBody,
 ) -> Result<(), PushError> {
-    let state = find(session, repository, upload, false).await?;
+    let state = find(context, repository, upload, false).await?;
     if matches!(state, Some(query::Upload::Finished { digest: finished }) if finished == digest) {
-        return confirm_finished(session, repository, digest).await;
+        return confirm_finished(context, repository, digest).await;
     }
     let mut target = OpenUpload::open(upload, state)?;
     check_claim(claim, target.offset)?;
@@ -120,24 +120,24 @@ pub async fn finish(
     // Without a claim this may be the rest of the blob, or the whole blob again: see `restarted`.
     hashes.request = (claim.is_none() && target.offset > 0).then(|| Hasher::new(digest.algorithm()));
     let end = claim.map(|claim| claim.end);
-    complete(session, repository, &mut target, digest, end, hashes, body).await
+    complete(context, repository, &mut target, digest, end, hashes, body).await
 }
 
 /// Commits the body of a single request as a blob of the repository.
 pub async fn upload_whole(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     digest: Digest,
     body: RequestBody,
 ) -> Result<(), PushError> {
-    let mut target = OpenUpload::internal(begin(session, repository, digest.algorithm())?);
+    let mut target = OpenUpload::internal(begin(context, repository, digest.algorithm())?);
     let hashes = UploadHashes::new(Hasher::new(digest.algorithm()));
-    complete(session, repository, &mut target, digest, None, hashes, body).await
+    complete(context, repository, &mut target, digest, None, hashes, body).await
 }
 
 /// Receives the rest of a blob and commits it. `end` is the size of the blob, if the client announced it.
 async fn complete(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     target: &mut OpenUpload,
     digest: Digest,
@@ -145,20 +145,20 @@ async fn complete(
     hashes: UploadHashes,
     body: RequestBody,
 ) -> Result<(), PushError> {
-    let result = match target.receive(session, repository, hashes, body).await {
-        Ok(received) => commit_received(session, repository, target, digest, end, received).await,
+    let result = match target.receive(context, repository, hashes, body).await {
+        Ok(received) => commit_received(context, repository, target, digest, end, received).await,
         Err(error) => Err(error),
     };
     // An upload that exceeds a quota is removed now and not when it expires. So is one that no client can resume.
     let is_refused = matches!(result, Err(PushError::Refused(Refusal::QuotaExceeded { .. })));
     if result.is_err() && if target.is_named { is_refused } else { target.offset > 0 } {
-        cancel_refused(session, repository, &target.upload).await;
+        cancel_refused(context, repository, &target.upload).await;
     }
     result
 }
 
 async fn commit_received(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     target: &mut OpenUpload,
     digest: Digest,
@@ -167,89 +167,89 @@ async fn commit_received(
 ) -> Result<(), PushError> {
     if matches!(received.ending, BodyEnd::Broken(_)) && target.is_named {
         // The client may ask for the position and resume from there.
-        return target.record(session, repository, received).await.map(|_| ());
+        return target.record(context, repository, received).await.map(|_| ());
     }
     let (offset, length) = (target.offset, received.length);
     if restarted::contains_whole_blob(&received, &digest) {
         let segment = received.keep().await?;
         let commit = CommitBlob { repository: repository.clone(), digest, size: length, upload: None, segment };
-        return commit_blob(session, commit).await;
+        return commit_blob(context, commit).await;
     }
     let size = end.map_or(length, |end| end.saturating_sub(offset));
     let stored = if received.hashes.upload.algorithm() == digest.algorithm() {
         keep_if_valid(received, digest, size).await
     } else {
-        rehash_and_keep_if_valid(session, repository, target, received, digest, size).await
+        rehash_and_keep_if_valid(context, repository, target, received, digest, size).await
     };
     let segment = match stored {
         Err(PushError::Digest { expected, actual }) if length == 0 => {
             let wrong = PushError::Digest { expected, actual };
-            return restarted::commit_restarted(session, repository, &target.segments, digest, wrong).await;
+            return restarted::commit_restarted(context, repository, &target.segments, digest, wrong).await;
         }
         stored => stored?,
     };
     let finished = FinishedUpload {
         upload: target.upload.id.clone(),
         expected_offset: offset,
-        expires: target.upload.expires(session.app.config.uploads.ttl_seconds),
+        expires: target.upload.expires(context.app.config.uploads.ttl_seconds),
     };
     let (size, segments) = (offset + length, target.segment_count() + usize::from(segment.is_some()));
     let upload = (target.is_named || offset > 0).then_some(finished);
-    commit_blob(session, CommitBlob { repository: repository.clone(), digest, size, upload, segment }).await?;
-    merge_segments::start_if_many(session, repository, digest, size, segments);
+    commit_blob(context, CommitBlob { repository: repository.clone(), digest, size, upload, segment }).await?;
+    merge_segments::start_if_many(context, repository, digest, size, segments);
     Ok(())
 }
 
 /// Cancels a rejected upload, if possible.
-async fn cancel_refused(session: &RequestContext, repository: &RepositoryName, upload: &SignedUploadId) {
-    if let Err(error) = cancel(session, repository, upload).await {
+async fn cancel_refused(context: &RequestContext, repository: &RepositoryName, upload: &SignedUploadId) {
+    if let Err(error) = cancel(context, repository, upload).await {
         tracing::warn!(%error, "could not cancel a rejected upload; it will expire");
     }
 }
 
 /// Cancels an upload. This is final: requests that still refer to it are rejected.
 pub async fn cancel(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
 ) -> Result<(), PushError> {
-    let expires = upload.expires(session.app.config.uploads.ttl_seconds);
+    let expires = upload.expires(context.app.config.uploads.ttl_seconds);
     let command = CancelUpload { repository: repository.clone(), upload: upload.id.clone(), expires };
-    session.submit(Command::CancelUpload(command)).await?;
+    context.submit(Command::CancelUpload(command)).await?;
     Ok(())
 }
 
 /// The state of an upload; `None` when it has no content yet.
 async fn find(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
     without_segments: bool,
 ) -> Result<Option<query::Upload>, PushError> {
     let query = GetUpload { repository: repository.clone(), upload: upload.id.clone(), without_segments };
-    let state = session.query(query).await?;
+    let state = context.query(query).await?;
     let expires = match &state {
         Some(query::Upload::Open { expires: Some(expires), .. }) => *expires, // later with each progress
         // The index keeps these until they expire. A client may finish an upload again if it got no answer.
         Some(query::Upload::Finished { .. } | query::Upload::Cancelled) => return Ok(state),
-        _ => upload.expires(session.app.config.uploads.ttl_seconds),
+        _ => upload.expires(context.app.config.uploads.ttl_seconds),
     };
-    if expires <= session.app.index.time() { Err(PushError::UploadUnknown) } else { Ok(state) }
+    if expires <= context.app.index.time() { Err(PushError::UploadUnknown) } else { Ok(state) }
 }
 
 /// Answers a client that finishes an upload again because it lost the first response. Succeeds only as long as the blob
 /// exists and is intact. The grace begins again, as it does with every finished upload.
 async fn confirm_finished(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     digest: Digest,
 ) -> Result<(), PushError> {
     let query = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
-    match session.query(query).await? {
+    match context.query(query).await? {
         Lookup::Here(blob) if !blob.damaged => {}
         Lookup::Here(_) | Lookup::Nothing | Lookup::NoRepository => return Err(PushError::UploadUnknown),
     }
-    match session.submit(Command::RenewLink(BlobLink { repository: repository.clone(), digest })).await {
+    match context.submit(Command::RenewLink(BlobLink { repository: repository.clone(), digest })).await {
         Err(IndexError::Refused { refusal: Refusal::BlobUnknown { .. }, .. }) => Err(PushError::UploadUnknown),
         other => Ok(other.map(|_| ())?),
     }
@@ -288,7 +288,7 @@ async fn keep_if_valid(received: ReceivedBody, expected: Digest, size: u64) -> R
 /// Like [`keep_if_valid`], for a digest of another algorithm than the upload was hashed with. The whole upload is read
 /// again, but only once: if the digest is wrong, the upload is cancelled.
 async fn rehash_and_keep_if_valid(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     target: &OpenUpload,
     received: ReceivedBody,
@@ -301,22 +301,22 @@ async fn rehash_and_keep_if_valid(
         return Err(PushError::Size { expected: size, actual });
     }
     let last = received.keep().await?;
-    let hashed = restarted::rehash(session, target.segments.iter().chain(&last), expected.algorithm()).await;
+    let hashed = restarted::rehash(context, target.segments.iter().chain(&last), expected.algorithm()).await;
     let error = match hashed.and_then(|hasher| hasher.digest().map_err(|error| PushError::Hash(error.into()))) {
         Ok(actual) if actual == expected => return Ok(last),
         Ok(actual) => {
-            cancel_refused(session, repository, &target.upload).await;
+            cancel_refused(context, repository, &target.upload).await;
             PushError::Digest { expected: Box::new(expected), actual: Box::new(actual) }
         }
         Err(error) => error,
     };
     if let Some(key) = last.as_ref().and_then(object_key) {
-        delete_unreferenced(session, &key).await;
+        delete_unreferenced(context, &key).await;
     }
     Err(error)
 }
 
-async fn commit_blob(session: &RequestContext, commit: CommitBlob) -> Result<(), PushError> {
+async fn commit_blob(context: &RequestContext, commit: CommitBlob) -> Result<(), PushError> {
     let key = commit.segment.as_ref().and_then(object_key);
-    submit(session, Command::CommitBlob(commit), key).await.map(|_| ())
+    submit(context, Command::CommitBlob(commit), key).await.map(|_| ())
 }

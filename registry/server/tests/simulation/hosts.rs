@@ -146,7 +146,7 @@ pub async fn run_registry_process(number: usize, nodes: Vec<String>, store: Simu
             .collect::<BTreeMap<_, _>>(),
         dialer: Arc::new(SimulatedDial),
         manifest_cache_bytes: 0, // the content of the cache would depend on threads that are not simulated
-        first: number,
+        first_node: number,
     };
     let (remote, cluster) = RemoteIndex::connect(options, IndexMetrics::register(&metrics)?).await;
     let mut config = Config::default();

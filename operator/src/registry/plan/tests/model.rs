@@ -215,7 +215,7 @@ impl Model {
             is_bootstrapped: self.is_bootstrapped,
             skips_backup: false,
             restores: false,
-            is_stuck: false,
+            is_leaderless: false,
             template: name(self.template),
             replicas: self.set.as_ref().map_or(0, |set| set.replicas),
             pods: pods.collect(),
@@ -223,7 +223,7 @@ impl Model {
             size: self.size,
             class: None,
             set_class: None,
-            set_size: self.set.as_ref().map_or(0, |set| set.size),
+            statefulset_size: self.set.as_ref().map_or(0, |set| set.size),
             enables_levels: true,
             addresses: addresses(),
         }

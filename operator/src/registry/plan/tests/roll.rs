@@ -147,7 +147,7 @@ fn only_members_count_for_the_majority() {
 #[test]
 fn nodes_without_a_leader_get_the_new_template() {
     let old = || index(3).old(&[0, 1, 2]).without_leader().unready(0).unready(1).unready(2);
-    let leaderless = || old().with(|view| view.is_stuck = true);
+    let leaderless = || old().with(|view| view.is_leaderless = true);
     let with_new_first_pod = |seen: TestIndex| seen.pod(0, |pod| pod.template = Some("new".into()));
     check(vec![
         ("an election may be in progress", old(), Expected::Refused("has_leader")),

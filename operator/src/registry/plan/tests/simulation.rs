@@ -154,7 +154,7 @@ impl Run {
                 Step::Add { .. }
                     | Step::Promote { .. }
                     | Step::Remove { .. }
-                    | Step::Transfer { .. }
+                    | Step::TransferLeadership { .. }
                     | Step::EnableLevel { .. }
                     | Step::RecordBootstrap
                     | Step::WriteFirstEntry { .. }
@@ -293,7 +293,7 @@ fn every_step_is_taken_in_a_typical_life_cycle() {
         "Add",
         "Promote",
         "Remove",
-        "Transfer",
+        "TransferLeadership",
         "Restart",
         "DeleteClaim",
         "Expand",

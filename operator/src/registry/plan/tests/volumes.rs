@@ -24,8 +24,8 @@ fn each_claim_is_expanded_before_the_stateful_set_is_recreated() {
         ("the next", first.clone(), expand(1)),
         ("terminating claims are skipped", first.claim_as(1, |claim| claim.terminating = true), expand(2)),
         ("the StatefulSet", all(), Expected::Step(Step::RecreateStatefulSet)),
-        ("the StatefulSet is being recreated", all().with(|view| view.set_size = 0), Expected::Nothing),
-        ("the StatefulSet was recreated", all().with(|view| view.set_size = 20 * GIB), Expected::Nothing),
+        ("the StatefulSet is being recreated", all().with(|view| view.statefulset_size = 0), Expected::Nothing),
+        ("the StatefulSet was recreated", all().with(|view| view.statefulset_size = 20 * GIB), Expected::Nothing),
         ("larger claims do not change", index(3).claim_as(0, is_large), Expected::Nothing),
     ]);
 }
@@ -48,10 +48,14 @@ fn a_volume_size_can_be_reduced_until_it_was_applied() {
     check(vec![
         ("no claim was expanded", index(3), Expected::Nothing),
         ("one claim was expanded", index(3).claim_as(0, is_large), Expected::Nothing),
-        ("all claims and the StatefulSet were changed", large(index(3).with(|view| view.set_size = 20 * GIB)), refused),
+        (
+            "all claims and the StatefulSet were changed",
+            large(index(3).with(|view| view.statefulset_size = 20 * GIB)),
+            refused,
+        ),
         (
             "the larger claims are terminating",
-            large(index(1).claim(1).claim(2).with(|view| view.set_size = 20 * GIB))
+            large(index(1).claim(1).claim(2).with(|view| view.statefulset_size = 20 * GIB))
                 .with(|view| view.claims.iter_mut().for_each(|claim| claim.terminating = true)),
             Expected::Step(Step::RecreateStatefulSet),
         ),
@@ -94,7 +98,7 @@ fn a_claim_without_a_volume_is_recreated_for_another_class() {
         ),
         (
             "the StatefulSet is being recreated",
-            with_classes(seen(), Some("fast"), None).with(|view| view.set_size = 0),
+            with_classes(seen(), Some("fast"), None).with(|view| view.statefulset_size = 0),
             recreate_claim(Some("fast")),
         ),
         ("the default class", with_classes(seen(), None, None), recreate_claim(None)),
@@ -145,7 +149,7 @@ fn volumes_grow_even_if_a_node_is_down() {
 
 #[test]
 fn a_registry_on_a_claim_only_expands_its_volume() {
-    let only = || IndexState { size: 20 * GIB, set_size: 10 * GIB, ..index(1).view() };
+    let only = || IndexState { size: 20 * GIB, statefulset_size: 10 * GIB, ..index(1).view() };
     let alone = |change: &dyn Fn(&mut IndexState)| {
         // The operator does not query the node of such a Registry.
         let mut view = IndexState { pods: Vec::new(), cluster: None, is_bootstrapped: false, wanted: 0, ..only() };
@@ -155,7 +159,7 @@ fn a_registry_on_a_claim_only_expands_its_volume() {
     let step = |step| Plan { step: Some(step), ..Plan::default() };
     assert_eq!(alone(&|_| {}), step(Step::Expand { ordinal: 0 }));
     assert_eq!(alone(&|view| view.claims[0].requested = 20 * GIB), step(Step::RecreateStatefulSet));
-    assert!(alone(&|view| (view.claims[0].requested, view.set_size) = (20 * GIB, 20 * GIB)).is_empty());
+    assert!(alone(&|view| (view.claims[0].requested, view.statefulset_size) = (20 * GIB, 20 * GIB)).is_empty());
     assert!(alone(&|view| (view.size, view.claims[0].requested) = (10 * GIB, 50 * GIB)).is_empty(), "enlarged by hand");
     let refused = alone(&|view| view.claims[0].can_expand = Some(false)).refused;
     assert_eq!(refused[0].1.guard, "class_allows_expansion");

@@ -1,5 +1,5 @@
-//! [`RecordCache`]: the decoded form of large records that each request of their owner reads, such as an account in a
-//! thousand groups. An entry is used only if the record still has the same bytes, so it is never outdated.
+//! [`RecordCache`]: caches large records in decoded form, such as an account in a thousand groups, which is read for
+//! every request of its user. An entry is used only if the record still has the same bytes, so it is never outdated.
 
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ use super::super::records::{Records, RecordsError, Table, decode};
 
 /// Smaller records are decoded in a few microseconds.
 const MIN_CACHED_RECORD_BYTES: usize = 1 << 10;
-/// The size of the encoded records. Decoded, they take about five times as much.
-const MAX_CACHED_RECORD_BYTES: u64 = 8 << 20;
+/// The size of all encoded records. Decoded, they take about five times as much.
+const RECORD_CACHE_CAPACITY_BYTES: u64 = 8 << 20;
 
 /// The bytes of a record, and what they mean.
 type Decoded<T> = (Arc<[u8]>, Arc<T>);
@@ -24,7 +24,7 @@ pub struct RecordCache<T> {
 impl<T: DeserializeOwned + Send + Sync + 'static> RecordCache<T> {
     pub fn new(table: Table) -> Self {
         let weigh = |_: &String, (bytes, _): &Decoded<T>| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        Self { table, records: Cache::builder().max_capacity(MAX_CACHED_RECORD_BYTES).weigher(weigh).build() }
+        Self { table, records: Cache::builder().max_capacity(RECORD_CACHE_CAPACITY_BYTES).weigher(weigh).build() }
     }
 
     pub fn load(&self, records: &dyn Records, key: &str) -> Result<Option<Arc<T>>, RecordsError> {

@@ -26,8 +26,8 @@ pub(super) fn target(world: &World, repository: &str, text: &str) -> Option<Dige
         repository: name(repository),
         reference: Reference::Tag(tag(text)),
         bytes: true,
-        held: None,
-        as_it_stands: false,
+        cached_digest: None,
+        allow_stale: false,
     };
     match world.ask(query) {
         Lookup::Here(manifest) => {

@@ -20,8 +20,8 @@ fn has_manifest(world: &World, repository: &str, digest: Digest) -> bool {
         repository: name(repository),
         reference: Reference::Digest(digest),
         bytes: true,
-        held: None,
-        as_it_stands: false,
+        cached_digest: None,
+        allow_stale: false,
     };
     match world.ask(query) {
         Lookup::Here(manifest) => {

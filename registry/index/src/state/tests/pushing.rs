@@ -13,8 +13,8 @@ fn resolve(world: &World, repository: &str, text: &str) -> Option<Digest> {
         repository: name(repository),
         reference: Reference::Tag(tag(text)),
         bytes: true,
-        held: None,
-        as_it_stands: false,
+        cached_digest: None,
+        allow_stale: false,
     };
     world.ask(query).into_option().map(|manifest| manifest.digest)
 }

@@ -36,13 +36,13 @@ pub async fn respond_multipart(
     let mut readings = RangeGroup::group(&multipart, ranges).into_iter();
     let Some(first) = readings.next() else { return Err(unsatisfiable_range(blob.size)) };
     // Opened before the response begins, so that a failure gets an error response.
-    let content = open_stream(&call.session, &repository, blob.clone(), first.span()).await?;
-    let source = Arc::new((call.session.fork(), repository, blob));
+    let content = open_stream(&call.context, &repository, blob.clone(), first.span()).await?;
+    let source = Arc::new((call.context.fork(), repository, blob));
     let later = stream::iter(readings).then(move |reading| {
         let source = Arc::clone(&source);
         async move {
-            let (session, repository, blob) = &*source;
-            match open_stream(session, repository, blob.clone(), reading.span()).await {
+            let (context, repository, blob) = &*source;
+            match open_stream(context, repository, blob.clone(), reading.span()).await {
                 Ok(content) => Ok((reading, content)),
                 Err(error) => {
                     let cause = error.cause.unwrap_or_else(|| anyhow::anyhow!(error.message));

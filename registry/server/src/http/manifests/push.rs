@@ -37,7 +37,7 @@ pub struct ManifestPush {
 impl ManifestPush {
     /// Stores the manifest and returns its flaws.
     pub async fn submit(&self, call: &HandlerContext, mut manifest: Manifest) -> Result<ManifestFlaws, ApiError> {
-        let config = &call.session.app.config.manifests;
+        let config = &call.context.app.config.manifests;
         if manifest.needs_lookup() {
             let is_new = self.correct(call, &mut manifest).await?;
             if config.strict && is_new && !manifest.flaws.is_empty() {
@@ -48,7 +48,7 @@ impl ManifestPush {
         loop {
             let command = Command::PutManifest(Box::new(self.command(&manifest, config.sparse)));
             fail_points::fail_point("push::manifest::before_entry");
-            match call.session.submit(command).await {
+            match call.context.submit(command).await {
                 Ok(_) => break,
                 Err(error @ IndexError::Refused { refusal: Refusal::SizeMismatch { .. }, .. }) if !config.strict => {
                     if proposals == MAX_PROPOSALS {
@@ -72,7 +72,7 @@ impl ManifestPush {
     async fn correct(&self, call: &HandlerContext, manifest: &mut Manifest) -> Result<bool, ApiError> {
         let digests: Vec<Digest> = manifest.parts.digests().chain([self.digest]).collect();
         let question = FindParts { repository: self.repository.clone(), digests: digests.clone() };
-        let sizes: BTreeMap<_, _> = digests.into_iter().zip(call.session.query(question).await?).collect();
+        let sizes: BTreeMap<_, _> = digests.into_iter().zip(call.context.query(question).await?).collect();
         manifest.correct(&sizes);
         Ok(sizes.get(&self.digest).is_none_or(|sizes| sizes.manifest.is_none()))
     }

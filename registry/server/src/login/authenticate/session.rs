@@ -57,7 +57,7 @@ impl Authenticator {
     ) -> Result<Authentication, AuthError> {
         let session = match index.query(GetSession { id: secret.id.clone(), at: index.time() }).await {
             // Index nodes of an older version have no sessions.
-            Err(IndexError::Older { .. }) => None,
+            Err(IndexError::Unsupported { .. }) => None,
             session => session?.filter(|session| secret.matches(&session.hash)),
         };
         let session = session.ok_or(AuthError::Wrong)?;

@@ -60,44 +60,44 @@ impl OpenUpload {
     /// Receives `body`. Records each object that it fills, and returns the content of the last one.
     pub async fn receive(
         &mut self,
-        session: &RequestContext,
+        context: &RequestContext,
         repository: &RepositoryName,
         mut hashes: UploadHashes,
         body: RequestBody,
     ) -> Result<ReceivedBody, PushError> {
-        let _running = session.app.metrics.upload_running();
-        let store = session.app.store.as_ref();
+        let _running = context.app.metrics.upload_running();
+        let store = context.app.store.as_ref();
         let mut source = BodyReader::new(body);
         loop {
-            let inline = session.app.config.blobs.inline_limit.saturating_sub(self.offset);
-            let received = receive(store, new_key(&session.app.index)?, inline, hashes, &mut source).await?;
+            let inline = context.app.config.blobs.inline_limit.saturating_sub(self.offset);
+            let received = receive(store, new_key(&context.app.index)?, inline, hashes, &mut source).await?;
             if !matches!(received.ending, BodyEnd::Full) {
                 return Ok(received);
             }
             hashes = received.hashes.clone();
             let Some(segment) = received.keep().await? else { continue };
             if let (Some(request), Some(first)) = (hashes.request.take(), self.segments.first())
-                && restarted::has_same_beginning(&session.app.store, first, &segment).await?
+                && restarted::has_same_beginning(&context.app.store, first, &segment).await?
             {
                 // The client sends the whole blob again: it goes into a new upload, because this one keeps its content.
-                *self = Self::internal(super::begin(session, repository, self.upload.algorithm)?);
+                *self = Self::internal(super::begin(context, repository, self.upload.algorithm)?);
                 hashes.upload = request;
             }
-            self.add(session, repository, segment, hashes.upload.save()).await?;
+            self.add(context, repository, segment, hashes.upload.save()).await?;
         }
     }
 
     /// Records the received bytes as the next segment, even if the client disconnected after them.
     pub async fn record(
         &mut self,
-        session: &RequestContext,
+        context: &RequestContext,
         repository: &RepositoryName,
         mut received: ReceivedBody,
     ) -> Result<u64, PushError> {
         let ending = std::mem::replace(&mut received.ending, BodyEnd::Complete);
         let hash = received.hashes.upload.save();
         if let Some(segment) = received.keep().await? {
-            self.add(session, repository, segment, hash).await?;
+            self.add(context, repository, segment, hash).await?;
         }
         match ending {
             BodyEnd::Complete | BodyEnd::Full => Ok(self.offset),
@@ -107,7 +107,7 @@ impl OpenUpload {
 
     async fn add(
         &mut self,
-        session: &RequestContext,
+        context: &RequestContext,
         repository: &RepositoryName,
         segment: Segment,
         hash: HashState,
@@ -119,9 +119,9 @@ impl OpenUpload {
             expected_offset: self.offset,
             segment: segment.clone(),
             hash,
-            expires: self.upload.expires(session.app.config.uploads.ttl_seconds),
+            expires: self.upload.expires(context.app.config.uploads.ttl_seconds),
         };
-        if let Outcome::Upload { offset } = submit(session, Command::RecordUpload(record), key).await? {
+        if let Outcome::Upload { offset } = submit(context, Command::RecordUpload(record), key).await? {
             self.offset = offset;
             self.segments.push(segment);
         }
@@ -138,21 +138,21 @@ pub fn new_key(index: &Index) -> Result<ObjectKey, PushError> {
 }
 
 /// Submits a command that names a new object. Deletes the object if the index has certainly not applied the command.
-pub async fn submit(session: &RequestContext, command: Command, key: Option<ObjectKey>) -> Result<Outcome, PushError> {
+pub async fn submit(context: &RequestContext, command: Command, key: Option<ObjectKey>) -> Result<Outcome, PushError> {
     fail_points::fail_point("push::upload::before_entry");
-    let result = session.submit(command).await;
+    let result = context.submit(command).await;
     fail_points::fail_point("push::upload::after_entry");
     if let (Err(error), Some(key)) = (&result, key)
         && error.had_no_effect()
     {
-        delete_unreferenced(session, &key).await;
+        delete_unreferenced(context, &key).await;
     }
     Ok(result?)
 }
 
 /// Deletes an object that nothing refers to.
-pub async fn delete_unreferenced(session: &RequestContext, key: &ObjectKey) {
-    if let Err(error) = session.app.store.delete(key).await {
+pub async fn delete_unreferenced(context: &RequestContext, key: &ObjectKey) {
+    if let Err(error) = context.app.store.delete(key).await {
         tracing::warn!(%key, %error, "could not delete an unreferenced object; the orphan search will delete it");
     }
 }

@@ -56,13 +56,13 @@ pub async fn has_same_beginning(store: &Arc<dyn Store>, first: &Segment, other: 
 /// the whole blob again with `PATCH`. The content is copied, because an upload can only be committed as a whole.
 /// Returns `wrong` if that is not the blob either.
 pub async fn commit_restarted(
-    session: &RequestContext,
+    context: &RequestContext,
     repository: &RepositoryName,
     segments: &[Segment],
     digest: Digest,
     wrong: PushError,
 ) -> Result<(), PushError> {
-    let store = &session.app.store;
+    let store = &context.app.store;
     let Some(first) = segments.first() else { return Err(wrong) };
     for at in (1..segments.len()).rev().take(MAX_REPEATED_SEGMENTS) {
         if has_same_beginning(store, first, &segments[at]).await? {
@@ -71,7 +71,7 @@ pub async fn commit_restarted(
             let frames = blob_reader::read(store.clone(), last, 0..length).map_ok(Frame::data);
             let body = RequestBody::new(StreamBody::new(frames.map_err(BodyError::from)));
             // Boxed, because the future would contain itself.
-            return match Box::pin(super::upload_whole(session, repository, digest, body)).await {
+            return match Box::pin(super::upload_whole(context, repository, digest, body)).await {
                 Err(PushError::Digest { .. } | PushError::Body(_)) => Err(wrong),
                 other => other,
             };
@@ -82,7 +82,7 @@ pub async fn commit_restarted(
 
 /// Hashes the recorded segments with another algorithm. Damaged bytes result in another digest, which is rejected.
 pub async fn rehash(
-    session: &RequestContext,
+    context: &RequestContext,
     segments: impl Iterator<Item = &Segment>,
     algorithm: Algorithm,
 ) -> Result<Hasher, PushError> {
@@ -91,7 +91,7 @@ pub async fn rehash(
         match &segment.place {
             SegmentLocation::Inline(bytes) => hasher.update(bytes),
             SegmentLocation::Object(key) => {
-                let mut stream = session.app.store.read(key, 0..segment.length).await?;
+                let mut stream = context.app.store.read(key, 0..segment.length).await?;
                 while let Some(bytes) = stream.next().await {
                     hasher = update(hasher, bytes?).await?;
                 }

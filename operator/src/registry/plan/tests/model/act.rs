@@ -38,7 +38,7 @@ impl Model {
                 }
                 self.remove_member(Some(*id), is_interrupted);
             }
-            Step::Transfer { ordinal } => {
+            Step::TransferLeadership { ordinal } => {
                 let is_other = |id: &u64| self.ordinal(*id) != Some(*ordinal);
                 let stays =
                     |id: &&u64| self.ordinal(**id).is_some_and(|other| other < self.wanted) && self.is_healthy(**id);
