@@ -1,15 +1,15 @@
 # The operator makes fewer than 20 requests a minute for a Registry that cannot work
 metrics_of() { kubectl get --raw "/api/v1/namespaces/$system/pods/$1:8080/proxy/metrics"; }
-# Prints the Pod of the operator that is the leader.
-leading_operator() {
+# Sets $operator to the Pod that is the leader.
+find_leader() {
     local pod
     for pod in $(kubectl --namespace "$system" get pods -l app.kubernetes.io/name=roadstead-operator -o json | jq -r '.items[].metadata.name'); do
-        if metrics_of "$pod" | grep -q '^roadstead_operator_leads 1'; then echo "$pod"; return; fi
+        # Not a pipe: grep would end at the match, and kubectl could fail with SIGPIPE.
+        if grep -q '^roadstead_operator_leads 1' <<<"$(metrics_of "$pod")"; then operator=$pod; return; fi
     done
     return 1
 }
-wait_for 60 leading_operator
-operator=$(leading_operator)
+wait_for 60 find_leader
 # Prints the number of requests to the API server, without watches.
 requests() { metrics_of "$operator" | awk '/^roadstead_operator_api_requests_total/ && !/WATCH/ { sum += $2 } END { print sum + 0 }'; }
 requests_per_minute() { # SECONDS
