@@ -216,7 +216,7 @@ async fn lead(
             archived,
         };
         let tasks = reclaimer.start(&config, &stop);
-        let (mut prepared, log) = (None, LogDedup::new());
+        let (mut prepared, mut failed, mut log) = (None, None, LogDedup::new());
         loop {
             let term = index.health().map(|health| health.term);
             if index.is_leader() && prepared != term {
@@ -234,7 +234,10 @@ async fn lead(
                         }
                         let error = format!("{error:#}");
                         // Log the error again for each term in which this node becomes the leader.
-                        if log.is_due(&format!("{term:?} {error}")) {
+                        if std::mem::replace(&mut failed, term) != term {
+                            log = LogDedup::new();
+                        }
+                        if log.is_due(&error) {
                             tracing::warn!(
                                 error,
                                 "this node is the leader but cannot use the store yet; retrying every second"
