@@ -233,14 +233,15 @@ async fn a_new_leader_keeps_running_during_an_outage() {
     store.inject_faults(|_, _| Some(Fault::Status(503)));
     // Each new leader fails to read the owner of the store.
     for _ in 0..2 {
-        // Each node may have led before, so only new log lines count. A leader writes one for each of its terms.
-        let tries =
-            |name: &str| cluster.log(name).matches("this node is the leader but cannot use the store yet").count();
+        // Each node may have led before, so only new log lines count. A leader writes one for each of its terms:
+        // the first of these until the garbage collector has closed a day, and the second after that.
+        let warnings = ["the leader but cannot use the store yet", "the store is not available; blobs cannot be"];
+        let tries = |name: &str| warnings.iter().map(|text| cluster.log(name).matches(text).count()).sum::<usize>();
         let earlier_tries: BTreeMap<_, _> = cluster.index.iter().map(|name| (name.clone(), tries(name))).collect();
         let before = cluster.leader().await;
         cluster.admin_ok(&["transfer"]);
         eventually("another node is the leader", async || cluster.leader().await != before).await;
-        eventually("the leader retries", async || {
+        eventually("the leader has tried the store", async || {
             let leader = cluster.leader().await;
             tries(&leader) > earlier_tries[&leader]
         })
