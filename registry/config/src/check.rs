@@ -59,6 +59,9 @@ pub fn check(config: &Config) -> Vec<String> {
         ("storage.s3.attempt_seconds", config.storage.s3.attempt_seconds),
         ("storage.s3.attempts", config.storage.s3.attempts.into()),
         ("uploads.ttl_seconds", config.uploads.ttl_seconds),
+        ("mirrors.check_seconds", config.mirrors.check_seconds),
+        ("mirrors.lease_seconds", config.mirrors.lease_seconds),
+        ("mirrors.downloads", config.mirrors.downloads.into()),
         ("reclaim.interval_seconds", config.reclaim.interval_seconds),
         ("history.per_tag", config.history.per_tag),
         ("archive.seconds", config.archive.seconds),
@@ -130,6 +133,7 @@ pub fn check(config: &Config) -> Vec<String> {
     );
 
     ldap(&config.access.ldap, &mut rule);
+    mirrors(config, &mut rule);
 
     let s3 = &config.storage.s3;
     match config.storage.kind {
@@ -204,6 +208,28 @@ pub fn check(config: &Config) -> Vec<String> {
         "log.filter is invalid; write it as info, or as warn,roadstead=debug",
     );
     problems
+}
+
+fn mirrors(config: &Config, rule: &mut impl FnMut(bool, &str)) {
+    let (mirrors, server) = (&config.mirrors, &config.server);
+    rule(
+        mirrors.has_definitions() && !server.knows_own_names(),
+        "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that clients use",
+    );
+    rule(
+        server.listen.ip().is_loopback() && mirrors.listen.iter().any(|address| !address.ip().is_loopback()),
+        "mirrors.listen is reachable from other machines, but server.listen is not; use the same host in both",
+    );
+    // The password of a proxy is hidden only in a URL with a scheme.
+    rule(
+        mirrors.proxy.as_deref().is_some_and(|proxy| !is_http_address(proxy)),
+        "mirrors.proxy is not a valid URL; write it as http://host:port",
+    );
+    let is_host = |text: &String| text.parse::<http::uri::Authority>().is_ok() && !text.contains('@');
+    rule(
+        !mirrors.private.iter().all(|text| is_host(text) || text.parse::<ipnet::IpNet>().is_ok()),
+        "mirrors.private contains an invalid entry; write each as host, host:port or a network such as 10.0.0.0/8",
+    );
 }
 
 fn ldap(ldap: &Ldap, rule: &mut impl FnMut(bool, &str)) {

@@ -9,6 +9,7 @@ pub mod input;
 pub mod keys;
 pub mod ldap_filter;
 pub mod load;
+mod mirrors;
 #[cfg(test)]
 mod reference_test;
 pub mod secrets;
@@ -26,6 +27,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 pub use access::{Access, AnonymousAccess, EncryptionKeys, Kubernetes, Ldap};
+pub use mirrors::Mirrors;
 
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);
@@ -42,6 +44,7 @@ pub struct Config {
     pub blobs: Blobs,
     pub uploads: Uploads,
     pub manifests: Manifests,
+    pub mirrors: Mirrors,
     pub delete: Delete,
     pub reclaim: Reclaim,
     pub history: History,

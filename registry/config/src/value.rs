@@ -59,10 +59,10 @@ pub fn parse_value(key: &str, written: &Value) -> Result<Value, InvalidValue> {
     };
     value.filter(|value| accepts(key, value).is_ok()).ok_or_else(|| InvalidValue {
         value: printable(key, written),
-        expected: if key == "server.trusted_proxies" {
-            "networks such as 10.0.0.0/8, or addresses".into()
-        } else {
-            kind.expected()
+        expected: match key {
+            "server.trusted_proxies" => "networks such as 10.0.0.0/8, or addresses".into(),
+            "mirrors.listen" => "addresses with ports, such as 127.0.0.1:5003".into(),
+            _ => kind.expected(),
         },
     })
 }
@@ -200,7 +200,7 @@ impl Unit {
 }
 
 /// Normalizes a listen address. Without a host it is all IPv4 addresses; without a port it is `port`.
-fn address(text: &str, port: Option<u16>) -> Option<String> {
+pub(super) fn address(text: &str, port: Option<u16>) -> Option<String> {
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Some(address.to_string());
     }

@@ -3,7 +3,8 @@
 use crate::large_commands::LARGE_COMMAND_BYTES;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Policy;
-use roadstead_protocol::command::Command;
+use roadstead_protocol::command::{Command, PutManifest};
+use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// The size of a command without its content.
@@ -13,12 +14,8 @@ const COMMAND_OVERHEAD_BYTES: usize = 512;
 pub fn estimate(command: &Command) -> usize {
     COMMAND_OVERHEAD_BYTES
         + match command {
-            Command::PutManifest(put) => {
-                let annotations: usize = put.annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
-                put.bytes.len()
-                    + annotations
-                    + 96 * (put.blobs.len() + put.foreign.len() + put.children.len() + put.tags.len())
-            }
+            Command::PutManifest(put) => manifest(put),
+            Command::Mirror(command) => mirror(command),
             Command::RecordUpload(record) => segment(&record.segment) + record.hash.state.len(),
             Command::CommitBlob(commit) => commit.segment.as_ref().map_or(0, segment),
             Command::ReplaceSegments(replace) => 128 * replace.old.len() + segment(&replace.new),
@@ -51,6 +48,29 @@ pub fn estimate(command: &Command) -> usize {
         }
 }
 
+fn manifest(put: &PutManifest) -> usize {
+    let annotations: usize = put.annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
+    put.bytes.len() + annotations + 96 * (put.blobs.len() + put.foreign.len() + put.children.len() + put.tags.len())
+}
+
+fn mirror(command: &MirrorCommand) -> usize {
+    match command {
+        MirrorCommand::PutManifest(fetched) => manifest(&fetched.manifest),
+        MirrorCommand::RecordFill(record) => {
+            record.segment.as_ref().map_or(0, |(recorded, hash)| segment(recorded) + hash.state.len())
+        }
+        MirrorCommand::FinishFill(finish) => segment(&finish.segment),
+        MirrorCommand::CheckTag(_)
+        | MirrorCommand::RecordUse { .. }
+        | MirrorCommand::LiftRestriction { .. }
+        | MirrorCommand::ClaimFill(_)
+        | MirrorCommand::ReleaseFill { .. }
+        | MirrorCommand::Evict { .. }
+        | MirrorCommand::AddTraffic { .. }
+        | MirrorCommand::SetLimit { .. } => 0,
+    }
+}
+
 fn access(change: &AccessChange) -> usize {
     let grants = |grants: Option<&Vec<_>>| 512 * grants.map_or(0, Vec::len);
     match change {
@@ -68,7 +88,12 @@ fn access(change: &AccessChange) -> usize {
         }
         AccessChange::PutPolicy { policy, .. } => policy_bytes(policy),
         AccessChange::EditPolicy(edit) => edit.before.iter().chain(&edit.after).map(policy_bytes).sum(),
+        AccessChange::PutMirror { mirror, .. } => {
+            let certificates: usize = mirror.from.iter().filter_map(|source| source.ca.as_ref()).map(String::len).sum();
+            certificates + 128 * (mirror.from.len() + mirror.repositories.len() + mirror.tags.len())
+        }
         AccessChange::DeleteAccount { .. }
+        | AccessChange::DeleteMirror { .. }
         | AccessChange::SetPassword { .. }
         | AccessChange::DeleteToken { .. }
         | AccessChange::DeletePolicy { .. }

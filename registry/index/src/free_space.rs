@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Command;
+use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_store::disk_space::free_bytes;
 
 /// How long a measurement of the free space is used. Little can be written in that time, compared with the floor.
@@ -92,6 +93,14 @@ pub fn adds_data(command: &Command) -> bool {
         | Command::Undo(_)
         | Command::ForgetUses(_) => false,
         Command::Access(change) => matches!(**change, AccessChange::PutAccount(_) | AccessChange::PutToken(_)),
+        Command::Mirror(command) => matches!(
+            **command,
+            MirrorCommand::PutManifest(_)
+                | MirrorCommand::ClaimFill(_)
+                | MirrorCommand::RecordFill(_)
+                | MirrorCommand::FinishFill(_)
+                | MirrorCommand::AddTraffic { .. }
+        ),
         Command::OnBehalf(on_behalf) => adds_data(&on_behalf.command),
         #[cfg(feature = "next-level")]
         Command::Note(_) => true,

@@ -17,14 +17,17 @@ pub enum Mutant {
     LostDeduplication,
     /// A follower skips some entries.
     SkippedEntry,
+    /// A late answer of an upstream replaces a newer one.
+    LateTagCheck,
 }
 
-const MUTANT_NAMES: [(&str, Mutant); 5] = [
+const MUTANT_NAMES: [(&str, Mutant); 6] = [
     ("stale_read", Mutant::StaleRead),
     ("lease_without_pause_check", Mutant::LeaseWithoutPauseCheck),
     ("ack_before_fsync", Mutant::AckBeforeFsync),
     ("lost_deduplication", Mutant::LostDeduplication),
     ("skipped_entry", Mutant::SkippedEntry),
+    ("late_tag_check", Mutant::LateTagCheck),
 ];
 
 /// How long [`Mutant::AckBeforeFsync`] delays the write of an acknowledged append.

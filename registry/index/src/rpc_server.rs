@@ -26,6 +26,7 @@ use roadstead_protocol::access::messages;
 use roadstead_protocol::browse::{GetImage, ListRepositoryDetails, ListTagDetails, SearchImages};
 use roadstead_protocol::changes::{CheckUndo, GetEventRange, GetLatestEvent, ListDeleted, ListEvents, ListTagsAt};
 use roadstead_protocol::command::Reply;
+use roadstead_protocol::mirror::{GetFill, GetMirrors, GetRestriction, ListMirrors};
 use roadstead_protocol::query::{
     BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects, ListBackups,
     ListBlobs, ListReferrers, ListRepositories, ListTags, TagHistory,
@@ -151,6 +152,10 @@ impl NodeRpcServer {
             GetEventRange::NAME => self.answer_as::<GetEventRange>(encoded).await,
             ListClusters::NAME => self.answer_as::<ListClusters>(encoded).await,
             ListUsedImages::NAME => self.answer_as::<ListUsedImages>(encoded).await,
+            GetMirrors::NAME => self.answer_as::<GetMirrors>(encoded).await,
+            ListMirrors::NAME => self.answer_as::<ListMirrors>(encoded).await,
+            GetRestriction::NAME => self.answer_as::<GetRestriction>(encoded).await,
+            GetFill::NAME => self.answer_as::<GetFill>(encoded).await,
             name => match self.access(name, encoded).await {
                 Some(answered) => answered,
                 None => Err(Fault::NoSuchCall),

@@ -3,6 +3,7 @@
 pub mod audit_detail;
 pub mod browse;
 pub mod images;
+pub mod mirrors;
 pub mod status;
 
 use std::collections::BTreeSet;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::messages::{AccessChange, OnBehalf};
 use super::changes::{Changed, DeleteImages, MountManifest, MoveTags, Undo};
+use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
 use super::uses::{ForgetUses, RecordPulls, ReportUses};
 use roadstead_types::digest::{Algorithm, Digest};
@@ -192,6 +193,7 @@ pub enum Command {
     RecordPulls(RecordPulls),
     ReportUses(ReportUses),
     ForgetUses(ForgetUses),
+    Mirror(Box<MirrorCommand>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     Note(Note),
@@ -229,6 +231,7 @@ impl Command {
             Self::RecordPulls(_) => "record_pulls",
             Self::ReportUses(_) => "report_uses",
             Self::ForgetUses(_) => "forget_uses",
+            Self::Mirror(command) => command.name(),
             #[cfg(feature = "next-level")]
             Self::Note(_) => "note",
         }
@@ -450,4 +453,6 @@ pub enum Outcome {
     },
     /// Tags and manifests were changed.
     Changed(Changed),
+    /// The mirror or a quota has no space for a blob, even after evictions.
+    NoSpace,
 }

@@ -38,11 +38,14 @@ pub const SESSIONS_LEVEL: u32 = 7;
 /// can be undone in a row, and people from an issuer can be suspended and deleted.
 pub const RESTORE_LEVEL: u32 = 8;
 
+/// Mirrors: their definitions, content from upstreams, leases of downloads, and eviction.
+pub const MIRRORS_LEVEL: u32 = 9;
+
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = RESTORE_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { RESTORE_LEVEL + 1 } else { RESTORE_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { MIRRORS_LEVEL } else { RESTORE_LEVEL };
 
 /// An entry or a snapshot needs a level that this version does not support. It is not damaged, and a newer version can read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,6 +99,7 @@ impl Command {
                     SESSIONS_LEVEL
                 }
                 AccessChange::SuspendPerson { .. } | AccessChange::DeletePerson { .. } => RESTORE_LEVEL,
+                AccessChange::PutMirror { .. } | AccessChange::DeleteMirror { .. } => MIRRORS_LEVEL,
                 _ => ACCESS_LEVEL,
             },
             Self::OnBehalf(on_behalf) => {
@@ -114,6 +118,7 @@ impl Command {
             | Self::RecordPulls(_)
             | Self::ReportUses(_)
             | Self::ForgetUses(_) => CHANGES_LEVEL,
+            Self::Mirror(_) => MIRRORS_LEVEL,
             #[cfg(feature = "next-level")]
             Self::Note(_) => MAX_SUPPORTED_LEVEL,
         }

@@ -7,6 +7,7 @@ pub mod browse;
 pub mod changes;
 pub mod command;
 pub mod feature_level;
+pub mod mirror;
 pub mod query;
 pub mod refusal;
 pub mod rpc;

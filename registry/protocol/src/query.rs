@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::{HashState, RetentionSettings, StoredSnapshot, UploadId};
+use super::mirror::FetchedState;
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::{Reference, Tag};
@@ -65,6 +66,9 @@ pub struct Manifest {
     pub time: Time,
     /// Present if requested and not cached by the caller.
     pub bytes: Option<Bytes>,
+    /// Present if a mirror has fetched the manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fetched: Option<FetchedState>,
 }
 
 /// A blob of a repository, and where its bytes are stored.

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::access::messages::AccountKind;
 use crate::access::caller::Denial;
 use crate::changes::Skipped;
+use crate::mirror::MirrorKeeper;
 use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
 
 /// Why the state machine refused a command. A refusal is replicated like any other reply, and the command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -97,4 +99,22 @@ pub enum Refusal {
     TooManyChanges { what: String, most: u64 },
     #[error("there is no cluster {name}")]
     ClusterUnknown { name: String },
+    #[error("there is no mirror {name}")]
+    MirrorUnknown { name: String },
+    #[error("the mirror {name} is managed by {}", .keeper.advice())]
+    MirrorManaged { name: String, keeper: MirrorKeeper },
+    #[error("{address} belongs to the mirror {other} already; remove it there first")]
+    MirrorAddressTaken { address: String, other: String },
+    #[error(
+        "the repository {repository} has pushed content, which the mirror would replace; delete it, or choose another name for the mirror"
+    )]
+    MirrorHasPushed { repository: RepositoryName },
+    #[error(
+        "repositories under {mirror}/ belong to a mirror, and only its upstream changes them; push under another name"
+    )]
+    Mirrored { mirror: String },
+    #[error(
+        "the mirror has not fetched {digest}, a part of this image; pull all platforms of the image first, or copy it with a client"
+    )]
+    NotFetched { digest: Digest },
 }

@@ -6,7 +6,7 @@
 //! [`http::action::Action`], [`login`] identifies the caller, and a handler gives the body to [`push`], which streams
 //! it into the hash and into an object of the store. Then one command goes to the index, which decides; its reply
 //! becomes the response. [`reclaim`] deletes what nothing needs any more. [`cli`] builds a process out of these parts.
-//! `ARCHITECTURE.md` follows a request through the files.
+//! [`mirror`] fetches what a mirrored repository lacks, with the client in [`upstream`]. `ARCHITECTURE.md` follows a request through the files.
 
 pub mod admin_api;
 pub mod api_error;
@@ -19,9 +19,11 @@ pub mod http;
 pub mod image_kind;
 pub mod listener;
 pub mod login;
+pub mod mirror;
 mod origin;
 mod page;
 pub mod push;
 pub mod readiness;
 pub mod reclaim;
 pub mod request_context;
+pub mod upstream;

@@ -71,8 +71,26 @@ impl Host {
         Some(Self { name, port })
     }
 
+    /// Whether this is the host in `name`, `name:port` or `:port`. A name alone matches every port.
+    pub fn matches(&self, pattern: &str) -> bool {
+        match pattern.strip_prefix(':') {
+            Some(port) => self.port.is_some() && port.parse().ok() == self.port,
+            None => Self::parse(pattern)
+                .is_some_and(|other| other.name == self.name && (other.port.is_none() || other.port == self.port)),
+        }
+    }
+
+    pub fn has_same_name(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+
+    /// The host in the request itself.
+    pub fn of_request(uri: &Uri, headers: &HeaderMap) -> Option<Self> {
+        requested_host(uri, headers).and_then(Self::parse)
+    }
+
     /// Whether the name always means this machine, whatever DNS says (RFC 6761 §6.3).
-    fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         let name = self.name.as_str();
         let address = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
         match address {

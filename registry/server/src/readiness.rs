@@ -36,6 +36,8 @@ pub struct Readiness {
     missing_store: Mutex<Option<String>>,
     /// Why the store rejects the first required write, although it can be read.
     refused: Mutex<Option<String>>,
+    /// Why the mirrors of the configuration are not in force.
+    mirrors: Mutex<Option<String>>,
 }
 
 /// The dependencies that are checked.
@@ -79,6 +81,9 @@ pub struct ReadinessReport {
     store: DependencyState,
     space: DependencyState,
     process: DependencyState,
+    /// Only present with a problem, which does not make the process unready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mirrors: Option<String>,
 }
 
 impl ReadinessReport {
@@ -90,7 +95,7 @@ impl ReadinessReport {
         process: DependencyState,
     ) -> Self {
         let ready = has_store && [&index, &space, &process].into_iter().all(DependencyState::is_good);
-        Self { ready, index, store, space, process }
+        Self { ready, index, store, space, process, mirrors: None }
     }
 
     pub fn ready(&self) -> bool {
@@ -107,6 +112,7 @@ impl Readiness {
             has_store: AtomicBool::new(false),
             missing_store: Mutex::default(),
             refused: Mutex::default(),
+            mirrors: Mutex::default(),
         }
     }
 
@@ -124,6 +130,10 @@ impl Readiness {
     /// Records whether the store rejected a write that must succeed before anything is served. `None` clears it.
     pub fn set_store_write_error(&self, refused: Option<&StoreError>) {
         *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = refused.map(describe);
+    }
+
+    pub fn set_mirrors_problem(&self, problem: Option<String>) {
+        *self.mirrors.lock().unwrap_or_else(PoisonError::into_inner) = problem;
     }
 
     /// Checks all dependencies concurrently.
@@ -145,7 +155,8 @@ impl Readiness {
         self.has_store.store(has_store, Ordering::Relaxed);
         let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let store = refused.filter(|_| store.is_good()).map_or(store, DependencyState);
-        ReadinessReport::new(index, store, has_store, needs.space(), process)
+        let mirrors = self.mirrors.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        ReadinessReport { mirrors, ..ReadinessReport::new(index, store, has_store, needs.space(), process) }
     }
 }
 

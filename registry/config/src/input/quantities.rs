@@ -42,6 +42,32 @@ pub fn parse_bytes(text: &str) -> Option<u64> {
     number.checked_mul(factor).filter(|_| rest.is_empty())
 }
 
+/// Formats a duration with the largest unit that leaves no rest.
+pub fn format_milliseconds(milliseconds: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s"), (1, "ms")];
+    with_largest_unit(milliseconds, &units).unwrap_or_else(|| "0s".into())
+}
+
+/// Formats a size with the largest unit that leaves no rest.
+pub fn format_bytes(bytes: u64) -> String {
+    let units = [
+        (1 << 40, "Ti"),
+        (1_000_000_000_000, "TB"),
+        (1 << 30, "Gi"),
+        (1_000_000_000, "GB"),
+        (1 << 20, "Mi"),
+        (1_000_000, "MB"),
+        (1 << 10, "Ki"),
+        (1, "B"),
+    ];
+    with_largest_unit(bytes, &units).unwrap_or_else(|| "0B".into())
+}
+
+fn with_largest_unit(number: u64, units: &[(u64, &str)]) -> Option<String> {
+    let (factor, unit) = units.iter().find(|(factor, _)| number > 0 && number.is_multiple_of(*factor))?;
+    Some(format!("{}{unit}", number / factor))
+}
+
 /// Splits off a number, the letters after it, and the rest.
 fn part(text: &str) -> Option<(u64, &str, &str)> {
     let end = text.find(|char: char| !char.is_ascii_digit())?;

@@ -86,7 +86,11 @@ fn errors_describe_values_without_names_of_rust_types() {
             .iter()
             .any(|word| expected.contains(word));
         assert!(!expected.is_empty() && !is_foreign, "{key}: {expected}");
-        assert_eq!(matches!(kind, KeyType::Address(_)), key.ends_with("listen"), "{key}: {kind:?}");
+        assert_eq!(
+            matches!(kind, KeyType::Address(_)),
+            key.starts_with("server.") && key.ends_with("listen"),
+            "{key}: {kind:?}"
+        );
         assert_ne!(kind, KeyType::Choice(Vec::new()), "{key}");
     }
 }

@@ -20,7 +20,8 @@ use crate::raft::restore::{VolumeError, VolumeRestore, index_files, remove_inter
 use crate::state::query::Query;
 use crate::{fail_points, state};
 use roadstead_protocol::query::{Cluster, GetStatus};
-use roadstead_store::Store;
+use roadstead_store::{Store, StoreError};
+use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::time::Time;
 
@@ -183,7 +184,10 @@ impl Restore {
                 .await;
         }
         let adopted: Vec<_> = found_backups.into_iter().map(FoundBackup::into_adopted).collect();
+        let unpinned = state::mirrors::restore::unpinned_blobs(&volume.view()).map_err(VolumeError::from)?;
+        let lost = lost_blobs(self.store.as_ref(), unpinned).await.map_err(ArchiveError::from)?;
         let change = |transaction: &mut state::records::Transaction<'_>| {
+            state::mirrors::restore::remove_lost(transaction, &lost)?;
             state::begin_restored_epoch(transaction, &new, &adopted)
         };
         let volume = volume.finish_state(&self.member, change)?;
@@ -393,6 +397,18 @@ pub fn find_backups(keys: &[ObjectKey], cluster: &str) -> Vec<FoundBackup> {
         listing.newest().cloned().map(|snapshot| FoundBackup { name, epoch, snapshot, keep_until: None })
     });
     found.collect()
+}
+
+/// The blobs of which an object is not in the store.
+async fn lost_blobs(store: &dyn Store, blobs: Vec<(Digest, Vec<ObjectKey>)>) -> Result<BTreeSet<Digest>, StoreError> {
+    let keys = blobs.iter().flat_map(|(_, keys)| keys);
+    let days: BTreeSet<&str> = keys.filter_map(|key| Some(&key.0[..=key.0.rfind('/')?])).collect();
+    let mut present = BTreeSet::new();
+    for day in days {
+        present.extend(object_io::list(store, day).await?);
+    }
+    let is_lost = |keys: &[ObjectKey]| keys.iter().any(|key| !present.contains(key));
+    Ok(blobs.iter().filter(|(_, keys)| is_lost(keys)).map(|(digest, _)| *digest).collect())
 }
 
 #[cfg(test)]

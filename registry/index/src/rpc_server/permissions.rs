@@ -2,6 +2,7 @@
 
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Command;
+use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_protocol::rpc::Role;
 use roadstead_protocol::rpc::messages::Fault;
 use roadstead_protocol::rpc::paths::{REPLACE_PATH, STATUS_PATH};
@@ -33,6 +34,9 @@ pub(super) fn is_allowed_for_registry(command: &Command) -> bool {
                 | AccessChange::PutSession(_)
                 | AccessChange::DeleteSession { .. }
                 | AccessChange::SuspendPerson { .. }
+                // From the configuration of the process.
+                | AccessChange::PutMirror { .. }
+                | AccessChange::DeleteMirror { .. }
         )
     };
     match command {
@@ -40,6 +44,7 @@ pub(super) fn is_allowed_for_registry(command: &Command) -> bool {
             matches!(on_behalf.command, Command::Access(_)) || is_allowed_for_registry(&on_behalf.command)
         }
         Command::Access(change) => housekeeping(change),
+        Command::Mirror(command) => !matches!(**command, MirrorCommand::Evict { .. }),
         command => is_client_command(command),
     }
 }

@@ -118,7 +118,7 @@ impl ObjectHolds {
 
     /// Whether a condemned object must not be deleted yet.
     pub(super) fn contains(&self, object: &Object) -> bool {
-        let Object::Condemned { position, born, .. } = object else { return false };
+        let Object::Condemned { position, born, is_mirrored: false, .. } = object else { return false };
         self.archived.is_some_and(|archived| *position > archived)
             || self.pins.iter().any(|pin| pin.may_refer_to(*born, *position))
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::objects::{self, ObjectOwner};
 use super::records::{Records, RecordsError, Table, Transaction, load};
 use super::uploads::{self, UploadState};
-use super::{keys, links, settings};
+use super::{keys, links, mirrors, settings};
 use roadstead_protocol::command::{
     CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply, RetentionSettings,
 };
@@ -24,6 +24,9 @@ pub struct Blob {
     /// A read found wrong or missing bytes. The next push of the blob replaces them.
     #[serde(default)]
     pub damaged: bool,
+    /// Only mirrors have ever linked the blob. Backups do not pin its objects, because it can be fetched again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_mirrored: bool,
 }
 
 pub fn get(records: &dyn Records, digest: &Digest) -> Result<Option<Blob>, RecordsError> {
@@ -44,7 +47,7 @@ pub fn remove(
 ) -> Result<(), RecordsError> {
     let Some(blob) = get(transaction, digest)? else { return Ok(()) };
     transaction.remove(Table::Blobs, &keys::digest(digest));
-    objects::condemn(transaction, now, policy, &blob.segments)?;
+    objects::condemn_as(transaction, now, policy, &blob.segments, blob.is_mirrored)?;
     settings::update_counts(transaction, |counts| {
         counts.blobs -= 1;
         counts.blob_bytes = counts.blob_bytes.saturating_sub(blob.size);
@@ -93,27 +96,46 @@ pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob)
     if let Some(finished) = &commit.upload {
         uploads::end(transaction, &commit.repository, finished, UploadState::Finished(commit.digest))?;
     }
-    let known = match get(transaction, &commit.digest)? {
-        Some(blob) if !blob.damaged => {
-            objects::condemn(transaction, now, &policy, &segments)?;
-            true
-        }
-        Some(damaged) => {
-            objects::condemn(transaction, now, &policy, &damaged.segments)?;
-            save(transaction, &commit.digest, &Blob { size: commit.size, segments, damaged: false })?;
-            false
-        }
-        None => {
-            settings::update_counts(transaction, |counts| {
-                counts.blobs += 1;
-                counts.blob_bytes += commit.size;
-            })?;
-            save(transaction, &commit.digest, &Blob { size: commit.size, segments, damaged: false })?;
-            false
-        }
-    };
+    let blob = Blob { size: commit.size, segments, damaged: false, is_mirrored: false };
+    let known = store(transaction, now, &policy, &commit.digest, blob)?;
     links::add_or_renew(transaction, now, &policy, &commit.repository, &commit.digest, commit.size)?;
     Ok(Ok(Outcome::Blob { known }))
+}
+
+/// Stores verified bytes as a blob. If it exists already, they are condemned instead, and the result is `true`.
+pub fn store(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    policy: &RetentionSettings,
+    digest: &Digest,
+    mut new: Blob,
+) -> Result<bool, RecordsError> {
+    match get(transaction, digest)? {
+        // Pushed bytes replace fetched ones: in a restored copy, the original may delete those at any time.
+        Some(old) if !old.damaged && (new.is_mirrored || !old.is_mirrored) => {
+            objects::condemn_as(transaction, now, policy, &new.segments, new.is_mirrored)?;
+            return Ok(true);
+        }
+        Some(old) => {
+            objects::condemn_as(transaction, now, policy, &old.segments, old.is_mirrored)?;
+            new.is_mirrored &= old.is_mirrored;
+        }
+        None => settings::update_counts(transaction, |counts| {
+            counts.blobs += 1;
+            counts.blob_bytes += new.size;
+        })?,
+    }
+    save(transaction, digest, &new).map(|()| false)
+}
+
+/// Makes backups pin a blob, because a client has linked it.
+pub fn pin(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), RecordsError> {
+    if mirrors::definitions::were_defined(transaction)?
+        && let Some(blob) = get(transaction, digest)?.filter(|blob| blob.is_mirrored)
+    {
+        transaction.save(Table::Blobs, &keys::digest(digest), &Blob { is_mirrored: false, ..blob });
+    }
+    Ok(())
 }
 
 pub fn mount(transaction: &mut Transaction<'_>, now: Time, mount: &MountBlob) -> Result<Reply, RecordsError> {
@@ -155,11 +177,7 @@ pub fn replace(transaction: &mut Transaction<'_>, now: Time, replace: &ReplaceSe
         return Ok(Err(refusal));
     }
     let policy = settings::policy(transaction)?;
-    objects::condemn(transaction, now, &policy, &blob.segments)?;
-    save(
-        transaction,
-        &replace.digest,
-        &Blob { size: blob.size, segments: vec![replace.new.clone()], damaged: blob.damaged },
-    )?;
+    objects::condemn_as(transaction, now, &policy, &blob.segments, blob.is_mirrored)?;
+    save(transaction, &replace.digest, &Blob { segments: vec![replace.new.clone()], ..blob })?;
     Ok(Ok(Outcome::Done))
 }

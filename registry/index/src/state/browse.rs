@@ -301,7 +301,7 @@ impl Query for ListTagDetails {
 
 fn tag_details(reader: &mut ManifestReader<'_>, tag: &str, value: &[u8]) -> Result<Option<TagDetails>, RecordsError> {
     let tag: Tag = queries::parse_key_text(Table::Tags, tag.as_bytes())?;
-    let TagRecord { digest, position, time, who } = decode(Table::Tags, value)?;
+    let TagRecord { digest, position, time, who, .. } = decode(Table::Tags, value)?;
     Ok(reader.summarize(&digest)?.map(|image| TagDetails { tag, position, time, who, image }))
 }
 

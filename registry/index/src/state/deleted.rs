@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load};
-use super::{Entry, blobs, images, keys, links, pulls, settings};
+use super::{Entry, blobs, images, keys, links, mirrors, pulls, settings};
 use roadstead_protocol::changes;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -206,6 +206,7 @@ pub fn restore(
     name: &RepositoryName,
     digests: &BTreeSet<Digest>,
 ) -> Result<(), RecordsError> {
+    mirrors::definitions::refuse_push(transaction, name)?;
     for digest in digests {
         let Some(deleted) = get(transaction, name, digest)? else { continue };
         let referrer = deleted.manifest.subject.as_ref().map(|subject| keys::pair(name, subject, digest));

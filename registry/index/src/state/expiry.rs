@@ -4,7 +4,7 @@
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
 use super::records::{RecordsError, Transaction};
-use super::{Entry, deleted, latest, links, manifests, referrers, settings, tag_history, uploads};
+use super::{Entry, deleted, latest, links, manifests, mirrors, referrers, settings, tag_history, uploads};
 use roadstead_protocol::command::{Expire, Outcome, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, SCALE_LEVEL};
 
@@ -49,6 +49,7 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::Session { id } => sessions::expire(transaction, id),
             Item::Person { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
+            Item::Fill { key } => mirrors::fills::expire(transaction, entry, key)?,
             Item::Sweep { after } => manifests::sweep(transaction, entry, after, MANIFESTS_PER_SWEEP)?,
         }
     }

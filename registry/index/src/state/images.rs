@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use super::manifests::MAX_TAGS_PER_DELETION;
 use super::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
-use super::{Entry, blobs, deleted, deleted_parts, keys, links, manifests, repositories, tags};
+use super::{Entry, blobs, deleted, deleted_parts, keys, links, manifests, mirrors, repositories, tags};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
 use roadstead_protocol::command::{Outcome, Refusal, Reply, RetentionSettings};
 use roadstead_types::digest::Digest;
@@ -115,6 +115,9 @@ pub fn mount(
         let Some(manifest) = manifests::get(transaction, from, &next)? else { continue };
         if transaction.changes_since_savepoint() > MAX_IMAGE_CHANGES {
             return Ok(Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }));
+        }
+        if let Some(digest) = mirrors::fetched::missing_part(transaction, from, &next, &manifest)? {
+            return Ok(Err(Refusal::NotFetched { digest }));
         }
         left.extend(&manifest.children);
         left.extend(attached(transaction, Table::Referrers, from, &next)?);

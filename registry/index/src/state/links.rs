@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
-use super::{blobs, keys, repositories, settings};
+use super::{Entry, blobs, keys, mirrors, repositories, settings};
 use roadstead_protocol::command::{BlobLink, Outcome, Refusal, Reply, RetentionSettings};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -35,6 +35,9 @@ pub struct Link {
     pub due: Option<Time>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_set_aside: bool,
+    /// The id of the fill by which a mirror has got the blob.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fill: Option<u64>,
 }
 
 pub fn get(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Link>, RecordsError> {
@@ -63,6 +66,39 @@ pub fn add_or_renew(
         restart_grace(transaction, now, policy, name, digest, link);
         return Ok(());
     }
+    blobs::pin(transaction, digest)?;
+    add(transaction, now, policy, name, digest, size)
+}
+
+/// Links a blob that a mirror has got by a fill, or records the fill that has repaired it.
+pub fn add_fetched(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+    size: u64,
+    fill: u64,
+) -> Result<(), RecordsError> {
+    if get(transaction, name, digest)?.is_none() {
+        add(transaction, entry.time, entry.policy, name, digest, size)?;
+    }
+    let mut link = get(transaction, name, digest)?.unwrap_or_default();
+    take_back(transaction, entry.time, name, digest, &mut link)?;
+    if link.fill.replace(fill).is_none() {
+        mirrors::usage::add_link(transaction, name, digest, size)?;
+    }
+    save(transaction, name, digest, &link);
+    Ok(())
+}
+
+fn add(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    policy: &RetentionSettings,
+    name: &RepositoryName,
+    digest: &Digest,
+    size: u64,
+) -> Result<(), RecordsError> {
     transaction.put(Table::LinksByDigest, &keys::by_digest(digest, name), bytes::Bytes::new());
     quotas::add_digest_usage(transaction, Phase::Links, name, digest, size)?;
     settings::add_to_counter(transaction, &keys::count(blobs::BLOB_LINKS_KIND, &keys::digest(digest)), 1)?;
@@ -292,6 +328,9 @@ pub fn remove(
         quotas::remove_digest_usage(transaction, Phase::Links, name, digest, size)?;
     }
     transaction.remove(Table::LinksByDigest, &keys::by_digest(digest, name));
+    if link.fill.is_some() {
+        mirrors::usage::remove_link(transaction, name, digest, size)?;
+    }
     if link.is_set_aside {
         settings::update_counts(transaction, |counts| {
             counts.deleted_bytes = counts.deleted_bytes.saturating_sub(size);
@@ -306,6 +345,29 @@ pub fn remove(
         blobs::remove(transaction, now, policy, digest)?;
     }
     Ok(())
+}
+
+/// The manifests of the repository that reference a blob, whether it is linked or not.
+pub fn references(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<u64, RecordsError> {
+    if let Some(link) = get(records, name, digest)? {
+        return Ok(link.references);
+    }
+    let unlinked = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
+    Ok(load(records, Table::Counts, &unlinked)?.unwrap_or_default())
+}
+
+/// Removes a link although manifests reference it. They lack the blob from then on.
+pub fn remove_referenced(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    policy: &RetentionSettings,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    let Some(link) = get(transaction, name, digest)? else { return Ok(()) };
+    let unlinked = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
+    settings::add_to_counter(transaction, &unlinked, link.references.cast_signed())?;
+    remove(transaction, now, policy, name, digest)
 }
 
 pub fn renew(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> Result<Reply, RecordsError> {

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
-use super::{Entry, blobs, deleted, events, keys, links, pulls, referrers, repositories, settings, tags, use_queries};
+use super::{
+    Entry, blobs, deleted, events, keys, links, mirrors, pulls, referrers, repositories, settings, tags, use_queries,
+};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_types::digest::Digest;
@@ -122,7 +124,8 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     Ok(Ok(Outcome::Manifest { existed: before.is_some() }))
 }
 
-fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<(), RecordsError> {
+/// Adds a manifest that the repository lacks, whatever parts it has.
+pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<(), RecordsError> {
     let (name, digest) = (&put.repository, &put.digest);
     let record = ManifestRecord {
         media_type: put.media_type.clone(),
@@ -255,7 +258,8 @@ pub fn remove(
     }
     transaction.remove(Table::Manifests, &keys::in_repository(name, digest));
     quotas::remove_digest_usage(transaction, Phase::Manifests, name, digest, record.size)?;
-    let is_restorable = entry.policy.undo > 0;
+    let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();
+    let is_restorable = entry.policy.undo > 0 && !is_fetched;
     if is_restorable {
         deleted::put(transaction, entry, name, digest, &record)?;
     } else {
@@ -284,6 +288,9 @@ pub fn remove(
         queue::push(transaction, referrers_due, &item);
     }
     events::add_manifest(transaction, entry, name, digest, false);
+    if is_fetched {
+        mirrors::fetched::forget(transaction, entry, name, digest, &record)?;
+    }
     Ok(())
 }
 
@@ -318,6 +325,10 @@ pub fn schedule_untagged_expiry(
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
+    // A mirror evicts by use. Many of its images are pulled by digest, and never have a tag.
+    if mirrors::fetched::used(transaction, name, digest)?.is_some() {
+        return mirrors::eviction::requeue(transaction, name, digest);
+    }
     let Some(age) = entry.policy.untagged else { return Ok(()) };
     let Some(record) = get(transaction, name, digest)? else { return Ok(()) };
     if is_in_use(transaction, name, digest, &record)? {
@@ -363,7 +374,8 @@ pub fn expire_untagged(
     }
     transaction.remove(Table::Counts, &key);
     let Some(record) = get(transaction, name, digest)? else { return Ok(()) };
-    if entry.policy.untagged.is_none() || is_in_use(transaction, name, digest, &record)? {
+    let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();
+    if entry.policy.untagged.is_none() || is_fetched || is_in_use(transaction, name, digest, &record)? {
         return Ok(());
     }
     if entry.level >= CHANGES_LEVEL && use_queries::is_used_by_clusters(transaction, name, digest)? {

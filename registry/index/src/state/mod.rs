@@ -24,6 +24,7 @@ mod keys;
 mod latest;
 mod links;
 mod manifests;
+pub mod mirrors;
 mod objects;
 mod pulls;
 pub mod queries;
@@ -58,7 +59,7 @@ use roadstead_types::time::Time;
 
 /// The context in which a command is applied: log position, index time, caller, the policy and the feature level in force.
 #[derive(Clone, Copy, Debug)]
-struct Entry<'a> {
+pub struct Entry<'a> {
     position: u64,
     time: Time,
     who: Option<&'a str>,
@@ -105,14 +106,14 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
     Ok(reply)
 }
 
-/// The store objects that a record of [`Table::Blobs`] refers to, with their lengths.
+/// The store objects that a backup with this record of [`Table::Blobs`] needs, with their lengths.
 pub fn objects_of_blob(record: &[u8]) -> Result<Vec<(ObjectKey, u64)>, RecordsError> {
     let blob: blobs::Blob = records::decode(Table::Blobs, record)?;
     let object = |segment: &Segment| match &segment.place {
         SegmentLocation::Object(key) => Some((key.clone(), segment.length)),
         SegmentLocation::Inline(_) => None,
     };
-    Ok(blob.segments.iter().filter_map(object).collect())
+    Ok(blob.segments.iter().filter(|_| !blob.is_mirrored).filter_map(object).collect())
 }
 
 /// The cluster that a state belongs to; `None` before the bootstrap.
@@ -155,6 +156,9 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     if command.required_level() > entry.level {
         return Ok(Err(Refusal::LevelNotInForce { needed: command.required_level(), in_force: entry.level }));
     }
+    if let Some(refusal) = mirrors::definitions::command_refusal(transaction, command)? {
+        return Ok(Err(refusal));
+    }
     match command {
         Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, bootstrap),
         Command::SetPolicy(policy) => settings::set_policy(transaction, now, policy),
@@ -189,6 +193,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::RecordPulls(pulls) => pulls::record(transaction, entry, pulls),
         Command::ReportUses(report) => uses::report(transaction, entry, report),
         Command::ForgetUses(forget) => uses::forget(transaction, entry, forget),
+        Command::Mirror(command) => mirrors::apply(transaction, entry, command),
         #[cfg(feature = "next-level")]
         Command::Note(note) => Ok(settings::note(transaction, note)),
     }

@@ -27,6 +27,9 @@ pub enum Object {
         /// The log position of the entry that first recorded the object.
         #[serde(default)]
         born: u64,
+        /// Only mirrors had the object, so no backup needs it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_mirrored: bool,
     },
     /// In use since the entry at log position `born`.
     OfBlob {
@@ -119,6 +122,17 @@ pub fn condemn(
     policy: &RetentionSettings,
     segments: &[Segment],
 ) -> Result<(), RecordsError> {
+    condemn_as(transaction, now, policy, segments, false)
+}
+
+/// Like [`condemn`]. With `is_mirrored`, backups and the archive do not delay the deletion.
+pub fn condemn_as(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    policy: &RetentionSettings,
+    segments: &[Segment],
+    is_mirrored: bool,
+) -> Result<(), RecordsError> {
     let due = now.after(policy.reader_pause);
     for key in keys(segments) {
         let known: Option<Object> = load(transaction, Table::Objects, key.0.as_bytes())?;
@@ -127,7 +141,7 @@ pub fn condemn(
         }
         let position = transaction.position();
         let born = known.map_or(position, |known| known.born());
-        let condemned = Object::Condemned { since: now, due, position, born };
+        let condemned = Object::Condemned { since: now, due, position, born, is_mirrored };
         transaction.save(Table::Objects, key.0.as_bytes(), &condemned);
         queue::condemn(transaction, due, key);
         settings::update_counts(transaction, |counts| counts.condemned += 1)?;

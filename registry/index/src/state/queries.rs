@@ -6,11 +6,12 @@ use bytes::Bytes;
 
 use super::records::{Records, RecordsError, Table, decode, exists, prefix_end};
 use super::{
-    backups, blobs, keys, links, manifests, objects, queue, referrers, repositories, settings, tag_history, tags,
-    uploads,
+    backups, blobs, keys, links, manifests, mirrors, objects, queue, referrers, repositories, settings, tag_history,
+    tags, uploads,
 };
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::mirror::FetchedState;
 use roadstead_protocol::query::{
     Blob, BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects,
     ListBackups, ListBlobs, ListReferrers, ListRepositories, ListTags, Lookup, Manifest, Page, PinnedBackup, Referrer,
@@ -34,10 +35,10 @@ impl Query for GetManifest {
     const NAME: &'static str = "get_manifest";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let digest = match &self.reference {
-            Reference::Digest(digest) => *digest,
+        let (digest, check) = match &self.reference {
+            Reference::Digest(digest) => (*digest, None),
             Reference::Tag(tag) => match tags::get(records, &self.repository, tag)? {
-                Some(record) => record.digest,
+                Some(record) => (record.digest, record.check),
                 None => return not_found(records, &self.repository),
             },
         };
@@ -56,6 +57,8 @@ impl Query for GetManifest {
             subject: record.subject,
             time: record.time,
             bytes,
+            fetched: mirrors::fetched::used(records, &self.repository, &digest)?
+                .map(|used| FetchedState { used, check }),
         }))
     }
 

@@ -48,6 +48,8 @@ pub enum Item {
     Person { subject: String },
     /// Sort the tags after this key of the table of tags by their last push.
     SortTags { after: Bytes },
+    /// The fill with this key, which may have been abandoned.
+    Fill { key: Bytes },
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {

@@ -40,11 +40,13 @@ pub enum Table {
     People = 34,
     TagsByPush = 35,
     RepositoriesByPush = 36,
+    Mirrors = 37,
+    Fills = 38,
 }
 
 impl Table {
     /// Every table, in the order of their numbers.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Self::Settings,
         Self::Repositories,
         Self::Tags,
@@ -81,5 +83,7 @@ impl Table {
         Self::People,
         Self::TagsByPush,
         Self::RepositoriesByPush,
+        Self::Mirrors,
+        Self::Fills,
     ];
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::records::{Records, RecordsError, Transaction};
-use super::{Entry, deleted, deleted_parts, images, manifests, tag_history, tags};
+use super::{Entry, deleted, deleted_parts, images, manifests, mirrors, tag_history, tags};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES, MoveTags, SkipReason, Skipped, TagMove};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
@@ -91,6 +91,7 @@ impl TagMover {
             manifests::schedule_untagged_expiry(transaction, entry, name, &record.digest)?;
             return Ok(Ok(0));
         };
+        mirrors::definitions::refuse_push(transaction, name)?;
         let mut restored = 0;
         if manifests::get(transaction, name, digest)?.is_none() {
             match deleted::restorable(transaction, name, digest)? {

@@ -10,6 +10,7 @@ use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
 use super::{Entry, keys, latest, manifests, queries, repositories, settings, tag_history};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
+use roadstead_protocol::mirror::TagCheck;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -23,6 +24,9 @@ pub struct TagRecord {
     pub time: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub who: Option<String>,
+    /// The last check at the upstream of a mirror.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<TagCheck>,
 }
 
 pub fn get(records: &dyn Records, name: &RepositoryName, tag: &Tag) -> Result<Option<TagRecord>, RecordsError> {
@@ -60,8 +64,13 @@ pub fn set(
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let before = get(transaction, name, tag)?;
-    let new =
-        TagRecord { digest: *digest, position: entry.position, time: entry.time, who: entry.who.map(str::to_owned) };
+    let new = TagRecord {
+        digest: *digest,
+        position: entry.position,
+        time: entry.time,
+        who: entry.who.map(str::to_owned),
+        check: None,
+    };
     transaction.save(Table::Tags, &keys::tag(name, tag), &new);
     latest::add_tag(transaction, entry, name, tag, before.as_ref())?;
     let before = before.map(|record| record.digest);

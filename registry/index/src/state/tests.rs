@@ -11,6 +11,7 @@ mod latest;
 mod levels;
 mod lists;
 mod managers;
+mod mirrors;
 mod pushing;
 mod quotas;
 mod requests;

@@ -7,6 +7,7 @@ use super::query::Query;
 use super::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
 use super::uses::{self, ClusterRecord, IMAGE_KEY};
 use super::{images, keys, manifests, pulls, repositories, tags};
+use roadstead_protocol::mirror::split_mirror;
 use roadstead_protocol::query::Page;
 use roadstead_protocol::uses::{
     ClusterUses, FoundUse, GetUses, ImageUse, ListClusters, ListUsedImages, UsedImage, Uses,
@@ -75,6 +76,33 @@ fn related_by_tags(records: &dyn Records, name: &RepositoryName, digest: &Digest
         }
     }
     Ok(all.into_iter().collect())
+}
+
+/// Whether a workload runs or names a fetched manifest, or one that it belongs to.
+pub fn is_run_from_mirror(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+    let is_used = |image: Option<UsedImage>| {
+        let prefix = uses::key(IMAGE_KEY, &[&image.as_ref().map(keys::used_image).unwrap_or_default()]);
+        Ok::<_, RecordsError>(!scan_prefix(records, Table::Uses, &prefix, 1)?.is_empty())
+    };
+    let Some((mirror, rest)) = split_mirror(name) else { return Ok(false) };
+    if !is_used(None)? {
+        return Ok(false);
+    }
+    let short = rest.strip_prefix("library/").unwrap_or(rest);
+    let spellings = [name.to_string(), rest.to_owned(), short.to_owned(), format!("{mirror}/{short}")];
+    let names: BTreeSet<RepositoryName> = spellings.iter().filter_map(|text| text.parse().ok()).collect();
+    for digest in related(records, name, digest)? {
+        let tags = tags::tags_of(records, name, &digest, MAX_RELATED_MANIFESTS)?;
+        let named = names
+            .iter()
+            .flat_map(|name| tags.iter().map(|tag| UsedImage::Tag { repository: name.clone(), tag: tag.clone() }));
+        for image in std::iter::once(UsedImage::Digest(digest)).chain(named) {
+            if is_used(Some(image))? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// Collects the uses of images of a repository.

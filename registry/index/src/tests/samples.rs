@@ -46,12 +46,14 @@ use roadstead_types::time::Time;
 
 mod access;
 mod changes;
+mod mirrors;
 mod people;
 mod sessions;
 
 use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
-use people::{all_entries, people_commands};
+use mirrors::{all_entries, mirror_commands};
+use people::{people_commands, people_entries};
 use sessions::{session_commands, session_entries};
 
 /// The version of the samples that are written now.
@@ -306,10 +308,11 @@ fn every_command_has_a_sample() {
         .chain(change_commands(0))
         .chain(session_commands(0))
         .chain(people_commands())
+        .chain(mirror_commands())
         .collect();
     let names: std::collections::BTreeSet<_> = all.iter().map(Command::name).collect();
     // Adjust the number when you add a command; `Command::name` must list it, too.
-    assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2, "{names:?}");
+    assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2 + 13, "{names:?}");
     assert!(all.iter().any(|command| matches!(command, Command::OnBehalf(_))));
 }
 
@@ -339,7 +342,8 @@ fn archived_segments_of_all_released_versions_can_be_read() {
         ("segment-scale", scale_entries()),
         ("segment-changes", change_entries()),
         ("segment-sessions", session_entries()),
-        ("segment-people", all_entries()),
+        ("segment-people", people_entries()),
+        ("segment-mirrors", all_entries()),
     ] {
         let mut builder = SegmentBuilder::new(0, 0);
         for (_, entry) in &entries {

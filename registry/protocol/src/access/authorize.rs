@@ -40,6 +40,8 @@ pub enum DecisionReason<'r> {
     Grant,
     /// The setting `access.anonymous`.
     Everyone,
+    /// The caller is anonymous, and the upstream of the mirror shows the repository only to an account.
+    Restricted,
     /// Neither a rule, nor a grant, nor the configuration allows it.
     Nothing,
 }

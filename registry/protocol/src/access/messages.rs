@@ -19,6 +19,7 @@ use crate::access::policy::{Grant, Policy, PolicyEdit, Verb};
 use crate::access::quota::Quota;
 use crate::access::secret::PasswordHash;
 use crate::command::Command;
+use crate::mirror::{Mirror, MirrorKeeper};
 pub use audit::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -118,6 +119,16 @@ pub enum AccessChange {
     /// Deletes the record of a person from an issuer, with all tokens and sessions.
     DeletePerson {
         subject: String,
+    },
+    /// Creates or replaces the definition of a mirror.
+    PutMirror {
+        name: String,
+        mirror: Box<Mirror>,
+        keeper: MirrorKeeper,
+    },
+    DeleteMirror {
+        name: String,
+        keeper: MirrorKeeper,
     },
 }
 

@@ -4,6 +4,7 @@
 use crate::access::issuer::Issuer;
 use crate::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
 use crate::access::policy::Grant;
+use crate::admin_api::mirrors::MirrorBody;
 use crate::admin_api::{GrantBody, QuotaBody};
 use roadstead_types::time;
 use roadstead_types::time::Time;
@@ -33,6 +34,8 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
             let client_secret = issuer.client_secret.as_ref().map(|_| "(hidden)".to_owned());
             vec![json(&Issuer { client_secret, ..issuer.clone() })]
         }
+        AccessChange::PutMirror { mirror, keeper, .. } => vec![format!("by {keeper}"), json(&MirrorBody::of(mirror))],
+        AccessChange::DeleteMirror { keeper, .. } => vec![format!("by {keeper}")],
         AccessChange::OfferFirst { expires, .. } => vec![format!("expires {}", time::rfc3339(*expires))],
         AccessChange::DeleteAccount { .. }
         | AccessChange::NoteUse { .. }

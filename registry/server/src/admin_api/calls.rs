@@ -21,7 +21,7 @@ use roadstead_protocol::rpc::server::{CallHandler, read_message};
 pub struct AdminRpcServer {
     pub index: Index,
     pub everyone: AnonymousAccess,
-    pub public_urls: Vec<String>,
+    pub server: roadstead_config::Server,
     pub backups: BackupRpcHandler,
 }
 
@@ -59,7 +59,7 @@ impl AdminRpcServer {
             index: &self.index,
             by: RequestOrigin::HostAdministrator,
             everyone: self.everyone,
-            public_urls: &self.public_urls,
+            server: &self.server,
             area: None,
         };
         context.authorize(&operation).await?.run(&call.body).await

@@ -134,7 +134,7 @@ impl ApiContext<'_> {
 
     /// An image name without the host of this registry, which people paste with it. Any other host is part of the repository's name.
     fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
-        let mut origins = self.public_urls.iter().filter_map(|url| Origin::parse(url));
+        let mut origins = self.server.public_url.iter().filter_map(|url| Origin::parse(url));
         origins.find_map(|origin| origin.strip_host(text)).unwrap_or(text)
     }
 

@@ -1,4 +1,4 @@
-//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas and the audit log for
+//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors and the audit log for
 //! administrators; tags, images and events for everyone who may change or see them.
 //!
 //! A request is parsed into an [`Operation`], which a table maps to the permission that it needs.
@@ -14,6 +14,7 @@ pub mod groups;
 pub mod image_operation;
 pub mod images;
 pub mod issuers;
+pub mod mirrors;
 mod openapi;
 pub mod operation;
 pub mod people;
@@ -72,8 +73,8 @@ pub struct ApiContext<'a> {
     pub by: RequestOrigin<'a>,
     /// The permissions that the configuration grants to everyone, for explanations and warnings.
     pub everyone: AnonymousAccess,
-    /// `server.public_url`
-    pub public_urls: &'a [String],
+    /// The names of this registry.
+    pub server: &'a roadstead_config::Server,
     /// The repositories that the caller administers, if it is no administrator of the registry. Answers have nothing about others.
     pub area: Option<&'a ManagedArea>,
 }
@@ -85,7 +86,7 @@ impl<'d> ApiContext<'d> {
             index: &request.app.index,
             by: RequestOrigin::Client(request),
             everyone: request.app.config.access.anonymous_access(),
-            public_urls: &request.app.config.server.public_url,
+            server: &request.app.config.server,
             area: None,
         }
     }
@@ -306,6 +307,10 @@ async fn perform(context: ApiContext<'_>, operation: &Operation, body: &Bytes) -
         Operation::ListQuotas => quotas::list(context).await,
         Operation::PutQuota { name } => quotas::put(context, name, read(body)?).await,
         Operation::DeleteQuota { name } => quotas::delete(context, name).await,
+        Operation::ListMirrors => mirrors::list(context).await,
+        Operation::GetMirror { name } => mirrors::get(context, name).await,
+        Operation::PutMirror { name } => mirrors::put(context, name, read(body)?).await,
+        Operation::DeleteMirror { name } => mirrors::delete(context, name).await,
         Operation::Audit(query) => audit::list(context, query.clone()).await,
         Operation::Explain { subject, groups, verb, repository } => {
             policies::explain(context, subject.as_deref(), groups, *verb, repository).await

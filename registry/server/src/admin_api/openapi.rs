@@ -11,7 +11,7 @@ pub fn describe() -> Value {
     #[openapi(
         info(
             title = "Roadstead administration",
-            description = "Manages accounts, tokens, groups, policies, trusted issuers and quotas, reads the audit log, and moves, deletes and restores tags and images.",
+            description = "Manages accounts, tokens, groups, policies, trusted issuers, quotas and mirrors, reads the audit log, and moves, deletes and restores tags and images.",
             license(name = "Apache-2.0")
         ),
         paths(
@@ -43,6 +43,10 @@ pub fn describe() -> Value {
             super::quotas::list,
             super::quotas::put,
             super::quotas::delete,
+            super::mirrors::list,
+            super::mirrors::get,
+            super::mirrors::put,
+            super::mirrors::delete,
             super::sessions::list,
             super::sessions::delete,
             super::people::list,
@@ -92,6 +96,12 @@ pub fn describe() -> Value {
             admin_api::browse::ConfigBody,
             admin_api::browse::AttachmentBody,
             admin_api::browse::SearchHitBody,
+            admin_api::mirrors::MirrorBody,
+            admin_api::mirrors::SourceBody,
+            admin_api::mirrors::TagsBody,
+            admin_api::mirrors::NamedMirror,
+            admin_api::mirrors::LimitBody,
+            roadstead_protocol::mirror::Vanished,
             admin_api::SessionBody,
             admin_api::PersonBody,
             admin_api::status::StatusBody,

@@ -46,6 +46,10 @@ pub enum Operation {
     ListQuotas,
     PutQuota { name: String },
     DeleteQuota { name: String },
+    ListMirrors,
+    GetMirror { name: String },
+    PutMirror { name: String },
+    DeleteMirror { name: String },
     Audit(AuditQuery),
     ListSessions { subject: Option<String> },
     DeleteSession { id: String },
@@ -140,6 +144,16 @@ impl Operation {
                     _ => Err(ActionError::Method { allow: "PUT, DELETE" }),
                 }
             }
+            ["mirrors"] => get().map(|()| Self::ListMirrors),
+            ["mirrors", name] => {
+                let name = (*name).to_owned();
+                match *method {
+                    Method::GET => Ok(Self::GetMirror { name }),
+                    Method::PUT => Ok(Self::PutMirror { name }),
+                    Method::DELETE => Ok(Self::DeleteMirror { name }),
+                    _ => Err(ActionError::Method { allow: "GET, PUT, DELETE" }),
+                }
+            }
             ["audit"] => get().and_then(|()| audit(query.unwrap_or_default())),
             ["sessions"] => get().map(|()| {
                 let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
@@ -199,6 +213,10 @@ impl Operation {
             | Self::ListQuotas
             | Self::PutQuota { .. }
             | Self::DeleteQuota { .. }
+            | Self::ListMirrors
+            | Self::GetMirror { .. }
+            | Self::PutMirror { .. }
+            | Self::DeleteMirror { .. }
             | Self::Audit(_)
             | Self::Status
             | Self::ListPeople { .. }
@@ -248,6 +266,9 @@ impl Operation {
             | Self::PutIssuer { name }
             | Self::DeleteIssuer { name }
             | Self::PutQuota { name }
+            | Self::GetMirror { name }
+            | Self::PutMirror { name }
+            | Self::DeleteMirror { name }
             | Self::DeletePerson { subject: name }
             | Self::DeleteQuota { name } => Some(name),
             Self::Images(operation) => operation.subject(),
@@ -262,6 +283,7 @@ impl Operation {
             | Self::ListIssuers
             | Self::Login
             | Self::ListQuotas
+            | Self::ListMirrors
             | Self::Audit(_)
             | Self::Status
             | Self::ListSessions { .. }
@@ -301,6 +323,10 @@ impl Operation {
             Self::ListQuotas => "api_list_quotas",
             Self::PutQuota { .. } => "api_put_quota",
             Self::DeleteQuota { .. } => "api_delete_quota",
+            Self::ListMirrors => "api_list_mirrors",
+            Self::GetMirror { .. } => "api_get_mirror",
+            Self::PutMirror { .. } => "api_put_mirror",
+            Self::DeleteMirror { .. } => "api_delete_mirror",
             Self::Audit(_) => "api_audit",
             Self::Status => "api_status",
             Self::ListSessions { .. } => "api_list_sessions",

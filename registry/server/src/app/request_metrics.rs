@@ -64,7 +64,7 @@ impl HttpMetrics {
 pub struct GaugeGuard(IntGauge);
 
 impl GaugeGuard {
-    fn new(gauge: &IntGauge) -> Self {
+    pub fn new(gauge: &IntGauge) -> Self {
         gauge.inc();
         Self(gauge.clone())
     }

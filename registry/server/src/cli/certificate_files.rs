@@ -1,4 +1,4 @@
-//! Checks the certificate files that a configuration names. Problems keep `serve` from starting; warnings are about
+//! Checks the certificates and other files that a configuration names. Problems keep `serve` from starting; warnings are about
 //! files that it loads although clients may reject them. Only files that `serve` reads in the configured role are
 //! checked.
 
@@ -8,6 +8,8 @@ use std::time::SystemTime;
 use super::peers;
 use crate::listener::tls::ServerCertificate;
 use crate::login::ldap;
+use crate::mirror::configured::ConfiguredMirrors;
+use crate::upstream::credentials::CredentialFiles;
 use roadstead_config::input::certificates::{self, CertificateError, PemFile};
 use roadstead_config::input::text::shown_path;
 use roadstead_config::{Config, Role, StorageKind};
@@ -33,6 +35,11 @@ pub(super) fn check_files(config: &Config) -> FileFindings {
             }
             Err(error) => findings.problems.push(text("tls", error)),
         }
+    }
+    if serves_clients {
+        findings.problems.extend(ConfiguredMirrors::read(&config.mirrors).err().map(|error| format!("{error:#}")));
+        // A Secret may come later, and public images need no credentials.
+        findings.warn("mirrors.credentials", CredentialFiles::new(&config.mirrors.credentials).check().err());
     }
     if role != Role::All {
         match peers::identity(config) {

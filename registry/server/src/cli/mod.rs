@@ -20,6 +20,7 @@ mod images;
 mod index;
 mod issuer;
 mod login;
+mod mirror;
 mod open;
 mod peers;
 mod people;
@@ -107,6 +108,9 @@ enum CliCommand {
     /// Limit how much groups of repositories can store, and show their usage.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
+    /// Manage mirrors: pull-through caches of Docker Hub and other registries.
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// List the repositories.
     #[command(subcommand)]
     Repository(browse::RepositoryCommand),
@@ -217,6 +221,7 @@ pub fn run() -> ExitCode {
         CliCommand::Logout(arguments) => login::logout(&arguments),
         CliCommand::CredentialProvider => login::credential_helpers::run_kubelet_plugin(),
         CliCommand::Quota(verb) => quota::run(verb),
+        CliCommand::Mirror(verb) => mirror::run(verb),
         CliCommand::Repository(verb) => browse::run_repository(verb),
         CliCommand::Search(arguments) => browse::run_search(arguments),
         CliCommand::Tag(verb) => images::run_tag(verb),

@@ -3,6 +3,7 @@
 //! `http` calls [`Action::parse`], and then authorizes, counts and dispatches by the result, never by the path. So no
 //! path can be authorized as one thing and served as another, and no endpoint can exist without a permission. Pure. The
 //! parser must not accept two spellings of one resource, except for percent-encoding, which is decoded exactly once.
+//! `mirror_names` gives the spellings of a mirrored repository one name before anything else sees the action.
 
 mod query;
 mod slash_redirect;
@@ -98,6 +99,33 @@ enum Route<'a> {
     Tags(&'a [String]),
     History(&'a [String]),
     Referrers(&'a [String], &'a str),
+}
+
+/// The repository of a shared or a mutable reference to an action.
+macro_rules! repository_of {
+    ($action:expr) => {
+        match $action {
+            Action::IssueToken { .. }
+            | Action::Administer(_)
+            | Action::OpenPage(_)
+            | Action::CheckVersion
+            | Action::ListRepositories { .. } => None,
+            Action::GetBlob { repository, .. }
+            | Action::DeleteBlob { repository, .. }
+            | Action::StartUpload { repository, .. }
+            | Action::UploadStatus { repository, .. }
+            | Action::AppendUpload { repository, .. }
+            | Action::FinishUpload { repository, .. }
+            | Action::CancelUpload { repository, .. }
+            | Action::GetManifest { repository, .. }
+            | Action::PutManifest { repository, .. }
+            | Action::DeleteManifest { repository, .. }
+            | Action::DeleteTag { repository, .. }
+            | Action::ListTags { repository, .. }
+            | Action::TagHistory { repository, .. }
+            | Action::ListReferrers { repository, .. } => Some(repository),
+        }
+    };
 }
 
 impl Action {
@@ -218,27 +246,12 @@ impl Action {
 
     /// The repository in the request. `None` for actions that concern the whole registry.
     pub const fn repository(&self) -> Option<&RepositoryName> {
-        match self {
-            Self::IssueToken { .. }
-            | Self::Administer(_)
-            | Self::OpenPage(_)
-            | Self::CheckVersion
-            | Self::ListRepositories { .. } => None,
-            Self::GetBlob { repository, .. }
-            | Self::DeleteBlob { repository, .. }
-            | Self::StartUpload { repository, .. }
-            | Self::UploadStatus { repository, .. }
-            | Self::AppendUpload { repository, .. }
-            | Self::FinishUpload { repository, .. }
-            | Self::CancelUpload { repository, .. }
-            | Self::GetManifest { repository, .. }
-            | Self::PutManifest { repository, .. }
-            | Self::DeleteManifest { repository, .. }
-            | Self::DeleteTag { repository, .. }
-            | Self::ListTags { repository, .. }
-            | Self::TagHistory { repository, .. }
-            | Self::ListReferrers { repository, .. } => Some(repository),
-        }
+        repository_of!(self)
+    }
+
+    /// For the other spellings of a mirrored repository.
+    pub const fn repository_mut(&mut self) -> Option<&mut RepositoryName> {
+        repository_of!(self)
     }
 }
 

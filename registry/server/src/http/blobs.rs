@@ -35,6 +35,12 @@ use roadstead_types::time::Time;
 
 pub async fn get(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
     let (blob, stale) = find(&call.context, &repository, digest, false).await?;
+    respond(call, repository, blob, stale).await
+}
+
+/// Sends a blob, or the requested ranges of it.
+pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Blob, stale: bool) -> HandlerResult {
+    let digest = blob.digest;
     if conditions::not_modified(&call.headers, &digest) {
         return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, &digest));
     }
@@ -69,10 +75,14 @@ pub async fn head(call: &HandlerContext, repository: RepositoryName, digest: Dig
     if needs_renewal(&blob, call.context.app.index.time()) {
         call.context.submit(Command::RenewLink(BlobLink { repository, digest })).await?;
     }
-    if conditions::not_modified(&call.headers, &digest) {
-        return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, &digest));
+    respond_to_head(call, &digest, blob.size)
+}
+
+pub fn respond_to_head(call: &HandlerContext, digest: &Digest, size: u64) -> HandlerResult {
+    if conditions::not_modified(&call.headers, digest) {
+        return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, digest));
     }
-    response::empty(content(StatusCode::OK, &digest).header(CONTENT_LENGTH, blob.size))
+    response::empty(content(StatusCode::OK, digest).header(CONTENT_LENGTH, size))
 }
 
 pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
@@ -132,7 +142,7 @@ fn response_with_digest(status: StatusCode, digest: &Digest) -> Builder {
         .header(DOCKER_CONTENT_DIGEST, digest.to_string())
 }
 
-fn content(status: StatusCode, digest: &Digest) -> Builder {
+pub fn content(status: StatusCode, digest: &Digest) -> Builder {
     response_with_digest(status, digest).header(CONTENT_TYPE, "application/octet-stream").header(ACCEPT_RANGES, "bytes")
 }
 

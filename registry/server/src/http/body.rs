@@ -1,5 +1,5 @@
 //! The body of a response. The length of content is always known, so a truncated body never looks complete. Only a stream of events has
-//! none.
+//! none, and a blob that an upstream sends without one.
 
 use std::fmt;
 use std::pin::Pin;

@@ -137,6 +137,7 @@ impl From<Refusal> for ApiError {
             | Refusal::QuotaUnknown { .. }
             | Refusal::IssuerUnknown { .. }
             | Refusal::NothingToUndo { .. }
+            | Refusal::MirrorUnknown { .. }
             | Refusal::ClusterUnknown { .. } => new(missing, Code::NameUnknown, &refusal),
             Refusal::ChangeFailed { skipped } => {
                 new(StatusCode::CONFLICT, Code::Denied, &refusal).detail(json!({ "image": skipped.name() }))
@@ -158,9 +159,14 @@ impl From<Refusal> for ApiError {
                 let detail = json!({ "quota": quota, "share": share, "what": what, "needed": needed, "most": most });
                 new(StatusCode::FORBIDDEN, Code::Denied, &refusal).detail(detail)
             }
-            Refusal::AccountExists { .. } | Refusal::LastAdministrator | Refusal::AdministratorExists => {
-                new(StatusCode::CONFLICT, Code::Denied, &refusal)
-            }
+            Refusal::Mirrored { .. } => new(StatusCode::FORBIDDEN, Code::Denied, &refusal),
+            Refusal::AccountExists { .. }
+            | Refusal::LastAdministrator
+            | Refusal::AdministratorExists
+            | Refusal::MirrorManaged { .. }
+            | Refusal::MirrorAddressTaken { .. }
+            | Refusal::MirrorHasPushed { .. }
+            | Refusal::NotFetched { .. } => new(StatusCode::CONFLICT, Code::Denied, &refusal),
             Refusal::AccessInvalid { .. } | Refusal::TooManyChanges { .. } => new(bad, Code::Unsupported, &refusal),
             Refusal::Outdated
             | Refusal::BackupExists

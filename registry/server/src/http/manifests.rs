@@ -4,6 +4,7 @@ mod push;
 
 use bytes::{Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH, IF_NONE_MATCH, RETRY_AFTER, WARNING};
+use http::response::Builder;
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -32,6 +33,21 @@ static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 /// Returns the manifest with the media type that it was pushed with, regardless of `Accept`. Another type would have
 /// another digest.
 pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: Reference, head: bool) -> HandlerResult {
+    let QueryAnswer { answer, stale } = find(call, &repository, reference, head).await?;
+    let manifest = match answer {
+        Lookup::Here(manifest) => manifest,
+        Lookup::Nothing => return Err(unknown()),
+        Lookup::NoRepository => return Err(tags::unknown_repository()),
+    };
+    respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (head, stale)).await
+}
+
+pub async fn find(
+    call: &HandlerContext,
+    repository: &RepositoryName,
+    reference: Reference,
+    head: bool,
+) -> Result<QueryAnswer<Lookup<Manifest>>, IndexError> {
     let query = GetManifest {
         repository: repository.clone(),
         reference,
@@ -39,18 +55,27 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
         cached_digest: None,
         allow_stale: false,
     };
-    let answer = match call.context.query_allow_stale(query.clone()).await {
+    match call.context.query_allow_stale(query.clone()).await {
         Err(error @ IndexError::Unavailable { .. }) if call.context.app.config.manifests.stale_tags => {
-            Box::pin(last_known_manifest(call, query)).await.ok_or(error)?
+            Box::pin(last_known_manifest(call, query)).await.ok_or(error)
         }
-        answer => answer?,
-    };
-    let manifest = match answer.answer {
-        Lookup::Here(manifest) => manifest,
-        Lookup::Nothing => return Err(unknown()),
-        Lookup::NoRepository => return Err(tags::unknown_repository()),
-    };
-    let builder = response::mark_stale(Response::builder(), answer.stale)
+        answer => answer,
+    }
+}
+
+/// `is_stale` tells that the index has no quorum.
+pub async fn respond(
+    call: &HandlerContext,
+    repository: &RepositoryName,
+    manifest: Manifest,
+    builder: Builder,
+    (head, is_stale): (bool, bool),
+) -> HandlerResult {
+    // HEAD counts, too: a node that has the image sends nothing else.
+    if manifest.fetched.is_some() && !is_stale {
+        Box::pin(call.mirrors.record_use(repository, &manifest)).await;
+    }
+    let builder = builder
         .header(ETAG, conditions::etag(&manifest.digest))
         .header(DOCKER_CONTENT_DIGEST, manifest.digest.to_string());
     if conditions::not_modified(&call.headers, &manifest.digest) {
@@ -60,7 +85,7 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
     match manifest.bytes {
         _ if head => response::empty(builder),
         Some(bytes) if bytes.len() as u64 == manifest.size => {
-            call.context.app.pulls.record(&repository, &manifest.digest);
+            call.context.app.pulls.record(repository, &manifest.digest);
             response::send(builder, Body::full(bytes))
         }
         _ => Err(internal_error().cause(anyhow::anyhow!("the content of manifest {} is incomplete", manifest.digest))),

@@ -19,6 +19,8 @@ mod drain_body;
 mod error_mapping;
 mod event_stream;
 mod manifests;
+mod mirror_names;
+mod mirrored;
 mod pagination;
 mod permission;
 mod referrers;
@@ -47,15 +49,17 @@ use tracing::Instrument;
 pub use body::{Body, BodyError};
 
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
-use crate::app::{App, audit_log};
+use crate::app::audit_log;
 use crate::http::action::{Action, corrected_path};
 use crate::listener::ClientDisconnected;
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
+use crate::mirror::Mirrors;
 use crate::origin::{self, Origin, OriginFacts};
 use crate::page::{self, OpenedPage};
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
 use drain_body::UnreadBody;
+use mirror_names::MirrorTarget;
 use response::HandlerResult;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -86,6 +90,7 @@ struct RequestSource {
     /// Whether the client uses HTTPS. Only found out for requests with cookies, whose names depend on it.
     is_https: bool,
     disconnected: Option<ClientDisconnected>,
+    target: MirrorTarget,
 }
 
 /// What a handler gets in addition to its action.
@@ -93,26 +98,41 @@ struct HandlerContext {
     context: RequestContext,
     headers: Arc<HeaderMap>,
     disconnected: Option<ClientDisconnected>,
+    mirrors: Arc<Mirrors>,
+    target: MirrorTarget,
 }
 
 /// Answers one request. Failures become error responses. The caller must catch panics.
-pub async fn handle<B>(app: Arc<App>, request: Request<B>, mut connection: ClientConnection) -> Response<Body>
+pub async fn handle<B>(mirrors: Arc<Mirrors>, request: Request<B>, mut connection: ClientConnection) -> Response<Body>
 where
     B: http_body::Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let began = Instant::now();
+    let app = mirrors.app();
     let _running = app.metrics.request_running();
     let (mut parts, body) = request.into_parts();
+    let headers = Arc::new(std::mem::take(&mut parts.headers));
+    let (server, is_tls, peer_address) = (&app.config.server, connection.tls, connection.peer.ip());
+    let client_origin = || {
+        let (trusted, public) = (&server.trusted_proxies, &server.public_url);
+        let (uri, headers) = (&parts.uri, &headers);
+        origin::client_origin(&OriginFacts { uri, headers, is_tls, peer: peer_address, trusted, public })
+    };
     let mut action = Action::parse(&parts.method, parts.uri.path(), parts.uri.query());
-    if action == Err(ActionError::Route) && page::is_page(&parts.method, &parts.uri, &parts.headers) {
-        action = Ok(open_page(&app, &parts, &connection));
+    if action == Err(ActionError::Route) && page::is_page(&parts.method, &parts.uri, &headers) {
+        let (method, uri) = (parts.method.clone(), parts.uri.clone());
+        action = Ok(Action::OpenPage(Box::new(OpenedPage { method, uri, origin: client_origin() })));
     }
+    let defined = mirrors.definitions.current().await;
+    let (target, refusal) =
+        match mirror_names::resolve(&defined, server, (&parts, &headers), client_origin, &mut action) {
+            Ok(target) => (target, None),
+            Err(error) => (MirrorTarget::default(), Some(error)),
+        };
     let name = action.as_ref().map_or("none", Action::name);
     let id = request_id();
-    let server = &app.config.server;
-    let peer_address = connection.peer.ip();
-    let client = client_address::client_address(peer_address, &parts.headers, &server.trusted_proxies);
+    let client = client_address::client_address(peer_address, &headers, &server.trusted_proxies);
     if client != peer_address {
         connection.is_known.store(true, Ordering::Relaxed);
     }
@@ -123,36 +143,35 @@ where
         received.inc_by(frame.data_ref().map_or(0, |data| data.len() as u64));
         frame
     });
-    let headers = Arc::new(std::mem::take(&mut parts.headers));
     let (body, unread) = UnreadBody::split(RequestBody::new(body.map_err(Into::into)), &headers);
-    let is_host_ours =
-        app.config.access.anonymous.is_some() || origin::is_known_host(&parts.uri, &headers, &server.public_url);
-    let is_tls = connection.tls;
-    let client_origin = || {
-        let (trusted, public) = (&server.trusted_proxies, &server.public_url);
-        let (uri, headers) = (&parts.uri, &headers);
-        origin::client_origin(&OriginFacts { uri, headers, is_tls, peer: peer_address, trusted, public })
-    };
+    let is_host_ours = app.config.access.anonymous.is_some()
+        || target.has_mirror_host
+        || origin::is_known_host(&parts.uri, &headers, &server.public_url);
     let is_https = headers.contains_key(COOKIE) && client_origin().is_https();
     let disconnected = parts.extensions.get().cloned();
-    let source = RequestSource { connection, is_host_ours, is_safe: parts.method.is_safe(), is_https, disconnected };
+    let source =
+        RequestSource { connection, is_host_ours, is_safe: parts.method.is_safe(), is_https, disconnected, target };
     let page_origin = cors::allowed_origin(&headers, &server.cors_origins);
     let mut audited = audit_log::AuditedCaller::default();
-    let mut reply = match (cors::preflight(&parts.method, &headers, page_origin.as_ref()), &action) {
-        (Some(answer), _) => Ok(answer),
-        (None, Ok(Action::IssueToken { post })) => {
-            let query = parts.uri.query();
-            Box::pin(token::issue(&app, &headers, query, *post, body, &source, &mut audited))
-                .instrument(span.clone())
-                .await
-        }
-        (None, Ok(action)) => {
-            answer(&app, &headers, &source, body, action, page_origin.is_some(), &mut audited)
-                .instrument(span.clone())
-                .await
-        }
-        (None, Err(error)) => answer_unknown_path(&parts, *error),
-    };
+    let mut reply =
+        match (cors::preflight(&parts.method, &headers, page_origin.as_ref()).map(Ok).or(refusal.map(Err)), &action) {
+            (Some(answer), _) => answer,
+            // After a challenge here, Docker would send its password for the upstream.
+            (None, Ok(Action::CheckVersion)) if source.target.is_transparent => version(),
+            (None, Ok(Action::IssueToken { post })) => {
+                let query = parts.uri.query();
+                Box::pin(token::issue((app, &defined), &headers, query, *post, body, &source, &mut audited))
+                    .instrument(span.clone())
+                    .await
+            }
+            (None, Ok(action)) => {
+                answer(&mirrors, &headers, &source, body, action, page_origin.is_some(), &mut audited)
+                    .instrument(span.clone())
+                    .await
+                    .map_err(|error| source.target.convert_error(error))
+            }
+            (None, Err(error)) => answer_unknown_path(&parts, *error),
+        };
     if reply.is_err() {
         unread.drain().await;
     }
@@ -167,6 +186,7 @@ where
         }
     }
     let mut response = span.in_scope(|| complete_response(reply, &parts.method, &id));
+    source.target.add_headers(response.headers_mut());
     if !server.public_url.is_empty() {
         complete_location(response.headers_mut(), client_origin);
     }
@@ -201,17 +221,8 @@ where
     response
 }
 
-fn open_page(app: &App, parts: &Parts, connection: &ClientConnection) -> Action {
-    let server = &app.config.server;
-    let origin = origin::client_origin(&OriginFacts {
-        uri: &parts.uri,
-        headers: &parts.headers,
-        is_tls: connection.tls,
-        peer: connection.peer.ip(),
-        trusted: &server.trusted_proxies,
-        public: &server.public_url,
-    });
-    Action::OpenPage(Box::new(OpenedPage { method: parts.method.clone(), uri: parts.uri.clone(), origin }))
+fn version() -> HandlerResult {
+    response::json(Response::builder(), "application/json", &serde_json::json!({}))
 }
 
 /// Whether `server.public_url` and `server.cors_origins` accept this value: `https://registry.example.com:8443`,
@@ -257,7 +268,7 @@ fn answer_unknown_path(parts: &Parts, error: ActionError) -> HandlerResult {
 }
 
 async fn answer(
-    app: &Arc<App>,
+    mirrors: &Arc<Mirrors>,
     headers: &Arc<HeaderMap>,
     source: &RequestSource,
     body: RequestBody,
@@ -265,6 +276,7 @@ async fn answer(
     is_page_allowed: bool,
     audited: &mut audit_log::AuditedCaller,
 ) -> HandlerResult {
+    let app = mirrors.app();
     if !is_page_allowed {
         access::reject_cross_site(action, headers)?;
     }
@@ -295,7 +307,13 @@ async fn answer(
         audited.known.clone_from(&authentication.caller.subject);
         app.auth.add_cluster_grants(&mut authentication.caller, || access::possible_permissions(action)).await?;
         let context = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
-        let call = HandlerContext { context, headers: Arc::clone(headers), disconnected: source.disconnected.clone() };
+        let call = HandlerContext {
+            context,
+            headers: Arc::clone(headers),
+            disconnected: source.disconnected.clone(),
+            mirrors: Arc::clone(mirrors),
+            target: source.target.clone(),
+        };
         let reply = match (access::check(&call.context, action).await, action) {
             (Ok(()), Action::Administer(operation)) => {
                 Box::pin(administration::run(&call, operation, &mut body, &mut saved_body)).await
@@ -340,6 +358,9 @@ fn empty() -> RequestBody {
 /// Every request reserves memory for the largest handler here, and moves it several times. The handlers
 /// that can submit a command are boxed, so that pulls of manifests do not pay for them.
 async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> HandlerResult {
+    if let Some(repository) = mirrored::repository(call, &action) {
+        return Box::pin(mirrored::answer(call, repository, action)).await;
+    }
     match action {
         Action::OpenPage(request) => {
             Ok(Box::pin(page::respond(&call.context, &call.headers, &request, body)).await?.map(Body::full))
@@ -347,7 +368,7 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
         Action::IssueToken { .. } | Action::Administer(_) => {
             Err(internal_error().cause(anyhow::anyhow!("another handler answers this action")))
         }
-        Action::CheckVersion => response::json(Response::builder(), "application/json", &serde_json::json!({})),
+        Action::CheckVersion => version(),
         Action::ListRepositories { page } => catalog::list(call, &page).await,
         Action::GetBlob { repository, digest, head: false } => Box::pin(blobs::get(call, repository, digest)).await,
         Action::GetBlob { repository, digest, head: true } => Box::pin(blobs::head(call, repository, digest)).await,

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 
 use http::Response;
+use http::response::Builder;
 use serde::Serialize;
 
 use super::response::{self, HandlerResult, OCI_FILTERS_APPLIED};
 use super::{HandlerContext, access, pagination};
+use crate::api_error::ActionError;
 use crate::app::audit_log::Concealed;
 use crate::http::action::PageRequest;
 use roadstead_protocol::query::{ListReferrers, Page, Referrer};
@@ -46,26 +48,38 @@ pub async fn list(
     artifact_type: Option<String>,
     page: &PageRequest,
 ) -> HandlerResult {
-    let limit = pagination::page_size(page);
-    let last = page.last.as_deref().map(str::parse).transpose().map_err(crate::api_error::ActionError::Digest)?;
-    let query =
-        ListReferrers { repository: repository.clone(), subject, artifact_type: artifact_type.clone(), last, limit };
-    let mut builder = Response::builder();
-    let referrers = match call.context.query(query).await {
-        // The same response as for a repository that does not exist.
-        Err(error) if access::hides_repository(&error) => {
-            builder = builder.extension(Concealed);
-            Page { items: Vec::new(), more: false }
-        }
-        referrers => truncate_to_fit(referrers?),
-    };
+    let query = query(repository, subject, artifact_type, page)?;
+    match call.context.query(query.clone()).await {
+        Err(error) if access::hides_repository(&error) => respond_hidden(&query),
+        referrers => respond(Response::builder(), &query, referrers?),
+    }
+}
+
+pub fn query(
+    repository: RepositoryName,
+    subject: Digest,
+    artifact_type: Option<String>,
+    page: &PageRequest,
+) -> Result<ListReferrers, ActionError> {
+    let last = page.last.as_deref().map(str::parse).transpose()?;
+    Ok(ListReferrers { repository, subject, artifact_type, last, limit: pagination::page_size(page) })
+}
+
+/// The same response as for a repository that does not exist.
+pub fn respond_hidden(query: &ListReferrers) -> HandlerResult {
+    respond(Response::builder().extension(Concealed), query, Page { items: Vec::new(), more: false })
+}
+
+pub fn respond(mut builder: Builder, query: &ListReferrers, referrers: Page<Referrer>) -> HandlerResult {
+    let ListReferrers { repository, subject, artifact_type, limit, .. } = query;
+    let referrers = truncate_to_fit(referrers);
     if artifact_type.is_some() {
         builder = builder.header(OCI_FILTERS_APPLIED, "artifactType");
     }
     if let (true, Some(last)) = (referrers.more, referrers.items.last()) {
         let path = format!("/v2/{repository}/referrers/{subject}");
         let filter: Vec<_> = artifact_type.iter().map(|value| ("artifactType", value.as_str())).collect();
-        builder = pagination::add_next_link(builder, &path, &filter, limit, &last.digest.to_string());
+        builder = pagination::add_next_link(builder, &path, &filter, *limit, &last.digest.to_string());
     }
     let manifests = referrers.items.into_iter().map(descriptor).collect();
     response::json(builder, IMAGE_INDEX, &ImageIndex { schema_version: 2, media_type: IMAGE_INDEX, manifests })

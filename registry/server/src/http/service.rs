@@ -5,22 +5,22 @@ use std::sync::{Arc, OnceLock};
 use futures::future::Either;
 use http::{Request, Response};
 
-use crate::app::App;
 use crate::http::{Body, handle, starting_up_response};
 use crate::listener::ConnectionInfo;
 use crate::listener::accept::Handler;
 use crate::listener::body::TimedRequestBody;
+use crate::mirror::Mirrors;
 
-/// The handler of the client listener. It answers 503 until the [`App`] is set. Clones share the app.
+/// The handler of the client listener. It answers 503 until the registry is set. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct ApiHandler {
-    app: Arc<OnceLock<Arc<App>>>,
+    registry: Arc<OnceLock<Arc<Mirrors>>>,
 }
 
 impl ApiHandler {
-    /// Sets the app that answers requests from now on.
-    pub fn set_app(&self, app: Arc<App>) {
-        let _ = self.app.set(app); // called once, at startup
+    /// Sets the app with its mirrors, which answers requests from now on.
+    pub fn set_app(&self, mirrors: Arc<Mirrors>) {
+        let _ = self.registry.set(mirrors); // called once, at startup
     }
 }
 
@@ -32,11 +32,11 @@ impl Handler for ApiHandler {
         request: Request<TimedRequestBody>,
         connection: ConnectionInfo,
     ) -> impl Future<Output = Response<Body>> + Send + 'static {
-        let Some(app) = self.app.get() else {
+        let Some(mirrors) = self.registry.get() else {
             return Either::Left(std::future::ready(starting_up_response(request.method())));
         };
         let ConnectionInfo { peer, tls, certificate, is_known } = connection;
         let connection = crate::http::ClientConnection { peer, tls, certificate, is_known };
-        Either::Right(handle(Arc::clone(app), request, connection))
+        Either::Right(handle(Arc::clone(mirrors), request, connection))
     }
 }

@@ -1,5 +1,6 @@
 //! `tags/list`, and the history of a tag.
 
+use http::response::Builder;
 use http::{Response, StatusCode};
 use serde::Serialize;
 
@@ -8,7 +9,7 @@ use super::{HandlerContext, pagination};
 use crate::api_error::{ApiError, Code};
 use crate::http::action::PageRequest;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::query::{ListTags, Lookup, TagChange, TagHistory};
+use roadstead_protocol::query::{ListTags, Lookup, Page, TagChange, TagHistory};
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -22,7 +23,10 @@ pub async fn list(call: &HandlerContext, repository: RepositoryName, page: &Page
     let limit = pagination::page_size(page);
     let query = ListTags { repository: repository.clone(), last: page.last.clone(), limit };
     let tags = call.context.query(query).await?.ok_or_else(unknown_repository)?;
-    let mut builder = Response::builder();
+    respond(Response::builder(), repository, tags, limit)
+}
+
+pub fn respond(mut builder: Builder, repository: RepositoryName, tags: Page<Tag>, limit: usize) -> HandlerResult {
     if let (true, Some(last)) = (tags.more, tags.items.last()) {
         builder = pagination::add_next_link(builder, &format!("/v2/{repository}/tags/list"), &[], limit, last.as_str());
     }

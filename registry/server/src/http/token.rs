@@ -13,12 +13,13 @@ use http_body_util::BodyExt;
 use serde::Serialize;
 
 use super::response::{self, HandlerResult};
-use super::{RequestSource, access};
+use super::{RequestSource, access, mirror_names};
 use crate::api_error::{ApiError, bad_request, internal_error};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
 use crate::login::authenticate::{AuthError, Authentication, Credentials, parse_credentials};
 use crate::login::bearer_token::{Claims, TokenScope};
+use crate::mirror::definitions::ActiveMirrors;
 use crate::push::receive::RequestBody;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Caller;
@@ -124,7 +125,7 @@ impl TokenRequest {
 
 /// Answers a request for a token.
 pub async fn issue(
-    app: &App,
+    (app, mirrors): (&App, &ActiveMirrors),
     headers: &HeaderMap,
     query: Option<&str>,
     post: bool,
@@ -132,7 +133,7 @@ pub async fn issue(
     source: &RequestSource,
     audited: &mut AuditedCaller,
 ) -> HandlerResult {
-    let (request, credentials) = if post {
+    let (mut request, credentials) = if post {
         let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, form(body)).await;
         let request = TokenRequest::parse(&form.map_err(|_| bad_request("the client sent the form too slowly"))??)?;
         let credentials = request.credentials()?;
@@ -140,6 +141,12 @@ pub async fn issue(
     } else {
         (TokenRequest::parse(query.unwrap_or_default().as_bytes())?, parse_credentials(headers)?)
     };
+    // Clients name the repository as in the path, which may lack `library/`.
+    for scope in &mut request.scopes {
+        if let Some((name, _)) = scope.repository_verbs() {
+            scope.name = mirror_names::canonical(mirrors, &name).to_string();
+        }
+    }
     let service = &app.index.cluster().id;
     if request.service.as_ref().is_some_and(|requested| requested != service) {
         return Err(bad_request("unknown service; use the service that the WWW-Authenticate challenge names"));

@@ -135,6 +135,8 @@ struct RepositoryPage {
     may_delete: bool,
     /// Whether the reader can give access to the repository.
     may_administer: bool,
+    /// Says that the repository belongs to a mirror.
+    mirror_note: Option<String>,
 }
 
 struct TagRow {
@@ -212,6 +214,7 @@ async fn repository(visit: &Visit, image: &ImageName, query: &ListParameters) ->
         next: query.next(found.next),
         may_delete: may_delete(visit, image).await?,
         may_administer: visit.manager.area.contains(&Pattern::exactly(&image.repository)),
+        mirror_note: visit.api().mirror_of(&image.repository).await.map(|mirror| fill(t.mirror_note, &mirror)),
         by_name: query.order() == ListOrder::Name,
         other_order: query.other_order(),
         filter: query.q.clone(),

@@ -1,4 +1,4 @@
-//! Policies and issuers, which people write as documents.
+//! Policies, issuers and mirrors, which people write as documents.
 
 use askama::Template;
 use axum::extract::Path;
@@ -15,10 +15,12 @@ use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::operation::Operation;
 use crate::admin_api::policies::{NO_RULES, changed_meanwhile, edit};
 use crate::api_error::{ApiError, Code, internal_error};
+use crate::display_size::display_size;
 use http::StatusCode;
 use roadstead_config::input::document;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
+use roadstead_protocol::admin_api::mirrors::{MirrorBody, NamedMirror};
 use roadstead_protocol::admin_api::{NamedIssuer, NamedPolicy};
 use roadstead_types::digest::Digest;
 
@@ -32,6 +34,10 @@ pub fn routes() -> Router {
         .route("/-/issuers/{name}", get(issuer))
         .route("/-/issuers/save", post(save_issuer))
         .route("/-/issuers/delete", post(delete_issuer))
+        .route("/-/mirrors", get(mirrors))
+        .route("/-/mirrors/{name}", get(mirror))
+        .route("/-/mirrors/save", post(save_mirror))
+        .route("/-/mirrors/delete", post(delete_mirror))
 }
 
 /// What is written in the documents.
@@ -39,6 +45,7 @@ pub fn routes() -> Router {
 enum Kind {
     Policy,
     Issuer,
+    Mirror,
 }
 
 impl Kind {
@@ -46,6 +53,7 @@ impl Kind {
         match self {
             Self::Policy => "policies",
             Self::Issuer => "issuers",
+            Self::Mirror => "mirrors",
         }
     }
 
@@ -53,6 +61,7 @@ impl Kind {
         match self {
             Self::Policy => t.policies,
             Self::Issuer => t.issuers,
+            Self::Mirror => t.mirrors,
         }
     }
 
@@ -60,6 +69,7 @@ impl Kind {
     const fn example(self) -> &'static str {
         match self {
             Self::Policy => "rules:\n  - subjects: [group:developers]\n    repositories: [team/**]\n    role: push\n",
+            Self::Mirror => "fresh: 5m\nunused: 30d\n",
             Self::Issuer => {
                 "issuer: https://login.example.com\naudiences: [registry.example.com]\nrules:\n  - claims: {}\n"
             }
@@ -85,11 +95,29 @@ struct DocumentPage {
     frame: Frame,
     t: &'static Texts,
     delete_address: String,
+    delete_hint: &'static str,
     path: &'static str,
     name: String,
     text: String,
     /// See [`DocumentForm::shown`].
     shown: String,
+}
+
+#[derive(Template)]
+#[template(path = "mirrors.html")]
+struct MirrorsPage {
+    frame: Frame,
+    t: &'static Texts,
+    mirrors: Vec<NamedMirror>,
+    example: &'static str,
+}
+
+impl MirrorsPage {
+    /// Templates pass fields by reference.
+    #[allow(clippy::trivially_copy_pass_by_ref)]
+    fn size(bytes: &u64) -> String {
+        display_size(*bytes)
+    }
 }
 
 fn list_page(visit: &Visit, kind: Kind, rows: Vec<(String, String)>) -> PageResult {
@@ -103,7 +131,17 @@ fn document_page(visit: &Visit, kind: Kind, name: String, document: &impl Serial
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let delete_address = format!("/-/{}/delete", kind.path());
-    page(&DocumentPage { delete_address, path: kind.path(), name, text, shown: fingerprint(document), t, frame })
+    let delete_hint = if matches!(kind, Kind::Mirror) { t.delete_mirror_hint } else { t.delete_rules_hint };
+    page(&DocumentPage {
+        delete_address,
+        delete_hint,
+        path: kind.path(),
+        name,
+        text,
+        shown: fingerprint(document),
+        t,
+        frame,
+    })
 }
 
 fn fingerprint(document: &impl Serialize) -> String {
@@ -129,6 +167,18 @@ async fn issuers(Extension(visit): Visitor) -> PageResult {
     let all: Vec<NamedIssuer> = serde_json::from_value(found["issuers"].take()).unwrap_or_default();
     let rows = all.into_iter().map(|NamedIssuer { name, issuer }| (name, issuer.issuer)).collect();
     list_page(&visit, Kind::Issuer, rows)
+}
+
+async fn mirrors(Extension(visit): Visitor) -> PageResult {
+    let mut found: Value = visit.run(&Operation::ListMirrors, &()).await?;
+    let mirrors = serde_json::from_value(found["mirrors"].take()).unwrap_or_default();
+    let frame = Frame::new(&visit);
+    page(&MirrorsPage { t: frame.language.texts(), mirrors, example: Kind::Mirror.example(), frame })
+}
+
+async fn mirror(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    let named: NamedMirror = visit.run(&Operation::GetMirror { name }, &()).await?;
+    document_page(&visit, Kind::Mirror, named.name, &named.definition)
 }
 
 async fn policy(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
@@ -200,6 +250,22 @@ async fn save_issuer(Extension(visit): Visitor, Form(form): Form<DocumentForm>) 
     form.check(before.map(|named| named.issuer).as_ref())?;
     visit.run::<Value>(&Operation::PutIssuer { name: name.clone() }, &after).await?;
     go_to(&format!("/-/issuers/{name}"), Done::Saved.cookie(&name, None))
+}
+
+async fn save_mirror(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
+    let name = form.name.trim().to_owned();
+    let before: Option<NamedMirror> = current(&visit, &Operation::GetMirror { name: name.clone() }).await?;
+    let after = form.read::<MirrorBody>()?;
+    // The form for a new mirror can define a deleted one again.
+    let before = before.filter(|named| !named.deleted || !form.shown.is_empty());
+    form.check(before.map(|named| named.definition).as_ref())?;
+    visit.run::<Value>(&Operation::PutMirror { name: name.clone() }, &after).await?;
+    go_to("/-/mirrors", Done::Saved.cookie(&name, None))
+}
+
+async fn delete_mirror(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
+    visit.run::<Value>(&Operation::DeleteMirror { name: form.name.clone() }, &()).await?;
+    go_to("/-/mirrors", Done::Gone.cookie(&form.name, None))
 }
 
 async fn delete_policy(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {

@@ -11,9 +11,19 @@ pub const FAIL_POINTS: [&str; 6] = [
     "push::manifest::after_entry",
 ];
 
-/// Runs the fail point `name`, which must be one of [`FAIL_POINTS`].
+/// The fail points of a mirror's download, in their order.
+pub const FILL_FAIL_POINTS: [&str; 6] = [
+    "mirror::fill::after_claim",
+    "mirror::fill::before_keep",
+    "mirror::fill::after_keep",
+    "mirror::fill::after_record",
+    "mirror::fill::before_finish",
+    "mirror::fill::after_finish",
+];
+
+/// Runs the fail point `name`, which must be in one of the lists.
 #[inline]
 pub(crate) fn fail_point(name: &'static str) {
-    debug_assert!(FAIL_POINTS.contains(&name), "{name} is not in the list");
+    debug_assert!(FAIL_POINTS.contains(&name) || FILL_FAIL_POINTS.contains(&name), "{name} is not in a list");
     fail::fail_point!(name, |_| std::process::abort());
 }

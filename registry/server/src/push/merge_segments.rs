@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::PushError;
 use super::upload::new_key;
-use crate::request_context::RequestContext;
+use crate::app::App;
 use roadstead_index::Index;
 use roadstead_protocol::command::{Command, ReplaceSegments};
 use roadstead_protocol::query::{GetBlob, StoredBlob};
@@ -29,19 +29,19 @@ const MAX_SMALL_SEGMENT_BYTES: u64 = 1 << 20;
 /// Merges one blob after the other, so that pushes keep most of the store's speed.
 static MERGING: Semaphore = Semaphore::const_new(1);
 
-/// Starts to merge a blob that was just pushed as `segments` segments, if these are many and small, and one object can hold all of them.
-pub fn start_if_many(
-    context: &RequestContext,
-    repository: &RepositoryName,
-    digest: Digest,
-    size: u64,
-    segments: usize,
-) {
-    let most = (segments as u64 * MAX_SMALL_SEGMENT_BYTES).min(context.app.store.max_object_bytes());
-    if segments < MIN_MANY_SEGMENTS || size > most {
+/// Starts to merge a blob that was just pushed as `segments` segments, if these are many and small.
+pub fn start_if_many(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: u64, segments: usize) {
+    if segments >= MIN_MANY_SEGMENTS && size <= segments as u64 * MAX_SMALL_SEGMENT_BYTES {
+        start(app, repository, digest, size);
+    }
+}
+
+/// Starts to merge the segments of a blob, if one object can hold all of them.
+pub fn start(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: u64) {
+    if size > app.store.max_object_bytes() {
         return;
     }
-    let (app, repository) = (Arc::clone(&context.app), repository.clone());
+    let (app, repository) = (Arc::clone(app), repository.clone());
     tokio::spawn(async move {
         let Ok(_permit) = MERGING.acquire().await else { return };
         let query = GetBlob { repository, digest, linearizable: true, for_push: false };

@@ -4,6 +4,7 @@
 //! index authorizes a push, and nothing is acknowledged before the entry is applied.
 
 pub mod fail_points;
+mod manifest;
 pub mod merge_segments;
 pub mod mount;
 pub mod receive;
@@ -11,6 +12,7 @@ pub mod resumable_hash;
 pub mod upload;
 pub mod upload_id;
 
+pub use manifest::manifest_command;
 use upload::MAX_UPLOAD_SEGMENTS;
 
 use roadstead_index::IndexError;

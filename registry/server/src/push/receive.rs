@@ -7,7 +7,7 @@
 //! thousands of slow uploads use little memory. A small body stays in memory, is saved in the index, and never reaches
 //! the store.
 //!
-//! Called by [`super::upload`]. This module knows nothing of uploads. What it writes is invisible until an entry names
+//! Called by [`super::upload`] and by mirrors. This module knows nothing of uploads. What it writes is invisible until an entry names
 //! the segment.
 
 use std::error::Error;
@@ -17,6 +17,7 @@ use futures::FutureExt;
 use http_body_util::BodyExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 use super::fail_points;
 use super::resumable_hash::UploadHashes;
@@ -120,7 +121,7 @@ pub async fn receive(
     hashes: UploadHashes,
     source: &mut BodyReader,
 ) -> Result<ReceivedBody, ReceiveError> {
-    source.room = store.max_object_bytes();
+    source.room = store.max_object_bytes().min(source.next_limit.take().unwrap_or(u64::MAX));
     let mut hasher = ContentHasher { hashes, sums: ChecksumBuilder::default() };
     // More than may stay in memory, to find out whether the body is larger than that.
     let enough = usize::try_from(inline).unwrap_or(usize::MAX).saturating_add(1).max(MIN_PARTIAL_BUFFER_BYTES);
@@ -202,6 +203,9 @@ pub struct BodyReader {
     rest: Bytes,
     /// The number of bytes that still fit into the object.
     room: u64,
+    /// See [`Self::limit_next_object`].
+    next_limit: Option<u64>,
+    deadline: Option<Instant>,
 }
 
 /// A buffer. If the body or the object ended with it, also how.
@@ -214,14 +218,20 @@ struct FilledBuffer {
 
 impl BodyReader {
     pub const fn new(body: RequestBody) -> Self {
-        Self { body, rest: Bytes::new(), room: 0 }
+        Self { body, rest: Bytes::new(), room: 0, next_limit: None, deadline: None }
+    }
+
+    /// Ends the next object after this many bytes, or with the first buffer after the deadline.
+    pub const fn limit_next_object(&mut self, bytes: u64, deadline: Instant) {
+        (self.next_limit, self.deadline) = (Some(bytes), Some(deadline));
     }
 
     /// Fills a buffer. Stops when the buffer is full, the object or the body ends, or it has `enough` bytes and no more
     /// are available right now.
     async fn fill(&mut self, enough: usize) -> FilledBuffer {
         let filled = self.fill_within(enough, usize::try_from(self.room).unwrap_or(usize::MAX)).await;
-        self.room -= filled.bytes.len() as u64;
+        let is_late = self.deadline.is_some_and(|deadline| deadline <= Instant::now());
+        self.room = if is_late { 0 } else { self.room - filled.bytes.len() as u64 };
         filled
     }
 

@@ -196,7 +196,7 @@ async fn commit_received(
     let (size, segments) = (offset + length, target.segment_count() + usize::from(segment.is_some()));
     let upload = (target.is_named || offset > 0).then_some(finished);
     commit_blob(context, CommitBlob { repository: repository.clone(), digest, size, upload, segment }).await?;
-    merge_segments::start_if_many(context, repository, digest, size, segments);
+    merge_segments::start_if_many(&context.app, repository, digest, size, segments);
     Ok(())
 }
 

@@ -1,6 +1,8 @@
 //! The metrics of reclaiming.
 
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
+
+use roadstead_protocol::mirror::MirrorStatus;
 
 /// The metrics of reclaiming. Clones share the same counters.
 #[derive(Clone, Debug)]
@@ -18,9 +20,22 @@ pub struct ReclaimMetrics {
     pub damaged: IntCounter,
     pub joined: IntCounter,
     pub failures: IntCounter,
+    /// What each mirror stores and has evicted, as the leader knows it.
+    mirror_bytes: IntGaugeVec,
+    evicted_bytes: IntGaugeVec,
 }
 
 impl ReclaimMetrics {
+    /// Replaces the values of all mirrors. A process that is not the leader has none.
+    pub fn set_mirrors(&self, mirrors: &[MirrorStatus]) {
+        self.mirror_bytes.reset();
+        self.evicted_bytes.reset();
+        for MirrorStatus { defined, usage, .. } in mirrors {
+            self.mirror_bytes.with_label_values(&[&defined.name]).set(usage.bytes as i64);
+            self.evicted_bytes.with_label_values(&[&defined.name]).set(usage.evicted_bytes as i64);
+        }
+    }
+
     /// Creates and registers the metrics.
     ///
     /// # Errors
@@ -36,7 +51,13 @@ impl ReclaimMetrics {
             registry.register(Box::new(gauge.clone()))?;
             Ok::<_, prometheus::Error>(gauge)
         };
+        let by_mirror = |name: &str, help: &str| {
+            let gauge = IntGaugeVec::new(Opts::new(name, help), &["mirror"])?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
         Ok(Self {
+            mirror_bytes: by_mirror("roadstead_mirror_stored_bytes", "Bytes that a mirror stores")?,
+            evicted_bytes: by_mirror("roadstead_mirror_evicted_bytes", "Bytes evicted since a mirror was defined")?,
             condemned: gauge("condemned_objects", "Condemned objects that are not deleted yet")?,
             deleted_manifests: gauge("deleted_manifests", "Deleted manifests that can still be restored")?,
             deleted_bytes: gauge("deleted_bytes", "Bytes of blobs that are kept only for deleted manifests")?,

@@ -3,6 +3,7 @@
 //! condemned, and orphans of closed days.
 //!
 //! `serve` starts it. Each task has a module:
+//! - [`eviction`] evicts the images of mirrors.
 //! - [`sweep`] expires records and deletes condemned objects.
 //! - [`orphans`] deletes objects that no entry names.
 //! - [`scrub`] verifies the stored bytes, and merges blobs that consist of several objects.
@@ -10,6 +11,7 @@
 //! Before a deletion, [`check_owner`] makes sure that the store belongs to this cluster. A failed task is logged and
 //! repeated in the next run. No failure here may stop the process.
 
+pub mod eviction;
 pub mod metrics;
 pub mod orphans;
 pub mod scrub;
@@ -92,6 +94,8 @@ impl Reclaimer {
                 loop {
                     if reclaimer.index.is_leader() {
                         reclaimer.run_due_tasks(&policy, &mut sweep, &mut orphans, &log).await;
+                    } else {
+                        reclaimer.metrics.set_mirrors(&[]);
                     }
                     tokio::time::sleep(interval).await;
                 }
@@ -127,6 +131,7 @@ impl Reclaimer {
                 self.index.set_policy(policy.clone()).await.map_err(ReclaimError::from),
             ),
             ("maintaining backups", Box::pin(backups.run_maintenance()).await.map_err(ReclaimError::from)),
+            ("evicting from mirrors", eviction::run(self).await),
             ("expiring and deleting", sweep.run(self).await),
             ("deleting orphans", orphans.run(self).await),
         ] {

@@ -10,6 +10,7 @@ use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::{AccessChange, AuditEntry};
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
+use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_types::time::Time;
 
 /// How long records are kept, in milliseconds, and how many expired ones are removed with each new one.
@@ -127,6 +128,12 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         Command::Undo(undo) => {
             audited.repository.clone_from(&undo.repository);
             audited.subject = Some(undo.position.to_string());
+        }
+        Command::Mirror(command) => {
+            let MirrorCommand::PutManifest(fetched) = &**command else { return None };
+            audited.repository = Some(fetched.manifest.repository.clone());
+            audited.tags = fetched.tag.iter().map(|asked| asked.tag.clone()).collect();
+            audited.digest = Some(fetched.manifest.digest);
         }
         Command::Access(change) => {
             match &**change {

@@ -1,11 +1,12 @@
 //! Authorizes commands and queries with [`roadstead_protocol::access::authorize`], by the accounts and policies of the same log entry or view.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::super::manifests::MAX_TAGS_PER_DELETION;
 use super::super::records::{Records, RecordsError};
 use super::super::uses::{self, ClusterRecord};
-use super::super::{images, settings, tags, undo};
+use super::super::{images, mirrors, settings, tags, undo};
 use super::policies::PoliciesInForce;
 use super::{accounts, issuers, managed, people, policies, sessions, tokens};
 use roadstead_protocol::access::authorize::{Decision, DecisionReason, Principal, Rules, denial_for};
@@ -40,6 +41,8 @@ pub struct ResolvedCaller {
     account: Option<String>,
     limits: Option<TokenLimits>,
     everyone: Verbs,
+    /// For an anonymous caller: the mirrored repositories that need an account.
+    restricted: Option<Arc<BTreeSet<String>>>,
 }
 
 /// Looks up the permissions of a caller. Denied if its credentials are no longer valid.
@@ -55,6 +58,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
         account: None,
         limits: caller.limits.clone(),
         everyone: anonymous_verbs(caller.everyone),
+        restricted: if caller.subject.is_none() { mirrors::restrictions::in_force(records)? } else { None },
     };
     let now = settings::clock(records)?.time.max(caller.at);
     let session = match &caller.session {
@@ -156,6 +160,9 @@ impl ResolvedCaller {
         let rules = &self.policies.rules;
         if self.is_administrator {
             return Decision { is_allowed: true, reason: DecisionReason::Administrator };
+        }
+        if self.subject.is_none() && self.restricted.as_ref().is_some_and(|names| names.contains(repository)) {
+            return Decision { is_allowed: false, reason: DecisionReason::Restricted };
         }
         // The usual case of a registry without policies costs nothing.
         if rules.is_empty() && self.grants.is_empty() {
@@ -431,6 +438,8 @@ fn may_change(
         | AccessChange::EditPolicy(_)
         | AccessChange::PutQuota { .. }
         | AccessChange::DeleteQuota { .. }
+        | AccessChange::PutMirror { .. }
+        | AccessChange::DeleteMirror { .. }
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
         // Only processes submit these, without a caller.

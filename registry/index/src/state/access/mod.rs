@@ -3,7 +3,7 @@
 pub mod accounts;
 pub mod audit;
 mod audit_queries;
-mod content_hash;
+pub mod content_hash;
 pub mod guard;
 pub mod issuers;
 pub mod keys;
@@ -21,8 +21,8 @@ pub mod tokens;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Entry;
 use super::records::{Records, RecordsError, Table, Transaction, load};
+use super::{Entry, mirrors};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -115,6 +115,10 @@ pub fn change(
         AccessChange::PutSession(put) => sessions::put(transaction, entry, put),
         AccessChange::DeleteSession { id } => sessions::delete(transaction, id),
         AccessChange::SuspendPerson { subject } => people::suspend(transaction, subject),
+        AccessChange::PutMirror { name, mirror, keeper } => {
+            mirrors::definitions::put(transaction, name, mirror, keeper)
+        }
+        AccessChange::DeleteMirror { name, keeper } => mirrors::definitions::delete(transaction, name, keeper),
         AccessChange::DeletePerson { subject } => {
             sessions::end_all(transaction, subject, entry.time)?;
             people::delete(transaction, subject)
@@ -138,6 +142,8 @@ fn names(change: &AccessChange) -> Vec<&String> {
         | AccessChange::DeleteQuota { name }
         | AccessChange::PutIssuer { name, .. }
         | AccessChange::DeleteIssuer { name }
+        | AccessChange::PutMirror { name, .. }
+        | AccessChange::DeleteMirror { name, .. }
         | AccessChange::TakeFirst { name, .. } => vec![name],
         AccessChange::EditPolicy(edit) => vec![&edit.name],
         AccessChange::PutKey { key, .. } => vec![&key.id],

@@ -261,6 +261,7 @@ impl Query for Explain {
             DecisionReason::Rule { policy, number } => format!("rule {number} of policy {policy} {verb} it"),
             DecisionReason::Grant => "a grant of the account allows it".into(),
             DecisionReason::Everyone => "access.anonymous of the configuration allows it to everyone".into(),
+            DecisionReason::Restricted => "the upstream of the mirror shows the repository only to an account".into(),
             DecisionReason::Nothing => "no rule, grant or configuration allows it".into(),
         };
         if decision.is_allowed && matches!(self.verb, Verb::Overwrite | Verb::Delete) {

@@ -175,6 +175,25 @@ pub fn add_digest_usage(
     Ok(())
 }
 
+/// Whether a repository can link one more blob without exceeding a quota.
+pub fn has_room(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+    size: u64,
+) -> Result<bool, RecordsError> {
+    for (_, record, share) in counting(records, Phase::Links, name, &keys::in_repository(name, digest))? {
+        let usage: Usage =
+            load(records, Table::Usage, &usage_key(SHARE_USAGE_KEY, record.id, share))?.unwrap_or_default();
+        if record.quota.bytes.is_some_and(|most| usage.bytes.saturating_add(size) > most)
+            && records.get(Table::Usage, &digest_count_key(record.id, share, digest))?.is_none()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// Subtracts a digest that was removed from a repository.
 pub fn remove_digest_usage(
     transaction: &mut Transaction<'_>,

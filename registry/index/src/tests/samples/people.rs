@@ -8,8 +8,8 @@ use roadstead_protocol::access::messages::{AccessChange, ListPeople};
 use roadstead_protocol::command::{Command, RaiseLevel};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 
-/// The entries of all levels.
-pub fn all_entries() -> Vec<(String, StoredEntry)> {
+/// The entries up to this level.
+pub fn people_entries() -> Vec<(String, StoredEntry)> {
     followed(session_entries(), people_commands())
 }
 
@@ -25,7 +25,7 @@ pub fn people_commands() -> Vec<Command> {
 
 #[test]
 fn snapshots_with_suspended_people_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-people", &header(150, 8), all_entries()) {
+    for (name, records) in snapshots("snapshot-people", &header(150, 8), people_entries()) {
         let people = ListPeople { last: None, limit: 9 }.answer(&records).unwrap().items;
         let found: Vec<_> = people.iter().map(|person| (person.subject.as_str(), person.is_suspended)).collect();
         assert_eq!(found, [(BOB, true)], "{name}");

@@ -120,6 +120,8 @@ impl AccessChange {
             Self::DeleteSession { .. } => "delete_session",
             Self::SuspendPerson { .. } => "suspend_person",
             Self::DeletePerson { .. } => "delete_person",
+            Self::PutMirror { .. } => "put_mirror",
+            Self::DeleteMirror { .. } => "delete_mirror",
         }
     }
 
@@ -148,6 +150,8 @@ impl AccessChange {
             | Self::ChangeGroup { .. }
             | Self::PutPolicy { .. }
             | Self::DeletePolicy { .. }
+            | Self::PutMirror { .. }
+            | Self::DeleteMirror { .. }
             | Self::EditPolicy(_)
             | Self::PutQuota { .. }
             | Self::DeleteQuota { .. }

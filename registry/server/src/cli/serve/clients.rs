@@ -17,9 +17,12 @@ use crate::certificate_metrics::CertificateMetrics;
 use crate::cli::open::{self, OpenRegistry};
 use crate::cli::peers;
 use crate::http::service;
+use crate::listener::ConnectionLimits;
 use crate::listener::accept::{self, ListenerService};
 use crate::listener::drain::{Drain, Signals};
 use crate::listener::tls::ServerCertificate;
+use crate::mirror::Mirrors;
+use crate::mirror::configured::ConfiguredMirrors;
 use crate::readiness::{Dependencies, IndexDependency};
 use roadstead_config::{AnonymousAccess, Config, Role};
 use roadstead_index::Index;
@@ -28,6 +31,8 @@ use roadstead_index::archive::backups::Backups;
 
 /// How often to check whether the index still runs.
 const INDEX_HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the start waits until the index has the mirrors of the configuration.
+const MIRRORS_STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the startup message says about logins. An index that does not answer soon does not delay the start.
 async fn before_push(app: &App) -> BeforePush<'_> {
@@ -48,38 +53,50 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     // Bind the address first, so that a problem with it shows before a long replay of the log.
     let listener = bind(config.server.listen, "server.listen")?;
     let address = listener.local_addr().context("could not get the address of server.listen")?;
+    let mirror_listeners = config.mirrors.listen.iter().map(|address| bind(*address, "mirrors.listen"));
+    let listeners = std::iter::once(Ok(listener)).chain(mirror_listeners).collect::<anyhow::Result<Vec<_>>>()?;
+    let configured = ConfiguredMirrors::read(&config.mirrors)?;
     let identity = if config.server.role == Role::Registry { Some(peers::identity(&config)?) } else { None };
     CertificateMetrics::register(&process.registry, identity.clone(), certificates.clone())
         .context("could not set up the metrics of certificates")?;
     let handler = service::ApiHandler::default();
     let scheme = if certificates.is_some() { "https" } else { "http" };
-    let service = ListenerService {
+    // The listeners share the open files of the process.
+    let limits =
+        ConnectionLimits { connections: (process.limits.connections / listeners.len()).max(1), ..process.limits };
+    let service = || ListenerService {
         handler: handler.clone(),
-        limits: process.limits,
+        limits,
         certificates: certificates.clone(),
         metrics: process.server_metrics.clone(),
         drain: process.drain.clone(),
         requests: TaskTracker::new(),
     };
+    let accepting: Vec<_> = listeners.into_iter().map(|listener| accept::run(listener, service())).collect();
     // Role `registry` accepts clients immediately and reports that the index is unavailable. A registry that only reads
     // its own volume lets clients wait.
     let accepts_early = config.server.role == Role::Registry;
     let (opened_now, is_open) = tokio::sync::oneshot::channel::<()>();
     let clients = tokio::spawn(async move {
         if accepts_early || is_open.await.is_ok() {
-            accept::run(listener, service).await;
+            futures::future::join_all(accepting).await;
         }
     });
     let opening = async {
-        match identity {
+        let opened = match identity {
             Some(identity) => {
                 let drain = process.drain.clone();
-                open::open_remote(config, &process.registry, identity, &process.readiness, drain).await
+                open::open_remote(config, &process.registry, identity, &process.readiness, drain).await?
             }
-            None => open::open_local(config, &process.registry, process.drain.clone()).await,
-        }
+            None => open::open_local(config, &process.registry, process.drain.clone()).await?,
+        };
+        let mirrors = Mirrors::open(Arc::clone(&opened.app), &process.registry).await?;
+        // If this fails, it is repeated in the background.
+        let applying = tokio::time::timeout(MIRRORS_STARTUP_TIMEOUT, mirrors.apply_configured(&configured));
+        let applied = matches!(applying.await, Ok(Ok(()))).then_some(configured);
+        anyhow::Ok((opened, mirrors, applied))
     };
-    let opened: OpenRegistry = tokio::select! {
+    let (opened, mirrors, applied): (OpenRegistry, _, _) = tokio::select! {
         opened = opening => opened?,
         signal = process.signals.next() => {
             tracing::info!(signal, "stopped during startup");
@@ -106,7 +123,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: app.index.clone(),
             everyone,
-            public_urls: app.config.server.public_url.clone(),
+            server: app.config.server.clone(),
             backups: BackupRpcHandler(backups),
         }));
         background.push(tokio::spawn(socket.serve(stop_background.clone())));
@@ -121,7 +138,13 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     background.push(tokio::spawn(async move {
         recording.pulls.run(&recording.index, &stop).await;
     }));
-    handler.set_app(Arc::clone(&app));
+    let (running, stop) = (Arc::clone(&mirrors), stop_background.clone());
+    let readiness = Arc::clone(&process.readiness);
+    background.push(tokio::spawn(async move {
+        let following = running.follow_configuration(applied, |problem| readiness.set_mirrors_problem(problem));
+        tokio::join!(running.run(&stop), stop.run_until_cancelled(following));
+    }));
+    handler.set_app(mirrors);
     let _ = opened_now.send(()); // fails if the process accepts clients already
     startup_message::print_addresses(scheme, address, process.admin_address);
     // With TLS, clients must use the name in the certificate and trust its CA. Both are unknown here, so there are no

@@ -203,7 +203,7 @@ async fn lead(
         answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: index.clone(),
             everyone,
-            public_urls: config.server.public_url.clone(),
+            server: config.server.clone(),
             backups: BackupRpcHandler(backups),
         }));
         let archiver = parts.archiver(&config, &index);

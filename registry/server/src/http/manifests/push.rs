@@ -11,13 +11,13 @@ use http::StatusCode;
 
 use crate::api_error::{ApiError, Code};
 use crate::http::{HandlerContext, error_mapping};
-use crate::push::fail_points;
+use crate::push::{fail_points, manifest_command};
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Denial;
-use roadstead_protocol::command::{Command, Condition, ManifestPart, PutManifest, Refusal};
+use roadstead_protocol::command::{Command, Condition, PutManifest, Refusal};
 use roadstead_protocol::query::FindParts;
 use roadstead_types::digest::Digest;
-use roadstead_types::manifest::{DescriptorSizes, Manifest, ManifestFlaw, ManifestFlaws};
+use roadstead_types::manifest::{Manifest, ManifestFlaw, ManifestFlaws};
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -78,27 +78,9 @@ impl ManifestPush {
     }
 
     fn command(&self, manifest: &Manifest, sparse: bool) -> PutManifest {
-        PutManifest {
-            repository: self.repository.clone(),
-            digest: self.digest,
-            media_type: manifest.media_type.to_owned(),
-            bytes: self.bytes.clone(),
-            artifact_type: manifest.artifact_type.clone(),
-            subject: manifest.subject,
-            annotations: if manifest.subject.is_some() { manifest.annotations.clone() } else { BTreeMap::new() },
-            blobs: parts(&manifest.parts.blobs),
-            foreign: parts(&manifest.parts.foreign),
-            children: parts(&manifest.parts.children),
-            tags: self.tags.clone(),
-            condition: self.condition.clone(),
-            sparse,
-        }
+        let command = manifest_command(&self.repository, self.digest, &self.bytes, manifest);
+        PutManifest { tags: self.tags.clone(), condition: self.condition.clone(), sparse, ..command }
     }
-}
-
-/// Parts without a size are not in the repository, so there is nothing to compare the size with.
-fn parts(claims: &DescriptorSizes) -> Vec<ManifestPart> {
-    claims.iter().map(|(digest, size)| ManifestPart { digest: *digest, size: size.unwrap_or_default() }).collect()
 }
 
 fn strict_rejection(flaws: &ManifestFlaws) -> ApiError {

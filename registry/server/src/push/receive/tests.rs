@@ -199,7 +199,7 @@ fn slow(parts: usize, length: usize) -> RequestBody {
 #[tokio::test]
 async fn a_slow_body_uses_little_memory_and_a_fast_one_fills_its_buffers() {
     let largest = |body| async {
-        let mut source = BodyReader { body, rest: Bytes::new(), room: u64::MAX };
+        let mut source = BodyReader { room: u64::MAX, ..BodyReader::new(body) };
         let (mut largest, mut total) = (0, 0);
         loop {
             let filled = source.fill(MIN_PARTIAL_BUFFER_BYTES).await;

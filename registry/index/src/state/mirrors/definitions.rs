@@ -1,0 +1,193 @@
+//! The definitions of mirrors, and the rule that clients cannot push into a mirror with an upstream.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::super::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix_decoded};
+use super::super::repositories;
+use super::{Kind, restrictions, usage};
+use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
+use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorKeeper, PullLimit, split_mirror};
+use roadstead_types::repository_name::RepositoryName;
+
+const SUMMARY_KEY: &[u8] = b"mirrors";
+/// The most repositories that a new definition examines for pushed content.
+const MAX_EXAMINED_REPOSITORIES: usize = 20_000;
+
+/// What requests need to know about all mirrors. It is a setting, so reading it costs no lookup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The log position of the last change of a definition.
+    pub revision: u64,
+    /// A hash of all changes of restrictions.
+    pub restrictions: Bytes,
+}
+
+impl Summary {
+    pub fn load(records: &dyn Records) -> Result<Self, RecordsError> {
+        Ok(load(records, Table::Settings, SUMMARY_KEY)?.unwrap_or_default())
+    }
+
+    pub fn save(&self, transaction: &mut Transaction<'_>) {
+        transaction.save(Table::Settings, SUMMARY_KEY, self);
+    }
+}
+
+/// Whether a mirror was ever defined.
+pub fn were_defined(records: &dyn Records) -> Result<bool, RecordsError> {
+    exists(records, Table::Settings, SUMMARY_KEY)
+}
+
+pub fn get(records: &dyn Records, name: &str) -> Result<Option<DefinedMirror>, RecordsError> {
+    load(records, Table::Mirrors, &Kind::Definition.key(name.as_bytes()))
+}
+
+pub fn all(records: &dyn Records) -> Result<Vec<DefinedMirror>, RecordsError> {
+    let found = scan_prefix_decoded(records, Table::Mirrors, &Kind::Definition.key(&[]), usize::MAX)?;
+    Ok(found.into_iter().map(|(_, defined)| defined).collect())
+}
+
+/// The mirror that fetches a repository.
+pub fn fetching(
+    records: &dyn Records,
+    repository: &RepositoryName,
+) -> Result<Result<DefinedMirror, Refusal>, RecordsError> {
+    let name = super::mirror_of(repository);
+    let defined = get(records, name)?.filter(|defined| !defined.is_deleted && defined.mirror.has_upstream());
+    Ok(defined.ok_or_else(|| Refusal::MirrorUnknown { name: name.to_owned() }))
+}
+
+fn new_revision(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
+    Summary { revision: transaction.position(), ..Summary::load(transaction)? }.save(transaction);
+    Ok(())
+}
+
+fn save(transaction: &mut Transaction<'_>, defined: &DefinedMirror) -> Result<Reply, RecordsError> {
+    transaction.save(Table::Mirrors, &Kind::Definition.key(defined.name.as_bytes()), defined);
+    new_revision(transaction)?;
+    Ok(Ok(Outcome::Done))
+}
+
+/// A Registry can be renamed, so only the kind of keeper counts.
+fn check_keeper(defined: &DefinedMirror, keeper: &MirrorKeeper) -> Result<(), Refusal> {
+    if defined.is_deleted || std::mem::discriminant(&defined.keeper) == std::mem::discriminant(keeper) {
+        return Ok(());
+    }
+    Err(Refusal::MirrorManaged { name: defined.name.clone(), keeper: defined.keeper.clone() })
+}
+
+pub fn put(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    mirror: &Mirror,
+    keeper: &MirrorKeeper,
+) -> Result<Reply, RecordsError> {
+    let (before, others): (Vec<_>, Vec<_>) = all(transaction)?.into_iter().partition(|other| other.name == name);
+    let before = before.into_iter().next();
+    if let Some(Err(refusal)) = before.as_ref().map(|before| check_keeper(before, keeper)) {
+        return Ok(Err(refusal));
+    }
+    if others.len() >= MAX_MIRRORS {
+        return Ok(Err(Refusal::AccessInvalid { reason: format!("there are {MAX_MIRRORS} mirrors already") }));
+    }
+    let had_upstream = before.as_ref().is_some_and(|before| before.mirror.has_upstream());
+    let mut limits = before.map(|before| before.limits).unwrap_or_default();
+    limits.retain(|url, _| mirror.from.iter().any(|source| source.url == *url));
+    let (name, keeper) = (name.to_owned(), keeper.clone());
+    let defined = DefinedMirror { name, mirror: mirror.clone(), keeper, is_deleted: false, limits };
+    for other in others.iter().filter(|other| !other.is_deleted) {
+        let name = defined.names().find(|name| other.names().any(|taken| taken == *name));
+        let host = mirror.hosts.iter().find(|host| other.mirror.hosts.contains(host));
+        if let Some(address) = name.or(host.map(String::as_str)) {
+            return Ok(Err(Refusal::MirrorAddressTaken { address: address.to_owned(), other: other.name.clone() }));
+        }
+    }
+    if mirror.has_upstream()
+        && !had_upstream
+        && let Some(repository) = pushed_repository(transaction, &defined.name)?
+    {
+        return Ok(Err(Refusal::MirrorHasPushed { repository }));
+    }
+    save(transaction, &defined)
+}
+
+/// A repository under the name of a mirror that was not fetched.
+fn pushed_repository(records: &dyn Records, name: &str) -> Result<Option<RepositoryName>, RecordsError> {
+    let (prefix, mut names) = (format!("{name}/"), Vec::new());
+    repositories::visit_with_prefix(records, prefix.as_bytes(), &prefix, &mut |name| {
+        names.push(name);
+        if names.len() < MAX_EXAMINED_REPOSITORIES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    for name in names {
+        if !exists(records, Table::Mirrors, &Kind::Repository.key(name.as_str().as_bytes()))? {
+            return Ok(Some(name));
+        }
+    }
+    Ok(None)
+}
+
+/// Deletes a mirror. What it has fetched is evicted by the usual rules, so a deletion by mistake costs no image that is in use.
+pub fn delete(transaction: &mut Transaction<'_>, name: &str, keeper: &MirrorKeeper) -> Result<Reply, RecordsError> {
+    let Some(defined) = get(transaction, name)?.filter(|defined| !defined.is_deleted) else {
+        return Ok(Err(Refusal::MirrorUnknown { name: name.to_owned() }));
+    };
+    if let Err(refusal) = check_keeper(&defined, keeper) {
+        return Ok(Err(refusal));
+    }
+    let reply = save(transaction, &DefinedMirror { is_deleted: true, ..defined })?;
+    remove_if_empty(transaction, name)?;
+    Ok(reply)
+}
+
+/// Removes the records of a deleted mirror that has no content. With many restrictions, that takes several calls.
+pub fn remove_if_empty(transaction: &mut Transaction<'_>, name: &str) -> Result<(), RecordsError> {
+    if !usage::is_empty(&usage::get(transaction, name)?) || !restrictions::remove_some(transaction, name)? {
+        return Ok(());
+    }
+    transaction.remove(Table::Mirrors, &Kind::Definition.key(name.as_bytes()));
+    transaction.remove(Table::Mirrors, &Kind::Usage.key(name.as_bytes()));
+    new_revision(transaction)
+}
+
+pub fn set_limit(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    url: &str,
+    limit: PullLimit,
+) -> Result<Reply, RecordsError> {
+    let has_url = |defined: &DefinedMirror| defined.mirror.from.iter().any(|source| source.url == url);
+    let Some(mut defined) = get(transaction, name)?.filter(has_url) else {
+        return Ok(Err(Refusal::MirrorUnknown { name: name.to_owned() }));
+    };
+    defined.limits.insert(url.to_owned(), limit);
+    save(transaction, &defined)
+}
+
+/// The refusal for a client that adds something to this repository, if it belongs to a mirror with an upstream.
+pub fn push_refusal(records: &dyn Records, repository: &RepositoryName) -> Result<Option<Refusal>, RecordsError> {
+    let Some((name, _)) = split_mirror(repository) else { return Ok(None) };
+    let is_mirrored = were_defined(records)? && get(records, name)?.is_some_and(|found| found.mirror.has_upstream());
+    Ok(is_mirrored.then(|| Refusal::Mirrored { mirror: name.to_owned() }))
+}
+
+/// The same for a command of a client. Moves of tags and undos call [`refuse_push`] for each step instead.
+pub fn command_refusal(records: &dyn Records, command: &Command) -> Result<Option<Refusal>, RecordsError> {
+    match command {
+        Command::RecordUpload(record) => push_refusal(records, &record.repository),
+        Command::CommitBlob(commit) => push_refusal(records, &commit.repository),
+        Command::MountBlob(mount) => push_refusal(records, &mount.repository),
+        Command::PutManifest(put) => push_refusal(records, &put.repository),
+        Command::MountManifest(mount) => push_refusal(records, &mount.repository),
+        _ => Ok(None),
+    }
+}
+
+/// Refuses the current entry if it adds something to a mirror.
+pub fn refuse_push(transaction: &mut Transaction<'_>, repository: &RepositoryName) -> Result<(), RecordsError> {
+    if let Some(refusal) = push_refusal(transaction, repository)? {
+        transaction.refuse_entry(refusal);
+    }
+    Ok(())
+}

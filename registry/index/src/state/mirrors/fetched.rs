@@ -1,0 +1,193 @@
+//! Manifests and tags from upstreams. A fetched manifest may lack its parts, and its deletion cannot be undone.
+
+use super::super::manifests::{self, ManifestRecord};
+use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use super::super::tags::{self, TagRecord};
+use super::super::{Entry, keys, links};
+use super::{Kind, definitions, eviction, mirror_of, restrictions, usage};
+use roadstead_protocol::command::{Outcome, PutManifest, Refusal, Reply};
+use roadstead_protocol::mirror::{CheckTag, FetchedManifest, TagAtUpstream, TagCheck, Vanished};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// The last use of a manifest. `None` means that no mirror has fetched it.
+pub fn used(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Time>, RecordsError> {
+    if !definitions::were_defined(records)? {
+        return Ok(None);
+    }
+    load(records, Table::Mirrors, &Kind::Used.key(&keys::in_repository(name, digest)))
+}
+
+fn size_key(name: &RepositoryName, blob: &Digest) -> Vec<u8> {
+    Kind::ListedSize.key(&keys::in_repository(name, blob))
+}
+
+/// The size of a blob according to a fetched manifest of the repository.
+pub fn listed_size(records: &dyn Records, name: &RepositoryName, blob: &Digest) -> Result<Option<u64>, RecordsError> {
+    load(records, Table::Mirrors, &size_key(name, blob))
+}
+
+/// A part of a fetched manifest that the repository lacks.
+pub fn missing_part(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+    manifest: &ManifestRecord,
+) -> Result<Option<Digest>, RecordsError> {
+    if used(records, name, digest)?.is_none() {
+        return Ok(None);
+    }
+    for child in &manifest.children {
+        if manifests::get(records, name, child)?.is_none() {
+            return Ok(Some(*child));
+        }
+    }
+    for blob in &manifest.blobs {
+        // Foreign layers have no record.
+        if listed_size(records, name, blob)?.is_some() && links::get(records, name, blob)?.is_none() {
+            return Ok(Some(*blob));
+        }
+    }
+    Ok(None)
+}
+
+/// The cause in events and in the history of tags.
+fn cause(name: &RepositoryName) -> String {
+    format!("mirror:{}", mirror_of(name))
+}
+
+pub fn put(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    fetched: &FetchedManifest,
+) -> Result<Reply, RecordsError> {
+    let PutManifest { repository: name, digest, .. } = &fetched.manifest;
+    if let Err(refusal) = definitions::fetching(transaction, name)? {
+        return Ok(Err(refusal));
+    }
+    let cause = cause(name);
+    let entry = &Entry { cause: Some(&cause), ..*entry };
+    let existed = manifests::get(transaction, name, digest)?.is_some();
+    let is_first = !existed && add(transaction, entry, &fetched.manifest)?;
+    if fetched.is_restricted || is_first {
+        restrictions::set(transaction, name, fetched.is_restricted.then_some(digest))?;
+    }
+    let reply = match &fetched.tag {
+        Some(tag) => point(transaction, entry, name, tag, digest)?,
+        None => Ok(Outcome::Done),
+    };
+    Ok(reply.map(|_| Outcome::Manifest { existed }))
+}
+
+/// Returns whether it is the only fetched manifest of its repository.
+fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<bool, RecordsError> {
+    let name = &put.repository;
+    manifests::add(transaction, entry, put)?;
+    for blob in &put.blobs {
+        // The size is a part of the key of a running fill, so it must not change.
+        if listed_size(transaction, name, &blob.digest)?.is_none() {
+            transaction.save(Table::Mirrors, &size_key(name, &blob.digest), &blob.size);
+        }
+    }
+    eviction::set_used(transaction, name, &put.digest, entry.time);
+    usage::update(transaction, mirror_of(name), |usage| {
+        usage.manifests += 1;
+        usage.bytes += put.bytes.len() as u64;
+    })?;
+    Ok(usage::count(transaction, &Kind::Repository.key(name.as_str().as_bytes()), 1)? == 1)
+}
+
+/// The record of a tag, unless another check was recorded since the upstream was asked.
+fn unchanged_tag(
+    records: &dyn Records,
+    name: &RepositoryName,
+    asked: &TagAtUpstream,
+) -> Result<Result<Option<TagRecord>, Refusal>, RecordsError> {
+    let record = tags::get(records, name, &asked.tag)?;
+    #[cfg(feature = "mutants")]
+    if crate::mutants::is_active(crate::mutants::Mutant::LateTagCheck) {
+        return Ok(Ok(record));
+    }
+    let revision = record.as_ref().and_then(|record| record.check).map_or(0, |check| check.revision);
+    Ok(if revision == asked.revision { Ok(record) } else { Err(Refusal::Outdated) })
+}
+
+fn save_check(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    asked: &TagAtUpstream,
+    is_vanished: bool,
+) -> Result<Reply, RecordsError> {
+    let Some(record) = tags::get(transaction, name, &asked.tag)? else { return Ok(Err(Refusal::Outdated)) };
+    let check = Some(TagCheck { time: asked.time.min(entry.time), revision: entry.position, is_vanished });
+    transaction.save(Table::Tags, &keys::tag(name, &asked.tag), &TagRecord { check, ..record });
+    Ok(Ok(Outcome::Done))
+}
+
+fn point(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    asked: &TagAtUpstream,
+    digest: &Digest,
+) -> Result<Reply, RecordsError> {
+    match unchanged_tag(transaction, name, asked)? {
+        Err(refusal) => return Ok(Err(refusal)),
+        Ok(Some(record)) if record.digest == *digest => {}
+        Ok(_) => tags::set(transaction, entry, name, &asked.tag, digest)?,
+    }
+    save_check(transaction, entry, name, asked, false)
+}
+
+pub fn check_tag(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    check: &CheckTag,
+) -> Result<Reply, RecordsError> {
+    let (name, asked) = (&check.repository, &check.tag);
+    let defined = match definitions::fetching(transaction, name)? {
+        Ok(defined) => defined,
+        Err(refusal) => return Ok(Err(refusal)),
+    };
+    let cause = cause(name);
+    let entry = &Entry { cause: Some(&cause), ..*entry };
+    match (&check.digest, unchanged_tag(transaction, name, asked)?) {
+        (_, Err(refusal)) => Ok(Err(refusal)),
+        (Some(digest), _) if manifests::get(transaction, name, digest)?.is_none() => Ok(Err(Refusal::ManifestUnknown)),
+        (Some(digest), _) => point(transaction, entry, name, asked, digest),
+        (None, Ok(Some(record))) if defined.mirror.vanished == Vanished::Follow => {
+            tags::remove(transaction, entry, name, &asked.tag, &record.digest)?;
+            eviction::requeue(transaction, name, &record.digest)?;
+            Ok(Ok(Outcome::TagDeleted { digest: record.digest }))
+        }
+        (None, _) => save_check(transaction, entry, name, asked, true),
+    }
+}
+
+/// Removes the records of a fetched manifest that was just removed. The links that only it needed get no grace period: no push waits for
+/// them.
+pub fn forget(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+    manifest: &ManifestRecord,
+) -> Result<(), RecordsError> {
+    for blob in &manifest.blobs {
+        if links::references(transaction, name, blob)? > 0 {
+            continue;
+        }
+        transaction.remove(Table::Mirrors, &size_key(name, blob));
+        if links::get(transaction, name, blob)?.is_some_and(|link| link.fill.is_some()) {
+            links::remove(transaction, entry.time, entry.policy, name, blob)?;
+        }
+    }
+    eviction::forget(transaction, name, digest)?;
+    usage::count(transaction, &Kind::Repository.key(name.as_str().as_bytes()), -1)?;
+    usage::update(transaction, mirror_of(name), |usage| {
+        usage.manifests = usage.manifests.saturating_sub(1);
+        usage.bytes = usage.bytes.saturating_sub(manifest.size);
+    })
+}

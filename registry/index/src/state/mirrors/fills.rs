@@ -1,0 +1,263 @@
+//! Fills: downloads of blobs into a mirror. One process holds the lease of a fill and records its segments. When the lease expires,
+//! another process can take it and continue. From then on the commands of the first one are refused.
+//!
+//! The public repositories of a mirror share a fill, and a blob that one of them has. Everyone can put any digest into a manifest at the
+//! upstream, so no other repository is a source: the bytes must come from the upstream then.
+
+use std::ops::ControlFlow;
+
+use serde::{Deserialize, Serialize};
+
+use super::super::access::quotas;
+use super::super::objects::{self, ObjectOwner};
+use super::super::queue::{self, Item};
+use super::super::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_prefix};
+use super::super::{Entry, blobs, keys, links, queries};
+use super::{definitions, eviction, fetched, mirror_of, restrictions, usage};
+use roadstead_protocol::command::{HashState, Outcome, Refusal, Reply, RetentionSettings, UploadId};
+use roadstead_protocol::mirror::{ClaimFill, Fill, FillLease, FillState, FinishFill, GetFill, RecordFill};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::segment::Segment;
+use roadstead_types::time::Time;
+
+/// The first byte of the keys in [`Table::Fills`]: `f` + digest + size + scope, `s` + id + offset.
+pub(super) const FILL_KEY: u8 = b'f';
+const SEGMENT_KEY: u8 = b's';
+/// How long the segments of a fill wait for another holder.
+const ABANDONED_FILL_MS: u64 = 3_600_000;
+/// The repositories that are examined for a blob to share.
+const MAX_EXAMINED_SOURCES: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FillRecord {
+    id: u64,
+    mirror: String,
+    size: u64,
+    holder: u64,
+    until: Time,
+    hash: Option<HashState>,
+    /// When its queue item is due.
+    due: Time,
+}
+
+impl FillRecord {
+    fn offset(&self) -> u64 {
+        self.hash.as_ref().map_or(0, |hash| hash.length)
+    }
+}
+
+/// A blob that a fetched manifest lists.
+struct Listed {
+    /// The key of its fill.
+    key: Vec<u8>,
+    size: u64,
+    is_restricted: bool,
+}
+
+fn listed(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Listed>, RecordsError> {
+    let Some(size) = fetched::listed_size(records, name, digest)?.filter(|size| *size > 0) else { return Ok(None) };
+    let is_restricted = restrictions::get(records, name)?.is_some();
+    let scope = if is_restricted { name.as_str() } else { mirror_of(name) };
+    // With the size, so that a manifest with a wrong one does not disturb the others.
+    let key = [&[FILL_KEY], keys::digest(digest).as_slice(), &size.to_be_bytes(), scope.as_bytes()].concat();
+    Ok(Some(Listed { key, size, is_restricted }))
+}
+
+fn segments_prefix(id: u64) -> Vec<u8> {
+    [[SEGMENT_KEY].as_slice(), &id.to_be_bytes()].concat()
+}
+
+fn segment_key(id: u64, offset: u64) -> Vec<u8> {
+    [segments_prefix(id).as_slice(), &offset.to_be_bytes()].concat()
+}
+
+/// The recorded segments of a fill from an offset on.
+fn segments(records: &dyn Records, id: u64, from: u64) -> Result<Vec<Segment>, RecordsError> {
+    let mut found = Vec::new();
+    records.scan(Table::Fills, &segment_key(id, from), &prefix_end(&segments_prefix(id)), false, &mut |_, value| {
+        found.push(decode(Table::Fills, value));
+        ControlFlow::Continue(())
+    })?;
+    found.into_iter().collect()
+}
+
+pub fn state(records: &dyn Records, query: &GetFill) -> Result<FillState, RecordsError> {
+    let GetFill { repository, digest, known } = query;
+    if let Some(link) = links::get(records, repository, digest)?
+        && let Some(blob) = blobs::get(records, digest)?.filter(|blob| !blob.damaged)
+    {
+        return Ok(FillState::Stored { size: blob.size, segments: blob.segments, fill: link.fill.unwrap_or_default() });
+    }
+    let Some(Listed { key, size, is_restricted }) = listed(records, repository, digest)? else {
+        return Ok(FillState::Unlisted);
+    };
+    let view = |FillRecord { id, holder, until, hash, .. }| {
+        let from = known.filter(|(known, _)| *known == id).map_or(0, |(_, offset)| offset);
+        Ok(Fill { id, holder, until, hash, segments: segments(records, id, from)? })
+    };
+    Ok(FillState::Missing { size, is_restricted, fill: load(records, Table::Fills, &key)?.map(view).transpose()? })
+}
+
+/// The fill by which a public repository of the same mirror has got the blob.
+fn shared_fill(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<u64>, RecordsError> {
+    let by_digest = keys::digest(digest);
+    let prefix = [by_digest.as_slice(), mirror_of(name).as_bytes(), b"/"].concat();
+    for (key, _) in scan_prefix(records, Table::LinksByDigest, &prefix, MAX_EXAMINED_SOURCES)? {
+        let source: RepositoryName = queries::parse_key_text(Table::LinksByDigest, &key[by_digest.len()..])?;
+        if restrictions::get(records, &source)?.is_none()
+            && let Some(fill) = links::get(records, &source, digest)?.and_then(|link| link.fill)
+        {
+            return Ok(Some(fill));
+        }
+    }
+    Ok(None)
+}
+
+pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &ClaimFill) -> Result<Reply, RecordsError> {
+    let FillLease { repository: name, digest, holder } = &claim.lease;
+    let defined = match definitions::fetching(transaction, name)? {
+        Ok(defined) => defined,
+        Err(refusal) => return Ok(Err(refusal)),
+    };
+    let intact = blobs::get(transaction, digest)?.filter(|blob| !blob.damaged);
+    let is_linked = links::get(transaction, name, digest)?.is_some();
+    let wanted = listed(transaction, name, digest)?.filter(|_| !is_linked || intact.is_none());
+    let Some(Listed { key, size, .. }) = wanted else { return Ok(Ok(Outcome::Done)) };
+    if !is_linked && !quotas::has_room(transaction, name, digest, size)? {
+        return Ok(Ok(Outcome::NoSpace));
+    }
+    if let Some(blob) = intact
+        && let Some(fill) = shared_fill(transaction, name, digest)?
+    {
+        links::add_fetched(transaction, entry, name, digest, blob.size, fill)?;
+        return Ok(Ok(Outcome::Done));
+    }
+    let until = entry.time.after(claim.duration);
+    if let Some(fill) = load::<FillRecord>(transaction, Table::Fills, &key)? {
+        if fill.until <= entry.time {
+            transaction.save(Table::Fills, &key, &FillRecord { holder: *holder, until, ..fill });
+        }
+        return Ok(Ok(Outcome::Done));
+    }
+    // A damaged blob counts already.
+    if !is_linked && !eviction::make_room(transaction, entry, &defined, size)? {
+        return Ok(Ok(Outcome::NoSpace));
+    }
+    if listed(transaction, name, digest)?.is_some() {
+        usage::update(transaction, &defined.name, |usage| {
+            usage.reserved_bytes = usage.reserved_bytes.saturating_add(size);
+        })?;
+        let due = until.after(ABANDONED_FILL_MS);
+        let fill =
+            FillRecord { id: entry.position, mirror: defined.name, size, holder: *holder, until, hash: None, due };
+        transaction.save(Table::Fills, &key, &fill);
+        queue::push(transaction, due, &Item::Fill { key: key.into() });
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+/// The fill whose lease the sender of a command holds, with its key. An expired lease counts until another process takes it.
+fn held(records: &dyn Records, lease: &FillLease) -> Result<Option<(Vec<u8>, FillRecord)>, RecordsError> {
+    let Some(Listed { key, .. }) = listed(records, &lease.repository, &lease.digest)? else { return Ok(None) };
+    let fill = load::<FillRecord>(records, Table::Fills, &key)?;
+    Ok(fill.filter(|fill| fill.holder == lease.holder).map(|fill| (key, fill)))
+}
+
+pub fn record(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    record: &RecordFill,
+) -> Result<Reply, RecordsError> {
+    let Some((key, mut fill)) = held(transaction, &record.lease)? else { return Ok(Err(Refusal::Outdated)) };
+    if let Some((segment, hash)) = &record.segment {
+        let offset = fill.offset();
+        // The last segment comes with the verified digest.
+        if offset.checked_add(segment.length) != Some(hash.length) || segment.length == 0 || hash.length >= fill.size {
+            return Ok(Err(Refusal::OffsetMismatch { offset }));
+        }
+        if let Err(refusal) = objects::check_new(transaction, segment)? {
+            return Ok(Err(refusal));
+        }
+        transaction.save(Table::Fills, &segment_key(fill.id, offset), segment);
+        let owner = UploadId(format!("fill-{}", fill.id));
+        objects::set_owner(transaction, std::slice::from_ref(segment), ObjectOwner::Upload(&owner))?;
+        fill.hash = Some(hash.clone());
+    }
+    fill.until = entry.time.after(record.duration);
+    transaction.save(Table::Fills, &key, &fill);
+    Ok(Ok(Outcome::Upload { offset: fill.offset() }))
+}
+
+/// Removes a fill, and returns its segments.
+fn take(transaction: &mut Transaction<'_>, key: &[u8], fill: &FillRecord) -> Result<Vec<Segment>, RecordsError> {
+    let (all, mut offset) = (segments(transaction, fill.id, 0)?, 0);
+    for segment in &all {
+        transaction.remove(Table::Fills, &segment_key(fill.id, offset));
+        offset += segment.length;
+    }
+    transaction.remove(Table::Fills, key);
+    queue::remove(transaction, fill.due, &Item::Fill { key: key.to_vec().into() });
+    usage::update(transaction, &fill.mirror, |usage| {
+        usage.reserved_bytes = usage.reserved_bytes.saturating_sub(fill.size);
+    })?;
+    Ok(all)
+}
+
+pub(super) fn discard(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    policy: &RetentionSettings,
+    key: &[u8],
+    fill: &FillRecord,
+) -> Result<(), RecordsError> {
+    let segments = take(transaction, key, fill)?;
+    objects::condemn_as(transaction, now, policy, &segments, true)
+}
+
+pub fn finish(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    FinishFill { lease, segment }: &FinishFill,
+) -> Result<Reply, RecordsError> {
+    let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
+    if fill.offset().checked_add(segment.length) != Some(fill.size) {
+        return Ok(Err(Refusal::OffsetMismatch { offset: fill.offset() }));
+    }
+    if let Err(refusal) = objects::check_new(transaction, segment)? {
+        return Ok(Err(refusal));
+    }
+    let mut segments = take(transaction, &key, &fill)?;
+    segments.push(segment.clone());
+    let blob = blobs::Blob { size: fill.size, segments, damaged: false, is_mirrored: true };
+    let known = blobs::store(transaction, entry.time, entry.policy, &lease.digest, blob)?;
+    links::add_fetched(transaction, entry, &lease.repository, &lease.digest, fill.size, fill.id)?;
+    Ok(Ok(Outcome::Blob { known }))
+}
+
+pub fn release(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    lease: &FillLease,
+    is_discarded: bool,
+) -> Result<Reply, RecordsError> {
+    let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
+    if is_discarded || fill.offset() == 0 {
+        discard(transaction, entry.time, entry.policy, &key, &fill)?;
+    } else {
+        transaction.save(Table::Fills, &key, &FillRecord { holder: 0, until: entry.time, ..fill });
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+/// Discards a fill that has had no holder for long.
+pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, key: &[u8]) -> Result<(), RecordsError> {
+    let Some(fill) = load::<FillRecord>(transaction, Table::Fills, key)? else { return Ok(()) };
+    let due = fill.until.after(ABANDONED_FILL_MS);
+    if due <= entry.time {
+        return discard(transaction, entry.time, entry.policy, key, &fill);
+    }
+    transaction.save(Table::Fills, key, &FillRecord { due, ..fill });
+    queue::push(transaction, due, &Item::Fill { key: key.to_vec().into() });
+    Ok(())
+}

@@ -1,0 +1,88 @@
+//! Restrictions: mirrored repositories that the upstream shows only to the account of the registry. Anonymous callers cannot see them.
+//!
+//! A restriction outlives the content of its repository, because the history of its tags and its events do, too.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::super::access::content_hash::{ContentHash, HashCache};
+use super::super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix};
+use super::Kind;
+use super::definitions::Summary;
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The restrictions of a deleted mirror that one entry removes.
+const RESTRICTIONS_PER_STEP: usize = 500;
+
+static RESTRICTED_CACHE: HashCache<BTreeSet<String>> = HashCache::new();
+
+fn key(repository: &RepositoryName) -> Vec<u8> {
+    Kind::Restriction.key(repository.as_str().as_bytes())
+}
+
+/// The manifest because of which a repository is restricted.
+pub fn get(records: &dyn Records, repository: &RepositoryName) -> Result<Option<Digest>, RecordsError> {
+    load(records, Table::Mirrors, &key(repository))
+}
+
+/// The names of all restricted repositories. `None` means that there never was one.
+pub fn in_force(records: &dyn Records) -> Result<Option<Arc<BTreeSet<String>>>, RecordsError> {
+    let hash = Summary::load(records)?.restrictions;
+    let read = || {
+        let found = scan_prefix(records, Table::Mirrors, &Kind::Restriction.key(&[]), usize::MAX)?;
+        Ok(found.iter().map(|(key, _)| String::from_utf8_lossy(&key[1..]).into_owned()).collect())
+    };
+    (!hash.is_empty()).then(|| RESTRICTED_CACHE.get_or_insert(&hash, read)).transpose()
+}
+
+/// Records that the restriction with this key was added or removed.
+fn update_hash(transaction: &mut Transaction<'_>, key: &[u8]) -> Result<(), RecordsError> {
+    let summary = Summary::load(transaction)?;
+    let mut hash = ContentHash::default();
+    hash.add(&summary.restrictions);
+    hash.add(key);
+    Summary { restrictions: Bytes::copy_from_slice(&hash.finish()), ..summary }.save(transaction);
+    Ok(())
+}
+
+/// Restricts a repository because of a manifest, or removes its restriction.
+pub fn set(
+    transaction: &mut Transaction<'_>,
+    repository: &RepositoryName,
+    cause: Option<&Digest>,
+) -> Result<(), RecordsError> {
+    let (key, was_restricted) = (key(repository), get(transaction, repository)?.is_some());
+    match cause {
+        Some(digest) => transaction.save(Table::Mirrors, &key, digest),
+        None if was_restricted => transaction.remove(Table::Mirrors, &key),
+        None => {}
+    }
+    if was_restricted == cause.is_some() { Ok(()) } else { update_hash(transaction, &key) }
+}
+
+pub fn lift(
+    transaction: &mut Transaction<'_>,
+    repository: &RepositoryName,
+    digest: &Digest,
+) -> Result<Reply, RecordsError> {
+    if get(transaction, repository)? != Some(*digest) {
+        return Ok(Err(Refusal::Outdated));
+    }
+    set(transaction, repository, None)?;
+    Ok(Ok(Outcome::Done))
+}
+
+/// Removes restrictions of a mirror. Returns whether none are left.
+pub fn remove_some(transaction: &mut Transaction<'_>, mirror: &str) -> Result<bool, RecordsError> {
+    let prefix = Kind::Restriction.key(format!("{mirror}/").as_bytes());
+    let found = scan_prefix(transaction, Table::Mirrors, &prefix, RESTRICTIONS_PER_STEP)?;
+    for (key, _) in &found {
+        transaction.remove(Table::Mirrors, key);
+        update_hash(transaction, key)?;
+    }
+    Ok(found.len() < RESTRICTIONS_PER_STEP)
+}

@@ -1,0 +1,81 @@
+//! What each mirror stores, and its traffic.
+
+use super::super::keys;
+use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use super::{Kind, definitions, mirror_of};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::mirror::{MirrorTraffic, MirrorUsage};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+
+pub fn get(records: &dyn Records, mirror: &str) -> Result<MirrorUsage, RecordsError> {
+    Ok(load(records, Table::Mirrors, &Kind::Usage.key(mirror.as_bytes()))?.unwrap_or_default())
+}
+
+/// Whether the mirror has no content and no download.
+pub const fn is_empty(usage: &MirrorUsage) -> bool {
+    usage.manifests == 0 && usage.reserved_bytes == 0
+}
+
+pub fn update(
+    transaction: &mut Transaction<'_>,
+    mirror: &str,
+    change: impl FnOnce(&mut MirrorUsage),
+) -> Result<(), RecordsError> {
+    let mut usage = get(transaction, mirror)?;
+    change(&mut usage);
+    transaction.save(Table::Mirrors, &Kind::Usage.key(mirror.as_bytes()), &usage);
+    Ok(())
+}
+
+/// Adds `delta` to a counter and returns the new value. At zero, the record is removed.
+pub(super) fn count(transaction: &mut Transaction<'_>, key: &[u8], delta: i64) -> Result<u64, RecordsError> {
+    let after = load::<u64>(transaction, Table::Mirrors, key)?.unwrap_or_default().saturating_add_signed(delta);
+    if after == 0 {
+        transaction.remove(Table::Mirrors, key);
+    } else {
+        transaction.save(Table::Mirrors, key, &after);
+    }
+    Ok(after)
+}
+
+fn links_key(repository: &RepositoryName, digest: &Digest) -> Vec<u8> {
+    Kind::BlobLinks.key(&[mirror_of(repository).as_bytes(), &[0], &keys::digest(digest)].concat())
+}
+
+/// Counts a link that a mirror has added.
+pub fn add_link(
+    transaction: &mut Transaction<'_>,
+    repository: &RepositoryName,
+    digest: &Digest,
+    size: u64,
+) -> Result<(), RecordsError> {
+    if count(transaction, &links_key(repository, digest), 1)? > 1 {
+        return Ok(());
+    }
+    update(transaction, mirror_of(repository), |usage| usage.bytes += size)
+}
+
+pub fn remove_link(
+    transaction: &mut Transaction<'_>,
+    repository: &RepositoryName,
+    digest: &Digest,
+    size: u64,
+) -> Result<(), RecordsError> {
+    if count(transaction, &links_key(repository, digest), -1)? > 0 {
+        return Ok(());
+    }
+    update(transaction, mirror_of(repository), |usage| usage.bytes = usage.bytes.saturating_sub(size))
+}
+
+pub fn add_traffic(
+    transaction: &mut Transaction<'_>,
+    mirror: &str,
+    traffic: &MirrorTraffic,
+) -> Result<Reply, RecordsError> {
+    if definitions::get(transaction, mirror)?.is_none() {
+        return Ok(Err(Refusal::MirrorUnknown { name: mirror.to_owned() }));
+    }
+    update(transaction, mirror, |usage| usage.traffic.add(traffic))?;
+    Ok(Ok(Outcome::Done))
+}

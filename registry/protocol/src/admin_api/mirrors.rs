@@ -1,0 +1,320 @@
+//! Mirrors as users write them in files, custom resources and requests, and as the API returns them. Pure.
+
+mod address;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::access::pattern::Pattern;
+use crate::mirror::{
+    DOCKER_HUB, DOCKER_HUB_ALIASES, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished,
+};
+pub use address::check_name;
+use roadstead_config::input::{pem, quantities};
+use roadstead_types::reference::Tag;
+use roadstead_types::time::Time;
+
+const DEFAULT_FRESH: &str = "5m";
+const DEFAULT_UNUSED: &str = "30d";
+const FOREVER: &str = "forever";
+
+/// The definition of a mirror. All fields are optional. Durations are written as `90s`, `5m`, `7d` or `forever`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct MirrorBody {
+    /// The first part of the names of its repositories, such as `docker.io`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The addresses of the upstream, in the order in which they are tried. The default is the name. With `[]` the mirror has no upstream,
+    /// and clients push its content.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "sources")]
+    pub from: Option<Vec<SourceBody>>,
+    /// Other names of the upstream in image names, such as `registry.example.com:5000`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
+    /// Hosts of this registry that serve only this mirror: `name`, `name:port` or `:port`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hosts: Vec<String>,
+    /// Patterns of the repositories that are mirrored, such as `library/*`. The default is all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub repositories: Vec<String>,
+    /// How long a tag is served without a check at the upstream. The default is `5m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fresh: Option<String>,
+    /// Exceptions from `fresh`. The first match counts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<TagsBody>,
+    /// How long after that a tag is still served if the upstream fails. The default is `forever`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale: Option<String>,
+    pub vanished: Vanished,
+    /// How long an image is retained without a pull. The default is `30d`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unused: Option<String>,
+    /// The most bytes, such as `500Gi`. The default is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<String>,
+}
+
+/// An address of an upstream. A string stands for an object with only `url`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SourceBody {
+    /// `https://host`. A path is the prefix of the repositories, unless it contains `/v2`.
+    pub url: String,
+    /// CA certificates to trust, in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// Other hosts whose token service may get the credentials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub realms: Vec<String>,
+    /// Allows anonymous callers to pull what only the account sees.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub public: bool,
+}
+
+/// How long some tags are served without a check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TagsBody {
+    /// A tag in which `*` matches any characters.
+    pub pattern: String,
+    /// Patterns of repositories. The default is all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repositories: Vec<String>,
+    pub fresh: String,
+}
+
+/// The file in `mirrors.file`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirrorsFile {
+    /// The Registry from which the operator has written the file, as `namespace/name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registry: Option<String>,
+    pub mirrors: Vec<MirrorBody>,
+}
+
+/// A mirror with its usage. The numbers are those of all processes together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedMirror {
+    pub name: String,
+    /// `administrator`, `configuration` or `Registry <namespace>/<name>`.
+    pub managed_by: String,
+    /// The mirror was deleted, and not all of its content is evicted yet.
+    pub deleted: bool,
+    pub definition: MirrorBody,
+    pub manifests: u64,
+    pub stored_bytes: u64,
+    pub evicted_bytes: u64,
+    /// Requests for manifests and blobs that were answered from the cache.
+    pub hits: u64,
+    pub misses: u64,
+    pub served_bytes: u64,
+    pub upstream_bytes: u64,
+    /// The pull limits that upstreams have announced.
+    pub limits: Vec<LimitBody>,
+}
+
+/// How many more manifests an upstream allows to download.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct LimitBody {
+    pub url: String,
+    pub remaining: u64,
+    /// 0 if the upstream has answered 429 without a number.
+    pub limit: u64,
+}
+
+impl NamedMirror {
+    /// The URLs of the upstreams, for people.
+    pub fn upstreams(&self) -> String {
+        self.definition.from.iter().flatten().map(|source| source.url.as_str()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The pull limits, for people: `76/100`.
+    pub fn pulls_left(&self) -> String {
+        let all: Vec<_> = self.limits.iter().map(|limit| format!("{}/{}", limit.remaining, limit.limit)).collect();
+        if all.is_empty() { "-".into() } else { all.join(", ") }
+    }
+
+    pub fn of(status: MirrorStatus, now: Time) -> Self {
+        let MirrorStatus { defined, usage, .. } = status;
+        let limits = defined.limits.into_iter().filter(|(_, limit)| limit.until > now);
+        Self {
+            name: defined.name,
+            managed_by: defined.keeper.to_string(),
+            deleted: defined.is_deleted,
+            definition: MirrorBody::of(&defined.mirror),
+            manifests: usage.manifests,
+            stored_bytes: usage.bytes,
+            evicted_bytes: usage.evicted_bytes,
+            hits: usage.traffic.hits,
+            misses: usage.traffic.misses,
+            served_bytes: usage.traffic.served_bytes,
+            upstream_bytes: usage.traffic.upstream_bytes,
+            limits: limits.map(|(url, seen)| LimitBody { url, remaining: seen.remaining, limit: seen.limit }).collect(),
+        }
+    }
+}
+
+fn sources<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<SourceBody>>, D::Error> {
+    struct Written(SourceBody);
+    struct UrlOrObject;
+    impl<'de> Visitor<'de> for UrlOrObject {
+        type Value = SourceBody;
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a URL, or an object with the key `url`")
+        }
+        fn visit_str<E>(self, url: &str) -> Result<SourceBody, E> {
+            Ok(SourceBody { url: url.to_owned(), ..SourceBody::default() })
+        }
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<SourceBody, A::Error> {
+            SourceBody::deserialize(MapAccessDeserializer::new(map))
+        }
+    }
+    impl<'de> Deserialize<'de> for Written {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+            deserializer.deserialize_any(UrlOrObject).map(Self)
+        }
+    }
+    Ok(Some(Vec::<Written>::deserialize(deserializer)?.into_iter().map(|written| written.0).collect()))
+}
+
+impl MirrorBody {
+    /// The definition for an entry of `mirrors.public`. A port cannot be part of a name, so `host:5000` becomes `host-5000`.
+    pub fn of_host(host: &str) -> Self {
+        let host = host.trim().trim_start_matches("https://").trim_end_matches('/').to_ascii_lowercase();
+        match host.split_once(':') {
+            Some((name, port)) if port.parse::<u16>().is_ok() => Self {
+                name: Some(format!("{name}-{port}")),
+                from: Some(vec![SourceBody { url: host.clone(), ..SourceBody::default() }]),
+                aliases: vec![host],
+                ..Self::default()
+            },
+            _ if DOCKER_HUB_ALIASES.contains(&host.as_str()) => Self::of_host(DOCKER_HUB),
+            _ => Self { name: Some(host), ..Self::default() },
+        }
+    }
+
+    /// A stored definition, with all defaults written out.
+    pub fn of(mirror: &Mirror) -> Self {
+        let duration = |time: Option<u64>| time.map_or_else(|| FOREVER.to_owned(), quantities::format_milliseconds);
+        let texts = |patterns: &[Pattern]| patterns.iter().map(ToString::to_string).collect();
+        let source = |source: &MirrorSource| SourceBody {
+            url: source.url.clone(),
+            ca: source.ca.clone(),
+            realms: source.realms.clone(),
+            public: source.is_public,
+        };
+        let tags = |rule: &TagFreshness| TagsBody {
+            pattern: rule.pattern.clone(),
+            repositories: texts(&rule.repositories),
+            fresh: duration(rule.fresh),
+        };
+        Self {
+            name: None,
+            from: Some(mirror.from.iter().map(source).collect()),
+            aliases: mirror.aliases.clone(),
+            hosts: mirror.hosts.clone(),
+            repositories: texts(&mirror.repositories),
+            fresh: Some(duration(mirror.fresh)),
+            tags: mirror.tags.iter().map(tags).collect(),
+            stale: Some(duration(mirror.stale)),
+            vanished: mirror.vanished,
+            unused: Some(duration(mirror.unused)),
+            bytes: mirror.bytes.map(quantities::format_bytes),
+        }
+    }
+
+    /// Checks the definition of the mirror `name`. The error names the field and says what to write.
+    pub fn parse(&self, name: &str) -> Result<Mirror, String> {
+        check_name(name)?;
+        if self.name.as_ref().is_some_and(|written| written != name) {
+            return Err(format!("name: it is not {name}; remove the field, or use the same name"));
+        }
+        let from = match &self.from {
+            Some(from) => from.iter().map(SourceBody::parse).collect::<Result<_, _>>()?,
+            None if name.contains('.') => vec![SourceBody { url: name.to_owned(), ..SourceBody::default() }.parse()?],
+            None => return Err(format!("from: it is missing, and {name} is not a host name; add the upstream's URL")),
+        };
+        let hosts = |field: &str, list: &[String], parse: fn(&str) -> Result<String, String>| {
+            list.iter().map(|text| parse(text).map_err(|why| format!("{field}: {why}"))).collect::<Result<Vec<_>, _>>()
+        };
+        let size = |text: &String| {
+            let bytes = text.trim().parse().ok().or_else(|| quantities::parse_bytes(text));
+            bytes.ok_or_else(|| format!("bytes: {text:?} is not a size; write it as 500Gi or 500GB"))
+        };
+        let mirror = Mirror {
+            from,
+            aliases: hosts("aliases", &self.aliases, address::host)?,
+            hosts: hosts("hosts", &self.hosts, address::host_or_port)?,
+            repositories: patterns("repositories", name, &self.repositories)?,
+            fresh: duration("fresh", self.fresh.as_deref().unwrap_or(DEFAULT_FRESH))?,
+            tags: self.tags.iter().map(|rule| rule.parse(name)).collect::<Result<_, _>>()?,
+            stale: duration("stale", self.stale.as_deref().unwrap_or(FOREVER))?,
+            vanished: self.vanished,
+            unused: duration("unused", self.unused.as_deref().unwrap_or(DEFAULT_UNUSED))?,
+            bytes: self.bytes.as_ref().map(size).transpose()?,
+        };
+        if serde_json::to_vec(&mirror).map_or(0, |json| json.len()) > MAX_MIRROR_BYTES {
+            let most = MAX_MIRROR_BYTES >> 10;
+            return Err(format!("the definition is larger than {most} KiB; use fewer patterns or CA certificates"));
+        }
+        Ok(mirror)
+    }
+}
+
+impl SourceBody {
+    fn parse(&self) -> Result<MirrorSource, String> {
+        let ca = self.ca.as_ref().map(|ca| pem::clean_certificates(ca.as_bytes())).transpose();
+        let realms = self.realms.iter().map(|realm| address::host(realm)).collect::<Result<_, _>>();
+        Ok(MirrorSource {
+            url: address::url(&self.url).map_err(|why| format!("from: {why}"))?,
+            ca: ca.map_err(|why| format!("from.ca: {why}"))?,
+            realms: realms.map_err(|why| format!("from.realms: {why}"))?,
+            is_public: self.public,
+        })
+    }
+}
+
+impl TagsBody {
+    fn parse(&self, name: &str) -> Result<TagFreshness, String> {
+        if self.pattern.replace('*', "x").parse::<Tag>().is_err() {
+            let pattern = &self.pattern;
+            return Err(format!("tags.pattern: {pattern:?} matches no tag; write a tag with * for any characters"));
+        }
+        Ok(TagFreshness {
+            pattern: self.pattern.clone(),
+            repositories: patterns("tags.repositories", name, &self.repositories)?,
+            fresh: duration("tags.fresh", &self.fresh)?,
+        })
+    }
+}
+
+fn patterns(field: &str, name: &str, texts: &[String]) -> Result<Vec<Pattern>, String> {
+    let parse = |text: &String| {
+        if text.contains('{') {
+            return Err(format!("{field}: {text:?} has a variable; use only names, * and **"));
+        }
+        // Policies write the same repositories with the name of the mirror.
+        let rest = text.strip_prefix(name).and_then(|rest| rest.strip_prefix('/')).filter(|_| name.contains('.'));
+        rest.unwrap_or(text).parse().map_err(|why| format!("{field}: {text:?} is not valid: {why}"))
+    };
+    texts.iter().map(parse).collect()
+}
+
+fn duration(field: &str, text: &str) -> Result<Option<u64>, String> {
+    match text.trim() {
+        "0" => Ok(Some(0)),
+        text if text.eq_ignore_ascii_case(FOREVER) => Ok(None),
+        text => quantities::parse_milliseconds(text)
+            .map(Some)
+            .ok_or_else(|| format!("{field}: {text:?} is not a duration; write it as 90s, 5m, 7d or {FOREVER}")),
+    }
+}

@@ -1,0 +1,123 @@
+//! Blobs that a mirrored repository lacks: decides whether a request joins the fill or is passed through. A response begins only when its
+//! first bytes are there.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use http::{HeaderValue, Method};
+
+use super::download::MAX_SEGMENT_BYTES;
+pub use super::progress::TransferError;
+use super::{MirrorError, MirroredRepository, progress};
+use crate::upstream::UpstreamError;
+use crate::upstream::api::content_length;
+use roadstead_protocol::mirror::{FillState, GetFill};
+use roadstead_types::byte_range::{self, ByteRange};
+use roadstead_types::checksum::CHUNK_BYTES;
+use roadstead_types::digest::Digest;
+
+/// How long a request waits for its first bytes, in addition to the time of a lease.
+const FIRST_BYTES_TIMEOUT: Duration = Duration::from_mins(1);
+/// How often a request starts again because the fill that it waited for has ended.
+const MAX_FILL_ATTEMPTS: usize = 3;
+
+/// The body of a response.
+pub struct BlobBody {
+    pub content: BoxStream<'static, Result<Bytes, TransferError>>,
+    /// `None` if the upstream has not announced it.
+    pub length: Option<u64>,
+    /// For a partial response: its range, and the size of the blob.
+    pub part: Option<(Range<u64>, u64)>,
+    /// Whether the blob is not stored.
+    pub is_passed: bool,
+}
+
+impl std::fmt::Debug for BlobBody {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("BlobBody").field("length", &self.length).finish_non_exhaustive()
+    }
+}
+
+impl MirroredRepository {
+    async fn fill_state(&self, digest: Digest) -> Result<FillState, MirrorError> {
+        match self.app().index.query(GetFill { repository: self.name.clone(), digest, known: None }).await? {
+            // It has become restricted since the caller was authorized.
+            FillState::Missing { is_restricted: true, .. } if self.is_anonymous() => Err(MirrorError::NeedsLogin),
+            state => Ok(state),
+        }
+    }
+
+    /// The size of a blob that a GET would return. If a cached manifest lists it, the upstream is not asked.
+    pub async fn blob_size(&self, digest: Digest) -> Result<u64, MirrorError> {
+        match self.fill_state(digest).await? {
+            FillState::Missing { size, .. } | FillState::Stored { size, .. } => Ok(size),
+            FillState::Unlisted => {
+                let response = self.request_blob(&Method::HEAD, &digest, None, self.is_anonymous()).await?;
+                content_length(&response).ok_or_else(|| UpstreamError::Invalid("it has sent no length".into()).into())
+            }
+        }
+    }
+
+    /// Opens a blob. `None` means that the repository has it by now.
+    pub async fn open_blob(
+        &self,
+        digest: Digest,
+        range: Option<&HeaderValue>,
+    ) -> Result<Option<BlobBody>, MirrorError> {
+        for _ in 0..MAX_FILL_ATTEMPTS {
+            let (size, is_restricted, fill) = match self.fill_state(digest).await? {
+                FillState::Stored { .. } => return Ok(None),
+                FillState::Unlisted => return self.pass_through(digest, range, self.is_anonymous()).await.map(Some),
+                FillState::Missing { size, is_restricted, fill } => (size, is_restricted, fill),
+            };
+            // Several ranges get the whole blob.
+            let part = match range.and_then(|range| range.to_str().ok()).map(|range| byte_range::parse(range, size)) {
+                Some(ByteRange::Part(part)) => Some(part),
+                _ => None,
+            };
+            // A client that resumes is at most two segments ahead of the record. Lazy clients read anywhere, and must not wait.
+            let recorded = fill.map(|fill| fill.hash.map_or(0, |hash| hash.length));
+            let reach = recorded.map_or(CHUNK_BYTES as u64, |recorded| recorded + 2 * MAX_SEGMENT_BYTES);
+            let is_near = part.as_ref().is_none_or(|part| part.start <= reach);
+            match if is_near { self.follow(digest, size, part).await } else { Err(TransferError::NotStored) } {
+                Ok(body) => return Ok(Some(body)),
+                Err(TransferError::Interrupted) => {}
+                Err(TransferError::NotStored) => {
+                    return self.pass_through(digest, range, !is_restricted).await.map(Some);
+                }
+                Err(TransferError::Failed(error)) => return Err(error),
+            }
+        }
+        Err(MirrorError::Unavailable("the download was interrupted repeatedly".into()))
+    }
+
+    /// Joins the fill of a blob, and waits for the first bytes.
+    async fn follow(&self, digest: Digest, size: u64, part: Option<Range<u64>>) -> Result<BlobBody, TransferError> {
+        let (transfers, app) = (&self.mirrors.transfers, self.app());
+        let timeout = FIRST_BYTES_TIMEOUT + Duration::from_secs(app.config.mirrors.lease_seconds);
+        match transfers.store_trial() {
+            None => {}
+            // No client depends on this download, since it will probably fail.
+            Some(true) => {
+                let mut progress = transfers.join(self, digest, size);
+                tokio::spawn(tokio::time::timeout(timeout, async move { progress.changed().await }));
+                return Err(TransferError::NotStored);
+            }
+            Some(false) => return Err(TransferError::NotStored),
+        }
+        let wanted = part.clone().unwrap_or(0..size);
+        let length = Some(wanted.end - wanted.start);
+        let mut content = progress::read(transfers.join(self, digest, size), Arc::clone(&app.store), wanted);
+        let first = match tokio::time::timeout(timeout, content.next()).await {
+            Ok(first) => first.transpose()?,
+            Err(_) if part.is_some() => return Err(TransferError::NotStored),
+            Err(_) => return Err(MirrorError::Unavailable("the download has not begun in time".into()).into()),
+        };
+        let content = stream::iter(first.map(Ok)).chain(content).boxed();
+        Ok(BlobBody { content, length, part: part.map(|part| (part, size)), is_passed: false })
+    }
+}

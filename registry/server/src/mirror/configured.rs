@@ -1,0 +1,128 @@
+//! Puts the mirrors of the configuration into the index: when the process starts, and when `mirrors.file` changes. Not in between, so that
+//! processes with different configurations do not undo each other's changes during a rollout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+
+use super::Mirrors;
+use roadstead_config::input::document::{self, DocumentError};
+use roadstead_config::input::text;
+use roadstead_config::telemetry::LogDedup;
+use roadstead_index::IndexError;
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::admin_api::mirrors::{MirrorBody, MirrorsFile};
+use roadstead_protocol::command::Command;
+use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorKeeper};
+
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to wait after the index has refused a change. Each attempt is an entry in its log.
+const REFUSAL_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// The mirrors of a configuration, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConfiguredMirrors(BTreeMap<String, (Mirror, MirrorKeeper)>);
+
+impl ConfiguredMirrors {
+    /// Blocks on the disk. A definition in the file takes precedence over an entry of `mirrors.public`.
+    pub fn read(config: &roadstead_config::Mirrors) -> anyhow::Result<Self> {
+        let mut all = BTreeMap::new();
+        for body in config.public.iter().map(|host| MirrorBody::of_host(host)) {
+            let name = body.name.clone().unwrap_or_default();
+            let invalid =
+                |_| anyhow!("mirrors.public contains an invalid entry; write each as a host, such as docker.io");
+            all.insert(name.clone(), (body.parse(&name).map_err(invalid)?, MirrorKeeper::Configuration));
+        }
+        if let Some(path) = &config.file {
+            let place = || format!("could not use {} (mirrors.file)", text::shown_path(path).display());
+            all.extend(parse_file(&text::read(path).with_context(place)?).with_context(place)?.0);
+        }
+        Ok(Self(all))
+    }
+
+    /// The changes that lead from the mirrors in the index to these. Pure.
+    fn changes(&self, defined: &[DefinedMirror]) -> Vec<AccessChange> {
+        let live = || defined.iter().filter(|defined| !defined.is_deleted);
+        let is_wanted = |old: &DefinedMirror| self.0.get(&old.name).is_some_and(|(_, keeper)| *keeper == old.keeper);
+        let unwanted = live().filter(|old| old.keeper != MirrorKeeper::Administrator && !is_wanted(old));
+        let deletions =
+            unwanted.map(|old| AccessChange::DeleteMirror { name: old.name.clone(), keeper: old.keeper.clone() });
+        let changed = self.0.iter().filter(|(name, (mirror, keeper))| {
+            !live().any(|old| old.name == **name && old.mirror == *mirror && old.keeper == *keeper)
+        });
+        let put = |(name, (mirror, keeper)): (&String, &(Mirror, MirrorKeeper))| AccessChange::PutMirror {
+            name: name.clone(),
+            mirror: Box::new(mirror.clone()),
+            keeper: keeper.clone(),
+        };
+        deletions.chain(changed.map(put)).collect()
+    }
+}
+
+fn parse_file(text: &str) -> anyhow::Result<ConfiguredMirrors> {
+    let file: MirrorsFile = document::read(text).map_err(|error| match error {
+        // An editor may be writing it.
+        DocumentError::Empty => anyhow!("it is empty; for no mirrors, write `mirrors: []`"),
+        error @ DocumentError::Problem(_) => error.into(),
+    })?;
+    let keeper = file.registry.map_or(MirrorKeeper::Configuration, MirrorKeeper::Registry);
+    let mut all = BTreeMap::new();
+    for (body, number) in file.mirrors.iter().zip(1..) {
+        let name = body.name.as_ref().with_context(|| format!("mirror {number} has no name"))?;
+        let mirror = body.parse(name).map_err(|why| anyhow!("mirror {number}: {why}"))?;
+        anyhow::ensure!(all.insert(name.clone(), (mirror, keeper.clone())).is_none(), "{name} is defined twice");
+    }
+    Ok(ConfiguredMirrors(all))
+}
+
+impl Mirrors {
+    /// Changes the definitions in the index. One that is refused does not hold up the others.
+    pub async fn apply_configured(&self, configured: &ConfiguredMirrors) -> Result<(), IndexError> {
+        let index = &self.app.index;
+        // A registry without mirrors needs no quorum here.
+        if configured.0.is_empty() {
+            match index.query_allow_stale(GetMirrors { known: 0 }).await {
+                Err(IndexError::Unsupported { .. }) => return Ok(()),
+                answer if answer.as_ref().is_ok_and(|answer| answer.answer.is_none()) => return Ok(()),
+                _ => {}
+            }
+        }
+        let defined = index.query(ListMirrors { now: index.time() }).await?;
+        let mut result = Ok(());
+        for change in configured.changes(&defined.into_iter().map(|status| status.defined).collect::<Vec<_>>()) {
+            let applied = index.submit(Some("machine"), Command::Access(Box::new(change))).await;
+            result = result.and(applied.map(drop));
+        }
+        result.and(self.definitions.refresh().await)
+    }
+
+    /// Applies the configuration until that succeeds, and again whenever its file changes. `applied` is what the index has already.
+    /// `report` gets the problem of each attempt.
+    pub async fn follow_configuration(&self, mut applied: Option<ConfiguredMirrors>, report: impl Fn(Option<String>)) {
+        let (config, log) = (&self.app.config.mirrors, LogDedup::new());
+        while applied.is_none() || config.file.is_some() {
+            let owned = config.clone();
+            let read = tokio::task::spawn_blocking(move || ConfiguredMirrors::read(&owned)).await;
+            let (failure, delay) = match read.unwrap_or_else(|error| Err(error.into())) {
+                Ok(configured) if applied.as_ref() == Some(&configured) => (None, FILE_CHECK_INTERVAL),
+                Ok(configured) => match self.apply_configured(&configured).await {
+                    Ok(()) => {
+                        applied = Some(configured);
+                        (None, FILE_CHECK_INTERVAL)
+                    }
+                    Err(error) => {
+                        applied = None;
+                        (Some(error.to_string()), REFUSAL_RETRY_DELAY)
+                    }
+                },
+                Err(error) => (Some(format!("{error:#}")), FILE_CHECK_INTERVAL),
+            };
+            report(failure.clone());
+            if let Some(error) = failure.filter(|error| log.is_due(error)) {
+                tracing::warn!(error, "could not apply the mirrors of the configuration; trying again");
+            }
+            tokio::time::sleep(delay).await;
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Finds a manifest at one upstream, with as few counted requests as possible.
+//!
+//! The first request is anonymous. If only the account finds the manifest, it is restricted. An anonymous caller never causes a request
+//! with the account for such a manifest.
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use super::sources::Source;
+use super::{MirrorError, MirroredRepository};
+use crate::upstream::api::{DownloadedManifest, ManifestHead};
+use crate::upstream::{Identity, UpstreamError};
+use roadstead_protocol::query::GetManifest;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+
+/// Limits how many manifests are in memory on their way from upstreams.
+static MANIFEST_DOWNLOADS: Semaphore = Semaphore::const_new(32);
+
+#[derive(Clone, Debug)]
+pub enum Located {
+    /// The repository has this manifest already.
+    Cached(Digest),
+    Downloaded {
+        manifest: Arc<DownloadedManifest>,
+        is_restricted: bool,
+    },
+}
+
+struct Locator<'l> {
+    repository: &'l MirroredRepository,
+    source: &'l Source,
+    reference: &'l Reference,
+    has_account: bool,
+}
+
+/// `is_renewal` tells that the tag is cached, so that callers can do without a download.
+pub async fn locate(
+    repository: &MirroredRepository,
+    source: &Source,
+    reference: &Reference,
+    is_renewal: bool,
+) -> Result<Located, MirrorError> {
+    source.check_limit()?;
+    let locator = Locator { repository, source, reference, has_account: source.upstream.has_account().await };
+    let (digest, is_restricted) = match reference {
+        Reference::Digest(digest) if !locator.has_account || source.is_public => (Some(*digest), false),
+        Reference::Digest(digest) => (Some(*digest), locator.find().await?.1),
+        Reference::Tag(_) => locator.find().await.map(|(head, is_restricted)| (head.digest, is_restricted))?,
+    };
+    if let Some(digest) = digest
+        && repository.cached(Reference::Digest(digest)).await?.is_some()
+    {
+        return Ok(Located::Cached(digest));
+    }
+    if is_renewal && locator.is_limit_low().await {
+        return Err(MirrorError::LimitReserved);
+    }
+    let wanted = digest.map_or_else(|| reference.clone(), Reference::Digest);
+    let downloaded = match locator.get(&wanted, Identity::Account).await {
+        // A wrong password must not stop the pulls of public images.
+        Err(error @ (UpstreamError::Login(_) | UpstreamError::Denied)) if locator.has_account && !is_restricted => {
+            source.warn(&error);
+            locator.get(&wanted, Identity::Anonymous).await.map_err(|_| error)
+        }
+        downloaded => downloaded,
+    };
+    let manifest = match downloaded {
+        // The tag exists, so this must not count as its deletion.
+        Err(UpstreamError::NotFound) if wanted != *reference => {
+            return Err(UpstreamError::Invalid("it lacks the manifest that its tag points at".into()).into());
+        }
+        downloaded => downloaded?,
+    };
+    Ok(Located::Downloaded { manifest: Arc::new(manifest), is_restricted })
+}
+
+impl Locator<'_> {
+    /// The limit that matters is that of the identity that downloads manifests.
+    const fn is_counted(&self, identity: Identity) -> bool {
+        !self.has_account || matches!(identity, Identity::Account)
+    }
+
+    async fn head(&self, identity: Identity) -> Result<ManifestHead, UpstreamError> {
+        let head = self.source.upstream.head_manifest(self.repository.path(), self.reference, identity).await;
+        if self.is_counted(identity) {
+            self.source.observe_limit(head.as_ref().map(|head| head.limit)).await;
+        }
+        head
+    }
+
+    async fn get(&self, reference: &Reference, identity: Identity) -> Result<DownloadedManifest, UpstreamError> {
+        let (repository, limit) = (self.repository, self.repository.app().config.manifests.max_bytes);
+        let _permit = MANIFEST_DOWNLOADS.acquire().await;
+        let identity = if self.has_account { identity } else { Identity::Anonymous };
+        let manifest = self.source.upstream.get_manifest(repository.path(), reference, identity, limit).await;
+        if self.is_counted(identity) {
+            self.source.observe_limit(manifest.as_ref().map(|manifest| manifest.limit)).await;
+        }
+        manifest.inspect(|manifest| repository.mirror.counters.upstream_bytes.inc_by(manifest.bytes.len() as u64))
+    }
+
+    /// Finds the manifest by HEAD. Also returns whether it is restricted.
+    async fn find(&self) -> Result<(ManifestHead, bool), MirrorError> {
+        let identity = if self.has_account { self.source.identity(true) } else { Identity::Anonymous };
+        let refusal = match self.head(identity).await {
+            Ok(head) => return Ok((head, false)),
+            Err(error) if !self.has_account || self.source.is_public => return Err(error.into()),
+            // Others behind the same address have used up the anonymous limit, which does not apply to lists.
+            Err(UpstreamError::Limited { .. }) => {
+                match self.source.upstream.check_visible(self.repository.path(), Identity::Anonymous).await {
+                    Ok(()) => return Ok((self.head(Identity::Account).await?, false)),
+                    Err(error) => error,
+                }
+            }
+            Err(error) => error,
+        };
+        match refusal {
+            UpstreamError::Denied if self.repository.is_anonymous() => Err(MirrorError::NeedsLogin),
+            UpstreamError::Denied | UpstreamError::NotFound if !self.repository.is_anonymous() => {
+                Ok((self.head(Identity::Account).await?, true))
+            }
+            error => Err(error.into()),
+        }
+    }
+
+    async fn is_limit_low(&self) -> bool {
+        if self.source.is_limit_low() && self.has_account {
+            // The anonymous request has not updated the numbers of the account.
+            drop(self.head(Identity::Account).await);
+        }
+        self.source.is_limit_low()
+    }
+}
+
+impl MirroredRepository {
+    /// What the index has now, without its bytes.
+    pub(super) async fn cached(
+        &self,
+        reference: Reference,
+    ) -> Result<Option<roadstead_protocol::query::Manifest>, MirrorError> {
+        let repository = self.name.clone();
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        Ok(self.app().index.query(query).await?.into_option())
+    }
+}

@@ -1,0 +1,245 @@
+//! Manifests and tags of a mirror: fetches missing ones, checks outdated tags, and records their use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use moka::sync::Cache;
+use tokio::time::Instant;
+
+use super::freshness::{self, Freshness};
+use super::locate::{Located, locate};
+use super::single_flight::SingleFlight;
+use super::{MirrorError, MirroredRepository, Mirrors};
+use crate::push::manifest_command;
+use crate::upstream::UpstreamError;
+use crate::upstream::api::DownloadedManifest;
+use roadstead_index::IndexError;
+use roadstead_protocol::command::{Command, Refusal};
+use roadstead_protocol::mirror::{
+    CheckTag, FetchedManifest, GetRestriction, MirrorCommand, TagAtUpstream, TagCheck, USE_RESOLUTION_MS,
+};
+use roadstead_protocol::query::Manifest;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::repository_name::RepositoryName;
+
+/// How long "not found" is remembered, unless tags are fresh for less.
+const MISSING_TTL: Duration = Duration::from_mins(1);
+const MAX_REMEMBERED_NAMES: u64 = 10_000;
+/// How often a check starts again because another process has recorded one meanwhile.
+const MAX_CHECK_ATTEMPTS: usize = 4;
+/// How often an unchanged tag that is checked for each pull is written to the index.
+const MIN_CHECK_RECORD_INTERVAL_MS: u64 = 1000;
+/// How long a pull waits for the record of its use.
+const RECORD_USE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often an anonymous caller can make the registry ask whether a restricted repository is public now.
+const RESTRICTION_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+
+/// A repository, a reference, and whether the caller is anonymous.
+type FetchKey = (RepositoryName, Reference, bool);
+
+#[derive(Debug)]
+pub(super) struct ManifestFetches {
+    fetches: SingleFlight<FetchKey, Fetched>,
+    uses: SingleFlight<(RepositoryName, Digest), ()>,
+    missing: Cache<FetchKey, (Instant, MirrorError)>,
+    checked_restrictions: Cache<RepositoryName, ()>,
+}
+
+impl Default for ManifestFetches {
+    fn default() -> Self {
+        Self {
+            fetches: SingleFlight::default(),
+            uses: SingleFlight::default(),
+            missing: Cache::builder().max_capacity(MAX_REMEMBERED_NAMES).time_to_live(MISSING_TTL).build(),
+            checked_restrictions: Cache::builder()
+                .max_capacity(MAX_REMEMBERED_NAMES)
+                .time_to_live(RESTRICTION_CHECK_INTERVAL)
+                .build(),
+        }
+    }
+}
+
+/// The result of a request to the upstream.
+#[derive(Clone, Debug)]
+pub enum Fetched {
+    /// The index has the answer now, and no manifest was downloaded for it.
+    Checked,
+    Stored,
+    /// The index has this manifest, but no space for its tag.
+    Untagged(Digest),
+    /// The index has no space for this manifest.
+    Passed(Arc<DownloadedManifest>),
+}
+
+/// What to answer for a manifest.
+#[derive(Clone, Debug)]
+pub enum Resolved {
+    /// The cached one.
+    Cached,
+    /// The cached one, although its tag could not be checked.
+    Stale(MirrorError),
+    Fetched(Fetched),
+}
+
+fn check_of(manifest: &Manifest) -> Option<TagCheck> {
+    manifest.fetched.and_then(|fetched| fetched.check)
+}
+
+impl MirroredRepository {
+    fn freshness(&self, reference: &Reference, cached: Option<&Manifest>) -> Freshness {
+        match (cached, reference) {
+            (None, _) => Freshness::Expired,
+            (Some(_), Reference::Digest(_)) => Freshness::Fresh,
+            (Some(cached), Reference::Tag(tag)) => {
+                freshness::of(&self.mirror.defined.mirror, self.path(), tag, check_of(cached), self.app().index.time())
+            }
+        }
+    }
+
+    /// Whether what the index has answered needs no upstream.
+    pub fn is_fresh(&self, reference: &Reference, cached: Option<&Manifest>) -> bool {
+        self.freshness(reference, cached) == Freshness::Fresh
+    }
+
+    /// How long a caller that can do without the upstream waits for it.
+    pub(super) fn check_timeout(&self) -> Duration {
+        let seconds = if self.mirror.sources.are_failing() { 0 } else { self.app().config.mirrors.check_seconds };
+        Duration::from_secs(seconds)
+    }
+
+    /// Brings a manifest up to date. `cached` is what the index has answered.
+    pub async fn resolve(&self, reference: &Reference, cached: Option<&Manifest>) -> Result<Resolved, MirrorError> {
+        let freshness = self.freshness(reference, cached);
+        let (state, key) = (&self.mirrors.manifests, (self.name.clone(), reference.clone(), self.is_anonymous()));
+        let ttl = self.mirror.defined.mirror.fresh.map_or(MISSING_TTL, Duration::from_millis);
+        if let Some((_, error)) = state.missing.get(&key).filter(|(at, _)| cached.is_none() && at.elapsed() < ttl) {
+            return Err(error);
+        }
+        let flight = state.fetches.join(key.clone(), self.clone().fetch(reference.clone()).boxed());
+        let is_optional = freshness == Freshness::Stale;
+        match flight.wait(is_optional.then(|| self.check_timeout())).await {
+            Ok(fetched) => Ok(Resolved::Fetched(fetched)),
+            Err(error) if is_optional => Ok(Resolved::Stale(error)),
+            Err(error) => {
+                use UpstreamError::{Denied, NotFound};
+                if matches!(error, MirrorError::Upstream(NotFound | Denied) | MirrorError::NeedsLogin) {
+                    state.missing.insert(key, (Instant::now(), error.clone()));
+                }
+                Err(error)
+            }
+        }
+    }
+
+    async fn fetch(self, reference: Reference) -> Result<Fetched, MirrorError> {
+        for _ in 0..MAX_CHECK_ATTEMPTS {
+            // Another task may have finished since the caller asked the index.
+            let cached = self.cached(reference.clone()).await?;
+            if self.is_fresh(&reference, cached.as_ref()) {
+                break;
+            }
+            if let Some(fetched) = self.fetch_once(&reference, cached.as_ref()).await? {
+                return Ok(fetched);
+            }
+        }
+        Ok(Fetched::Checked)
+    }
+
+    /// `None` means that another process has recorded a check of the tag meanwhile.
+    async fn fetch_once(
+        &self,
+        reference: &Reference,
+        cached: Option<&Manifest>,
+    ) -> Result<Option<Fetched>, MirrorError> {
+        let (before, time) = (cached.and_then(check_of), self.app().index.time());
+        let asked =
+            |tag: &Tag| TagAtUpstream { tag: tag.clone(), revision: before.map_or(0, |check| check.revision), time };
+        let tag = if let Reference::Tag(tag) = reference { Some(asked(tag)) } else { None };
+        let is_renewal = self.freshness(reference, cached) == Freshness::Stale;
+        let located =
+            self.mirror.sources.first(None, |source| locate(self, source, reference, is_renewal).boxed()).await;
+        let digest = match located {
+            Ok(Located::Downloaded { manifest, is_restricted }) => {
+                return self.store(manifest, tag, is_restricted).await;
+            }
+            Ok(Located::Cached(digest)) => Some(digest),
+            Err(MirrorError::Upstream(UpstreamError::NotFound)) if cached.is_some() => None,
+            Err(error) => return Err(error),
+        };
+        let is_recorded = |check: TagCheck| {
+            !check.is_vanished
+                && time < check.time.after(MIN_CHECK_RECORD_INTERVAL_MS)
+                && self.is_never_fresh(reference)
+        };
+        let is_unchanged = digest.is_some() && digest == cached.map(|cached| cached.digest);
+        let Some(tag) = tag.filter(|_| !is_unchanged || !before.is_some_and(is_recorded)) else {
+            return Ok(Some(Fetched::Checked));
+        };
+        match self.submit(MirrorCommand::CheckTag(CheckTag { repository: self.name.clone(), tag, digest })).await {
+            Ok(_) => Ok(Some(Fetched::Checked)),
+            Err(IndexError::Refused { refusal: Refusal::Outdated | Refusal::ManifestUnknown, .. }) => Ok(None),
+            Err(IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } | IndexError::Full { .. }) => {
+                Ok(Some(digest.map_or(Fetched::Checked, Fetched::Untagged)))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn is_never_fresh(&self, reference: &Reference) -> bool {
+        self.mirror.defined.mirror.freshness(self.path(), &reference.to_string()) == Some(0)
+    }
+
+    async fn store(
+        &self,
+        downloaded: Arc<DownloadedManifest>,
+        tag: Option<TagAtUpstream>,
+        is_restricted: bool,
+    ) -> Result<Option<Fetched>, MirrorError> {
+        let put = |tag| {
+            let DownloadedManifest { digest, bytes, parsed, .. } = &*downloaded;
+            let manifest = manifest_command(&self.name, *digest, bytes, parsed);
+            self.submit(MirrorCommand::PutManifest(Box::new(FetchedManifest { manifest, tag, is_restricted })))
+        };
+        match put(tag).await {
+            Ok(_) => Ok(Some(Fetched::Stored)),
+            // Without its tag, so that the next attempt does not download it again.
+            Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Ok(put(None).await.map(|_| None)?),
+            Err(IndexError::Refused { .. } | IndexError::Full { .. }) => Ok(Some(Fetched::Passed(downloaded))),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Asks the upstream in the background whether a restricted repository is public now. Otherwise one wrong answer of the upstream would
+    /// lock out anonymous callers forever.
+    pub fn check_restriction(&self) {
+        if !self.mirrors.manifests.checked_restrictions.entry_by_ref(&self.name).or_insert(()).is_fresh() {
+            return;
+        }
+        let this = self.clone();
+        tokio::spawn(async move {
+            let repository = this.name.clone();
+            let digest = this.app().index.query(GetRestriction { repository: repository.clone() }).await.ok()??;
+            let (path, reference) = (this.path(), &Reference::Digest(digest));
+            let head = this.mirror.sources.first(None, |source| {
+                async move { Ok(source.upstream.head_manifest(path, reference, source.identity(true)).await?) }.boxed()
+            });
+            head.await.ok()?;
+            this.submit(MirrorCommand::LiftRestriction { repository, digest }).await.ok()
+        });
+    }
+}
+
+impl Mirrors {
+    /// Records the pull of a fetched manifest if the last record is old. The pull waits for that, so that its blobs are not evicted.
+    pub async fn record_use(&self, repository: &RepositoryName, manifest: &Manifest) {
+        let (index, digest) = (self.app.index.clone(), manifest.digest);
+        if manifest.fetched.is_none_or(|fetched| index.time() < fetched.used.after(USE_RESOLUTION_MS)) {
+            return;
+        }
+        let command = Command::Mirror(Box::new(MirrorCommand::RecordUse { repository: repository.clone(), digest }));
+        let record = async move { Ok(index.submit(None, command).await.map(drop)?) }.boxed();
+        // If it fails, the next pull tries again.
+        drop(self.manifests.uses.join((repository.clone(), digest), record).wait(Some(RECORD_USE_TIMEOUT)).await);
+    }
+}

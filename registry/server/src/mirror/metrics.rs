@@ -1,0 +1,136 @@
+//! The metrics of mirrors in this process. The index adds up the traffic of all processes.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::StatusCode;
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+
+use roadstead_protocol::mirror::MirrorTraffic;
+
+/// How a request for a manifest or a blob was answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Served {
+    Cached,
+    /// From the cache, although the check of the tag has failed.
+    Stale,
+    Fetched,
+    /// From the upstream, without storing it.
+    Passed,
+    /// The upstream does not have it.
+    Missing,
+    Failed,
+}
+
+const OUTCOMES: [&str; 6] = ["cached", "stale", "fetched", "passed", "missing", "failed"];
+
+/// Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct MirrorMetrics {
+    requests: IntCounterVec,
+    served_bytes: IntCounterVec,
+    upstream_requests: IntCounterVec,
+    upstream_bytes: IntCounterVec,
+    limit_remaining: IntGaugeVec,
+    downloads: IntGaugeVec,
+    /// The traffic of each mirror at its last report.
+    reported: Arc<Mutex<BTreeMap<String, MirrorTraffic>>>,
+}
+
+/// The metrics of one mirror.
+#[derive(Clone, Debug)]
+pub struct MirrorCounters {
+    name: String,
+    all: MirrorMetrics,
+    /// By [`Served`].
+    requests: [IntCounter; 6],
+    served_bytes: IntCounter,
+    pub(super) upstream_bytes: IntCounter,
+    pub(super) downloads: IntGauge,
+}
+
+impl MirrorMetrics {
+    pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let counter = |name: &str, help: &str, labels: &[&str]| {
+            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(counter.clone())).map(|()| counter)
+        };
+        let gauge = |name: &str, help: &str, labels: &[&str]| {
+            let gauge = IntGaugeVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
+        Ok(Self {
+            requests: counter(
+                "roadstead_mirror_requests_total",
+                "Requests for manifests and blobs of mirrors, by outcome",
+                &["mirror", "outcome"],
+            )?,
+            served_bytes: counter("roadstead_mirror_served_bytes_total", "Bytes of those responses", &["mirror"])?,
+            upstream_requests: counter(
+                "roadstead_mirror_upstream_requests_total",
+                "Requests to upstreams, by status",
+                &["mirror", "status"],
+            )?,
+            upstream_bytes: counter(
+                "roadstead_mirror_upstream_bytes_total",
+                "Bytes of manifests and blobs from upstreams",
+                &["mirror"],
+            )?,
+            limit_remaining: gauge(
+                "roadstead_mirror_limit_remaining",
+                "Pulls that an upstream still allows",
+                &["mirror", "upstream"],
+            )?,
+            downloads: gauge("roadstead_mirror_downloads_running", "Blobs being downloaded", &["mirror"])?,
+            reported: Arc::default(),
+        })
+    }
+
+    pub(super) fn of(&self, mirror: &str) -> MirrorCounters {
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner).entry(mirror.to_owned()).or_default();
+        MirrorCounters {
+            name: mirror.to_owned(),
+            all: self.clone(),
+            requests: OUTCOMES.map(|outcome| self.requests.with_label_values(&[mirror, outcome])),
+            served_bytes: self.served_bytes.with_label_values(&[mirror]),
+            upstream_bytes: self.upstream_bytes.with_label_values(&[mirror]),
+            downloads: self.downloads.with_label_values(&[mirror]),
+        }
+    }
+
+    /// The traffic of each mirror since the last call, if it had any.
+    pub(super) fn take_traffic(&self) -> Vec<(String, MirrorTraffic)> {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let since_report = |(name, before): (&String, &mut MirrorTraffic)| {
+            let requests = |outcomes: &[&str]| -> u64 {
+                outcomes.iter().map(|outcome| self.requests.with_label_values(&[name.as_str(), outcome]).get()).sum()
+            };
+            let new = MirrorTraffic {
+                hits: requests(&OUTCOMES[..=Served::Stale as usize]) - before.hits,
+                misses: requests(&OUTCOMES[Served::Fetched as usize..]) - before.misses,
+                served_bytes: self.served_bytes.with_label_values(&[name]).get() - before.served_bytes,
+                upstream_bytes: self.upstream_bytes.with_label_values(&[name]).get() - before.upstream_bytes,
+            };
+            before.add(&new);
+            (new != MirrorTraffic::default()).then(|| (name.clone(), new))
+        };
+        reported.iter_mut().filter_map(since_report).collect()
+    }
+}
+
+impl MirrorCounters {
+    pub fn count(&self, served: Served, bytes: u64) {
+        self.requests[served as usize].inc();
+        self.served_bytes.inc_by(bytes);
+    }
+
+    pub(super) fn count_response(&self, status: Option<StatusCode>) {
+        let status = status.as_ref().map_or("none", StatusCode::as_str);
+        self.all.upstream_requests.with_label_values(&[self.name.as_str(), status]).inc();
+    }
+
+    pub(super) fn set_remaining(&self, upstream: &str, remaining: u64) {
+        let gauge = self.all.limit_remaining.with_label_values(&[self.name.as_str(), upstream]);
+        gauge.set(i64::try_from(remaining).unwrap_or(i64::MAX));
+    }
+}

@@ -1,0 +1,96 @@
+//! Passes a blob from the upstream to one client without storing it. A whole blob is verified, and its last bytes are sent only then.
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, stream};
+use http::{HeaderValue, Method, StatusCode};
+use prometheus::IntCounter;
+use reqwest::Response;
+
+use super::blobs::BlobBody;
+use super::progress::TransferError;
+use super::{MirrorError, MirroredRepository};
+use crate::push::resumable_hash::Hasher;
+use crate::upstream::UpstreamError;
+use crate::upstream::api::{content_length, content_range};
+use crate::upstream::transport::request_error;
+use roadstead_types::digest::Digest;
+
+struct Verifier {
+    response: Response,
+    /// `None` for a part of the blob.
+    hasher: Option<Hasher>,
+    digest: Digest,
+    /// The last chunk so far.
+    held: Option<Bytes>,
+    received: IntCounter,
+}
+
+impl Verifier {
+    async fn next(&mut self) -> Result<Option<Bytes>, UpstreamError> {
+        loop {
+            let Some(chunk) = self.response.chunk().await.map_err(request_error)? else {
+                if self.hasher.take().is_some_and(|hasher| hasher.digest().ok() != Some(self.digest)) {
+                    return Err(UpstreamError::Invalid("it has sent a blob with a wrong digest".into()));
+                }
+                return Ok(self.held.take());
+            };
+            self.received.inc_by(chunk.len() as u64);
+            let Some(hasher) = &mut self.hasher else { return Ok(Some(chunk)) };
+            hasher.update(&chunk);
+            if !chunk.is_empty()
+                && let Some(previous) = self.held.replace(chunk)
+            {
+                return Ok(Some(previous));
+            }
+        }
+    }
+}
+
+impl MirroredRepository {
+    /// Sends a request for a blob to the upstream. With `is_public`, it uses no account.
+    pub(super) async fn request_blob(
+        &self,
+        method: &Method,
+        digest: &Digest,
+        range: Option<&HeaderValue>,
+        is_public: bool,
+    ) -> Result<Response, MirrorError> {
+        let response = self.mirror.sources.first(Some(digest), |source| {
+            let identity = source.identity(is_public);
+            let response = source.upstream.blob(method.clone(), self.path(), digest, range.cloned(), identity);
+            async move { Ok(response.await?) }.boxed()
+        });
+        response.await
+    }
+
+    /// `range` is the header of the client. The upstream may ignore it.
+    pub(super) async fn pass_through(
+        &self,
+        digest: Digest,
+        range: Option<&HeaderValue>,
+        is_public: bool,
+    ) -> Result<BlobBody, MirrorError> {
+        let mut response = self.request_blob(&Method::GET, &digest, range, is_public).await?;
+        let mut part = None;
+        if response.status() != StatusCode::OK {
+            match content_range(&response).zip(content_length(&response)) {
+                Some(((start, Some(size)), length)) if length > 0 && start.checked_add(length) <= Some(size) => {
+                    part = Some((start..start.saturating_add(length), size));
+                }
+                // A server may answer any range with the whole content (RFC 9110 §14.2).
+                _ => response = self.request_blob(&Method::GET, &digest, None, is_public).await?,
+            }
+        }
+        let is_whole = part.as_ref().is_none_or(|(range, size)| *range == (0..*size));
+        let (length, hasher) = (content_length(&response), is_whole.then(|| Hasher::new(digest.algorithm())));
+        let received = self.mirror.counters.upstream_bytes.clone();
+        let mut verifier = Verifier { response, hasher, digest, held: None, received };
+        let first = verifier.next().await?;
+        let rest = stream::try_unfold(verifier, |mut verifier| async move {
+            Ok(verifier.next().await.map_err(MirrorError::from)?.map(|bytes| (bytes, verifier)))
+        });
+        let content: BoxStream<'static, Result<Bytes, TransferError>> = stream::iter(first.map(Ok)).chain(rest).boxed();
+        Ok(BlobBody { content, length, part, is_passed: true })
+    }
+}

@@ -1,0 +1,100 @@
+//! The bytes of a blob from an offset to its end. If the connection breaks, it continues with a new request.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use http::{HeaderValue, Method, StatusCode};
+use reqwest::Response;
+
+use super::progress::TransferError;
+use super::{MirrorError, MirroredRepository};
+use crate::upstream::UpstreamError;
+use crate::upstream::api::{content_length, content_range};
+use crate::upstream::transport::request_error;
+use roadstead_types::digest::Digest;
+
+/// After this many requests in a row without a new byte, the download fails.
+const MAX_FRUITLESS_REQUESTS: u32 = 3;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+#[derive(Debug)]
+pub struct UpstreamBody {
+    repository: MirroredRepository,
+    digest: Digest,
+    size: u64,
+    is_restricted: bool,
+    /// The offset of the next byte.
+    pub offset: u64,
+    /// The response, and the offset of its next byte. That is earlier than `offset` if the upstream has ignored the range.
+    response: Option<(Response, u64)>,
+    /// The URL of the upstream that answers.
+    pub source: String,
+}
+
+impl UpstreamBody {
+    pub async fn open(
+        repository: MirroredRepository,
+        (digest, size): (Digest, u64),
+        is_restricted: bool,
+        offset: u64,
+    ) -> Result<Self, TransferError> {
+        let mut body = Self { repository, digest, size, is_restricted, offset, response: None, source: String::new() };
+        body.request().await?;
+        Ok(body)
+    }
+
+    async fn request(&mut self) -> Result<(), TransferError> {
+        let range = HeaderValue::try_from(format!("bytes={}-", self.offset)).ok().filter(|_| self.offset > 0);
+        let (path, digest, is_public) = (self.repository.path(), &self.digest, !self.is_restricted);
+        let request = self.repository.mirror.sources.first(Some(digest), |source| {
+            let response = source.upstream.blob(Method::GET, path, digest, range.clone(), source.identity(is_public));
+            async move { Ok((response.await?, source.url().to_owned())) }.boxed()
+        });
+        let (response, source) = request.await?;
+        let (start, size) = match response.status() {
+            StatusCode::OK => (0, content_length(&response)),
+            _ => content_range(&response).ok_or(TransferError::NotStored)?,
+        };
+        // The manifest has a wrong size. Some clients accept that.
+        if start > self.offset || size.is_some_and(|size| size != self.size) {
+            return Err(TransferError::NotStored);
+        }
+        (self.response, self.source) = (Some((response, start)), source);
+        Ok(())
+    }
+
+    /// The next bytes. `None` after the last one.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, TransferError> {
+        let mut failures = 0;
+        while self.offset < self.size {
+            let failure = match &mut self.response {
+                None => match self.request().await {
+                    Ok(()) => continue,
+                    Err(TransferError::Failed(error)) => error,
+                    Err(error) => return Err(error),
+                },
+                Some((response, at)) => match response.chunk().await {
+                    Ok(Some(chunk)) => {
+                        self.repository.mirror.counters.upstream_bytes.inc_by(chunk.len() as u64);
+                        let start = std::mem::replace(at, *at + chunk.len() as u64);
+                        let end = self.size.min(*at);
+                        if end <= self.offset {
+                            continue;
+                        }
+                        let from = std::mem::replace(&mut self.offset, end);
+                        return Ok(Some(chunk.slice((from - start) as usize..(end - start) as usize)));
+                    }
+                    Ok(None) => UpstreamError::Invalid("it has sent only a part of the blob".into()).into(),
+                    Err(error) => MirrorError::from(request_error(error)),
+                },
+            };
+            (self.response, failures) = (None, failures + 1);
+            if failures > MAX_FRUITLESS_REQUESTS {
+                return Err(failure.into());
+            }
+            tokio::time::sleep(RETRY_DELAY * (failures - 1).pow(2)).await;
+        }
+        Ok(None)
+    }
+}

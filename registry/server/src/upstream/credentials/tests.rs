@@ -1,0 +1,42 @@
+//! Tests of the files with credentials.
+
+#![allow(clippy::unwrap_used)]
+
+use super::*;
+
+fn password(user: &str, secret: &str) -> FileEntry {
+    FileEntry::Credential(Credential::Password { user: user.into(), secret: secret.into() })
+}
+
+#[test]
+fn a_host_is_found_under_the_names_that_tools_write() {
+    for key in ["https://index.docker.io/v1/", "docker.io", "Registry-1.docker.io:443", "https://docker.io"] {
+        let text = format!(r#"{{"auths": {{"{key}": {{"auth": "bWU6YTpi"}}}}, "HttpHeaders": {{}}}}"#);
+        assert_eq!(find_in(&text, "registry-1.docker.io").unwrap(), Some(password("me", "a:b")), "{key}");
+        assert_eq!(find_in(&text, "docker.io.example").unwrap(), None, "{key}");
+    }
+    let text = r#"{"auths": {"a:5000": {"username": "u", "password": "p"}}}"#;
+    assert_eq!((find_in(text, "a:5000").unwrap(), find_in(text, "a").unwrap()), (Some(password("u", "p")), None));
+}
+
+#[test]
+fn a_login_that_echo_has_encoded_has_no_line_end() {
+    let text = r#"{"auths": {"a": {"auth": "bWU6\ncHcK"}}}"#;
+    assert_eq!(find_in(text, "a").unwrap(), Some(password("me", "pw")));
+}
+
+#[test]
+fn the_helper_of_a_host_comes_first_and_the_default_helper_last() {
+    let text = r#"{"auths": {"a": {"auth": "bWU6cHc="}, "b": {"auth": "bWU6cHc=", "identitytoken": "t"}, "c": {}},
+                   "credHelpers": {"a": "ecr-login"}, "credsStore": "pass"}"#;
+    let token = FileEntry::Credential(Credential::IdentityToken("t".into()));
+    let expected = [FileEntry::Helper("ecr-login".into()), token, FileEntry::Helper("pass".into())];
+    assert_eq!(["a", "b", "c"].map(|host| find_in(text, host).unwrap().unwrap()), expected);
+}
+
+#[test]
+fn an_error_does_not_quote_the_file() {
+    for text in [r#"{"auths": "hunter2"}"#, r#"{"auths": {"a": {"auth": "hunter2!"}}}"#, "hunter2"] {
+        assert!(!find_in(text, "a").unwrap_err().contains("hunter2"), "{text}");
+    }
+}

@@ -1,0 +1,156 @@
+//! Sends single HTTP requests to upstreams: directly or through a proxy, and only to allowed addresses.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use http::header::ACCEPT_ENCODING;
+use http::{HeaderMap, HeaderValue, Method};
+use hyper_util::client::proxy::matcher::Matcher;
+use reqwest::{Client, Proxy, Response, Url};
+use tokio::sync::OnceCell;
+
+use super::address_filter::{AddressFilter, FilteringResolver, Trust};
+use super::credentials::CredentialFiles;
+use super::{ResponseObserver, UpstreamError};
+use roadstead_config::input::certificates::reqwest_certificates;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an upstream may be silent. A whole download has no limit.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How this process reaches other registries.
+pub struct Network {
+    filter: Arc<AddressFilter>,
+    /// Decides which URLs go through a proxy.
+    proxies: Matcher,
+    /// `None` means the proxies of the environment.
+    proxy: Option<String>,
+    pub(super) credentials: CredentialFiles,
+}
+
+/// Omits the proxy, whose URL may have a password.
+impl fmt::Debug for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Network").field("filter", &self.filter).finish_non_exhaustive()
+    }
+}
+
+impl Network {
+    pub fn new(config: &roadstead_config::Mirrors) -> Self {
+        let proxies = match &config.proxy {
+            Some(proxy) => Matcher::builder().all(proxy.clone()).no(config.no_proxy.join(",")).build(),
+            None => Matcher::from_env(),
+        };
+        let (filter, credentials) = (AddressFilter::new(&config.private), CredentialFiles::new(&config.credentials));
+        Self { filter: Arc::new(filter), proxies, proxy: config.proxy.clone(), credentials }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Route {
+    Public,
+    Listed,
+    Proxied,
+}
+
+/// The connections to one upstream.
+pub struct Transport {
+    network: Arc<Network>,
+    ca: Option<String>,
+    /// By [`Route`]. A client loads the CA certificates of the system, so it is made when it is needed.
+    clients: [OnceCell<Client>; 3],
+    observer: ResponseObserver,
+}
+
+impl fmt::Debug for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Transport").finish_non_exhaustive()
+    }
+}
+
+impl Transport {
+    pub fn new(network: Arc<Network>, ca: Option<String>, observer: ResponseObserver) -> Self {
+        Self { network, ca, clients: Default::default(), observer }
+    }
+
+    async fn build_client(&self, route: Route) -> Result<Client, UpstreamError> {
+        // With HTTP/1.1 each download has a connection of its own, and a slow client holds up no other.
+        let mut builder = Client::builder()
+            .http1_only()
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(SILENCE_TIMEOUT)
+            .user_agent(concat!("roadstead/", env!("CARGO_PKG_VERSION")));
+        builder = match (route, &self.network.proxy) {
+            (Route::Public, _) => builder.no_proxy().dns_resolver(FilteringResolver(Arc::clone(&self.network.filter))),
+            (Route::Listed, _) => builder.no_proxy(),
+            (Route::Proxied, Some(proxy)) => builder.proxy(Proxy::all(proxy).map_err(request_error)?),
+            (Route::Proxied, None) => builder,
+        };
+        if let Some(ca) = &self.ca {
+            let invalid = |_| UpstreamError::Invalid("its CA certificates are invalid".into());
+            builder = builder.tls_certs_merge(reqwest_certificates(ca.as_bytes()).map_err(invalid)?);
+        }
+        let built = tokio::task::spawn_blocking(move || builder.build()).await;
+        built.map_err(|error| UpstreamError::Unavailable(error.to_string()))?.map_err(request_error)
+    }
+
+    /// Sends one request, and does not follow a redirect.
+    pub async fn send(
+        &self,
+        method: Method,
+        url: Url,
+        mut headers: HeaderMap,
+        body: Option<String>,
+    ) -> Result<Response, UpstreamError> {
+        #[cfg(feature = "simulation")]
+        if let Some(response) = super::simulated::answer(&method, &url, &headers) {
+            return Ok(response.await);
+        }
+        let invalid = |_| UpstreamError::Invalid("it has named an invalid URL".into());
+        let is_proxied = self.network.proxies.intercept(&url.as_str().parse().map_err(invalid)?).is_some();
+        let route = match self.network.filter.check(&url, is_proxied).map_err(UpstreamError::Invalid)? {
+            _ if is_proxied => Route::Proxied,
+            Trust::Listed => Route::Listed,
+            Trust::Public => Route::Public,
+        };
+        let client = self.clients[route as usize].get_or_try_init(|| self.build_client(route)).await?;
+        // Some registries compress responses otherwise, and then the length is not that of the content.
+        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        let mut request = client.request(method, url).headers(headers);
+        if let Some(body) = body {
+            request = request.body(body);
+        }
+        let response = request.send().await;
+        (self.observer)(response.as_ref().ok().map(Response::status));
+        response.map_err(request_error)
+    }
+}
+
+/// Names only the innermost cause. The errors around it repeat the URL, which may be signed.
+pub fn request_error(error: reqwest::Error) -> UpstreamError {
+    if error.is_timeout() {
+        return UpstreamError::Unavailable("it did not answer in time".into());
+    }
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
+    UpstreamError::Unavailable(causes.last().map_or_else(String::new, ToString::to_string))
+}
+
+/// Reads a body of at most `limit` bytes.
+pub async fn read_body(mut response: Response, limit: u64) -> Result<Bytes, UpstreamError> {
+    let mut body = BytesMut::new();
+    while let Some(chunk) = response.chunk().await.map_err(request_error)? {
+        if (body.len() + chunk.len()) as u64 > limit {
+            return Err(too_large(limit));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body.freeze())
+}
+
+pub fn too_large(limit: u64) -> UpstreamError {
+    UpstreamError::Invalid(format!("it has sent a document of more than {limit} bytes"))
+}
