@@ -214,6 +214,7 @@ const pages = [
   "/-/policies",
   "/-/issuers",
   "/-/quotas",
+  "/-/mirrors",
   "/-/audit",
   "/-/registry",
   "/nothing/here",

@@ -42,10 +42,10 @@ pub const RESTORE_LEVEL: u32 = 8;
 pub const MIRRORS_LEVEL: u32 = 9;
 
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = RESTORE_LEVEL;
+pub const INITIAL_LEVEL: u32 = MIRRORS_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { MIRRORS_LEVEL } else { RESTORE_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { MIRRORS_LEVEL + 1 } else { MIRRORS_LEVEL };
 
 /// An entry or a snapshot needs a level that this version does not support. It is not damaged, and a newer version can read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

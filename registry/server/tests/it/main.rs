@@ -7,6 +7,7 @@ mod access;
 mod backups;
 mod cluster;
 mod delete;
+mod mirrors;
 mod model_based;
 mod operations;
 mod pages;

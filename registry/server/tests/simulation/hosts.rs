@@ -14,6 +14,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use roadstead::app::App;
 use roadstead::app::request_metrics::HttpMetrics;
 use roadstead::http::{ClientConnection, handle};
+use roadstead::mirror::configured::ConfiguredMirrors;
 use roadstead::reclaim::{self, ReclaimMetrics, Reclaimer};
 use roadstead_config::Config;
 use roadstead_index::clock::WallClock;
@@ -38,6 +39,7 @@ use super::store::SimulatedStore;
 const SIMULATION_START_MS: u64 = 1_790_000_000_000;
 pub const GRACE_MS: u64 = 5_000;
 pub const UNDO_MS: u64 = 4_000;
+pub const LEASE_SECONDS: u64 = 2;
 
 pub type HostResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -136,7 +138,12 @@ pub async fn run_index_node(
 }
 
 /// A registry process; it stores nothing itself.
-pub async fn run_registry_process(number: usize, nodes: Vec<String>, store: SimulatedStore) -> HostResult {
+pub async fn run_registry_process(
+    number: usize,
+    nodes: Vec<String>,
+    store: SimulatedStore,
+    mirror: Option<&str>,
+) -> HostResult {
     let metrics = prometheus::Registry::new();
     let options = RemoteOptions {
         index: nodes.clone(),
@@ -153,6 +160,9 @@ pub async fn run_registry_process(number: usize, nodes: Vec<String>, store: Simu
     config.access.anonymous = Some(roadstead_config::AnonymousAccess::Delete);
     config.blobs.inline_limit = 0;
     config.reclaim.grace_seconds = GRACE_MS / 1000;
+    config.mirrors.public.extend(mirror.map(str::to_owned));
+    config.mirrors.lease_seconds = LEASE_SECONDS;
+    let configured = ConfiguredMirrors::read(&config.mirrors)?;
     let auth = roadstead::login::authenticate::Authenticator::new(&config.access)?;
     let app = Arc::new(App {
         config,
@@ -164,6 +174,10 @@ pub async fn run_registry_process(number: usize, nodes: Vec<String>, store: Simu
         pulls: roadstead::app::pull_recorder::PullRecorder::default(),
         drain: roadstead::listener::drain::Drain::new(),
     });
+    let app = roadstead::mirror::Mirrors::open(app, &metrics).await?;
+    while mirror.is_some() && app.apply_configured(&configured).await.is_err() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     let listener = TcpListener::bind((IpAddr::from(Ipv4Addr::UNSPECIFIED), CLIENT_PORT)).await?;
     loop {
         let (socket, peer) = listener.accept().await?;

@@ -9,9 +9,11 @@ mod check;
 mod client;
 mod faults;
 mod hosts;
+mod mirrors;
 mod network;
 mod store;
 mod undo;
+mod upstream;
 mod world;
 
 use world::{Report, run};
@@ -75,4 +77,17 @@ fn tags_are_linearizable_and_acknowledged_writes_survive_all_faults() {
     }
     println!("all: {}", all.summary());
     all.assert_coverage();
+}
+
+#[test]
+fn a_mirror_stores_and_serves_only_right_blobs_when_leases_run_out() {
+    let (mut resumed, mut late) = (0, 0);
+    // The first seeds are enough for every change.
+    let count = if std::env::var_os("TORTURE").is_some() { usize::MAX } else { 2 };
+    for seed in seeds().into_iter().take(count) {
+        let counts = mirrors::run(seed);
+        println!("mirror, seed {seed}: {counts:?}");
+        (resumed, late) = (resumed + counts.resumed, late + counts.late);
+    }
+    assert!(resumed > 1 && late > 0, "INVALID: {resumed} downloads were taken over, {late} from a late writer");
 }

@@ -86,9 +86,17 @@ impl Report {
     }
 }
 
-/// Runs one seed and checks the result.
-pub fn run(seed: u64) -> Report {
-    let began = Instant::now();
+/// The hosts of a cluster, without clients.
+pub struct Cluster {
+    pub sim: turmoil::Sim<'static>,
+    pub store: SimulatedStore,
+    pub index: Vec<String>,
+    pub registries: Vec<String>,
+    pub directory: tempfile::TempDir,
+}
+
+/// `mirror` is the name of a mirror that the registry processes define.
+pub fn cluster(seed: u64, mirror: Option<&'static str>) -> Cluster {
     roadstead_types::random::seed(seed);
     let directory = tempfile::tempdir().unwrap();
     let mut random = SmallRng::seed_from_u64(seed);
@@ -100,7 +108,6 @@ pub fn run(seed: u64) -> Report {
         .rng_seed(seed)
         .build();
     let store = SimulatedStore::default();
-    let notes: SharedClientLog = Rc::new(RefCell::new(ClientLog::default()));
     let index: Vec<String> = (1..=INDEX_NODE_COUNT).map(|id| format!("index-{id}")).collect();
     let registries: Vec<String> = (1..=REGISTRY_COUNT).map(|number| format!("registry-{number}")).collect();
     // In most runs the clock of one host is a year off. A majority of the clocks must agree to bootstrap a cluster.
@@ -119,9 +126,17 @@ pub fn run(seed: u64) -> Report {
     let addresses: Vec<String> = index.iter().map(|name| address(name)).collect();
     for (number, name) in registries.iter().enumerate() {
         let (nodes, store) = (addresses.clone(), store.clone());
-        sim.host(name.clone(), move || hosts::run_registry_process(number, nodes.clone(), store.clone()));
+        sim.host(name.clone(), move || hosts::run_registry_process(number, nodes.clone(), store.clone(), mirror));
     }
     sim.client("admin", bootstrap(seed, index.clone()));
+    Cluster { sim, store, index, registries, directory }
+}
+
+/// Runs one seed and checks the result.
+pub fn run(seed: u64) -> Report {
+    let began = Instant::now();
+    let Cluster { mut sim, store, index, registries, directory: _directory } = cluster(seed, None);
+    let notes: SharedClientLog = Rc::new(RefCell::new(ClientLog::default()));
     for number in 0..CLIENT_COUNT {
         let client = Client {
             number,

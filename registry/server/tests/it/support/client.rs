@@ -66,6 +66,11 @@ impl RequestBuilder {
         self.try_send().await.unwrap()
     }
 
+    /// Returns the response before its body is read.
+    pub async fn open(self) -> Result<reqwest::Response, reqwest::Error> {
+        self.0.send().await
+    }
+
     pub async fn try_send(self) -> Result<Answer, reqwest::Error> {
         let response = self.0.send().await?;
         let (status, headers) = (response.status(), response.headers().clone());

@@ -12,6 +12,7 @@ pub mod memory;
 pub mod raw;
 pub mod s3;
 pub mod server;
+pub mod upstream;
 pub mod wait;
 
 pub use client::{Answer, Client};
@@ -30,6 +31,7 @@ use roadstead::listener::accept::{self, ListenerService};
 use roadstead::listener::drain::Drain;
 use roadstead::listener::metrics::ServerMetrics;
 use roadstead::login::authenticate::Authenticator;
+use roadstead::mirror::Mirrors;
 use roadstead::reclaim::retention_settings;
 use roadstead_config::Config;
 use roadstead_index::Index;
@@ -97,7 +99,7 @@ impl Registry {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let handler = ApiHandler::default();
-        handler.set_app(app);
+        handler.set_app(Mirrors::open(app, &metrics).await.unwrap());
         let service = ListenerService {
             handler,
             limits: ConnectionLimits::new(&roadstead_config::Server::default()),

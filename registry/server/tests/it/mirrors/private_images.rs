@@ -1,0 +1,102 @@
+//! Images and layers that not everyone may see.
+
+use roadstead_config::AnonymousAccess;
+use serde_json::json;
+
+use super::logins::write_password;
+use super::*;
+use crate::access::Team;
+use crate::support::upstream::{Login, content};
+use crate::support::wait::eventually;
+
+const PRIVATE: &str = "docker.io/corp/app";
+
+/// A registry where everyone may pull, with an account at an upstream whose repository `corp/app` is private.
+async fn with_private_repository() -> (Team, FakeUpstream, tempfile::NamedTempFile) {
+    let (file, upstream) = (tempfile::NamedTempFile::new().unwrap(), FakeUpstream::start().await);
+    let team = Team::with(|config| {
+        allow_loopback(config);
+        config.access.anonymous = Some(AnonymousAccess::Pull);
+        config.mirrors.credentials = vec![file.path().display().to_string()];
+    });
+    let team = team.await;
+    upstream.change(|habits| {
+        (habits.login, habits.password) = (Login::Bearer, "secret".into());
+        habits.private.insert("corp/app".into());
+    });
+    write_password(file.path(), &upstream, "secret");
+    define(&team.registry, "docker.io", &format!("from: {}", upstream.url())).await;
+    (team, upstream, file)
+}
+
+#[tokio::test]
+async fn what_only_the_account_sees_is_not_for_anonymous_callers() {
+    let (team, upstream, _file) = with_private_repository().await;
+    let image = upstream.add_image("corp/app", "v1", small("private"));
+    let paths = [
+        manifest_path(PRIVATE, "v1"),
+        manifest_path(PRIVATE, image.digest),
+        blob_path(PRIVATE, image.layer_digest),
+        format!("/v2/{PRIVATE}/tags/list"),
+    ];
+    for path in &paths {
+        assert!(matches!(team.registry.get(path).await.status.as_u16(), 401 | 404), "{path}");
+    }
+    team.registry.get("/v2/corp/app/manifests/v1?ns=docker.io").await.expect(404);
+    let uses_account = |value: &String| value.starts_with("Basic") || value.contains("account");
+    assert!(!upstream.requests().iter().flat_map(|seen| &seen.authorization).any(uses_account));
+
+    pull(&team.carol, PRIVATE, "v1", &image).await;
+    assert_eq!(team.carol.get(&paths[3]).await.expect(200).json()["tags"], json!(["v1"]));
+    let api = [format!("/api/v1/tags?repository={PRIVATE}"), format!("/v2/{PRIVATE}/_roadstead/tags/history?tag=v1")];
+    for path in paths.iter().chain(&api) {
+        team.registry.get(path).await.expect(401);
+    }
+    for path in ["/v2/_catalog", "/api/v1/repositories", "/api/v1/search?q=corp"] {
+        let shows = async |client: &Client| client.get(path).await.expect(200).json().to_string().contains(PRIVATE);
+        assert!(!shows(&team.registry).await && shows(&team.carol).await, "{path}");
+    }
+    pull(&team.registry, APP, "v1", &upstream.add_image("library/app", "v1", small("public"))).await;
+}
+
+#[tokio::test]
+async fn a_repository_that_has_become_public_opens_for_anonymous_callers() {
+    let (team, upstream, _file) = with_private_repository().await;
+    pull(&team.carol, PRIVATE, "v1", &upstream.add_image("corp/app", "v1", small("private"))).await;
+    upstream.change(|habits| habits.private.clear());
+    eventually("it is open", async || team.registry.get(&manifest_path(PRIVATE, "v1")).await.status == 200).await;
+}
+
+#[tokio::test]
+async fn a_wrong_password_does_not_stop_the_pulls_of_public_images() {
+    let (team, upstream, _file) = with_private_repository().await;
+    upstream.change(|habits| habits.password = "other".into());
+    pull(&team.carol, APP, "v1", &upstream.add_image("library/app", "v1", small("public"))).await;
+    upstream.add_image("corp/app", "v1", small("private"));
+    team.carol.get(&manifest_path(PRIVATE, "v1")).await.expect(503);
+}
+
+#[tokio::test]
+async fn the_digest_of_a_private_layer_in_a_foreign_manifest_gives_nothing() {
+    let (team, upstream, _file) = with_private_repository().await;
+    let other = FakeUpstream::start().await;
+    define(&team.registry, "corp.example", &format!("from: {}", other.url())).await;
+    // A pushed layer, one that only the account sees, and one of another mirror.
+    let pushed = FakeUpstream::start().await.add_image("unused", "", content(1, 100_000));
+    team.root.push_blob("team/secret/app", &pushed.layer).await;
+    let restricted = upstream.add_image("corp/app", "v1", content(2, 100_000));
+    pull(&team.root, PRIVATE, "v1", &restricted).await;
+    let foreign = other.add_image("app", "v1", content(3, 100_000));
+    pull(&team.root, "corp.example/app", "v1", &foreign).await;
+    for image in [pushed, restricted, foreign] {
+        upstream.add_manifest("stranger/app", "", &image.manifest);
+        // Not even a caller that may read the layer elsewhere: others would read it here afterwards.
+        for client in [&team.root, &team.registry] {
+            client.get(&manifest_path("docker.io/stranger/app", image.digest)).await.expect(200);
+            client
+                .get(&blob_path("docker.io/stranger/app", image.layer_digest))
+                .await
+                .expect_error(404, "BLOB_UNKNOWN");
+        }
+    }
+}

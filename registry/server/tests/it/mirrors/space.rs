@@ -1,0 +1,86 @@
+//! The space of a mirror, and what backups pin of it. The rules of eviction are tested in the state machine, which has a clock of its own.
+
+use serde_json::json;
+
+use super::*;
+use crate::access::{Team, api};
+use crate::support::archive::{self, serve, succeed};
+use crate::support::s3::FakeS3;
+use crate::support::server::Server;
+use crate::support::upstream::content;
+use crate::support::wait::eventually;
+
+#[tokio::test]
+async fn a_full_mirror_passes_blobs_through_and_keeps_what_was_pulled_today() {
+    let (registry, upstream) = start("bytes: 3Mi").await;
+    let [first, second] =
+        [1, 2].map(|seed| upstream.add_image("library/app", &format!("v{seed}"), content(seed, 2 * MIB)));
+    for _ in 0..2 {
+        pull(&registry, APP, "v1", &first).await;
+        pull(&registry, APP, "v2", &second).await;
+    }
+    let downloads = [first, second].map(|image| upstream.count("GET", &image.layer_digest.to_string()));
+    assert_eq!((downloads, usage(&registry).await.bytes as usize / MIB), ([1, 2], 2));
+}
+
+#[tokio::test]
+async fn a_quota_limits_what_is_stored_and_never_refuses_a_pull() {
+    for limit in [json!({ "bytes": 1 }), json!({ "bytes": 10_000 }), json!({ "tags": 1 })] {
+        let (team, upstream) = (Team::with(allow_loopback).await, FakeUpstream::start().await);
+        define(&team.registry, "docker.io", &format!("from: {}", upstream.url())).await;
+        let mut quota = limit.clone();
+        quota["repositories"] = json!("docker.io/**");
+        api(&team.root, "PUT", "quotas/hub", &quota).await.expect(200);
+        let count = Command::Expire(roadstead_protocol::command::Expire { limit: 100 });
+        eventually("the quota is in force", async || {
+            team.registry.index.submit(None, count.clone()).await.unwrap();
+            api(&team.root, "GET", "quotas", &json!(null)).await.json()["quotas"][0]["counted"] == true
+        })
+        .await;
+        let image = upstream.add_image("library/app", "v1", content(1, 100_000));
+        upstream.add_manifest("library/app", "v2", &image.manifest);
+        for tag in ["v1", "v2", "v1"] {
+            pull(&team.root, APP, tag, &image).await;
+        }
+        let stored = usage(&team.registry).await.bytes;
+        assert!(limit["bytes"].as_u64().map_or(stored > 100_000, |most| stored <= most), "{limit}: {stored}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_pins_only_what_was_pushed_and_a_restored_index_fetches_the_rest_again() {
+    let (bucket, directory, upstream) =
+        (FakeS3::start().await, tempfile::tempdir().unwrap(), FakeUpstream::start().await);
+    let mut set = [archive::settings(&bucket), settings(directory.path(), &upstream, "")].concat();
+    set.push("reclaim.reader_pause_seconds=0".into());
+    let mut server = Server::with(archive::options(set.clone())).await;
+    let names = ["deleted", "kept", "promoted"];
+    let [deleted, kept, promoted] =
+        names.map(|name| upstream.add_image(&format!("library/{name}"), "v1", content(name.len() as u64, 1000)));
+    for (name, image) in names.into_iter().zip([&deleted, &kept, &promoted]) {
+        pull(server.client(), &format!("docker.io/library/{name}"), "v1", image).await;
+    }
+    let moves = json!({ "moves": [{ "tag": "team/app:v1", "to": "docker.io/library/promoted:v1" }] });
+    api(server.client(), "POST", "moves", &moves).await.expect(200);
+    succeed(&["backup", "now", "--name", "before"], &set, server.data()).await;
+    let objects = || bucket.keys().iter().filter(|key| key.contains("blobs/")).count();
+    assert_eq!(objects(), 4, "three layers, and the config that they share");
+    for repository in ["docker.io/library/promoted", "team/app", "docker.io/library/deleted"] {
+        server.client().delete(&format!("/api/v1/images?repository={repository}&now=true")).await.expect(200);
+    }
+    eventually("the object that only the mirror had is deleted", async || objects() == 3).await;
+    succeed(&["backup", "verify", "before", "--objects"], &set, server.data()).await;
+    server.kill();
+
+    let restored = tempfile::tempdir().unwrap();
+    succeed(&["restore", "--backup", "before", "--take-over"], &set, restored.path()).await;
+    let server = serve(set, restored.path()).await;
+    upstream.forget_requests();
+    pull(server.client(), "team/app", "v1", &promoted).await;
+    pull(server.client(), "docker.io/library/kept", "v1", &kept).await;
+    assert_eq!(upstream.count("GET", "/blobs/"), 0);
+    for _ in 0..2 {
+        pull(server.client(), "docker.io/library/deleted", "v1", &deleted).await;
+    }
+    assert_eq!(upstream.count("GET", "/blobs/"), 1);
+}
