@@ -1146,6 +1146,124 @@ spec:
                 - fieldPath: .replicas
                   message: "an index has 1, 3 or 5 nodes: an even number does not tolerate more failures than one node fewer"
                   rule: self.replicas in [1, 3, 5]
+              mirrors:
+                description: >-
+                  Mirrors of other registries, such as Docker Hub. Their images are downloaded
+                  once and then served from this registry.
+                items:
+                  description: >-
+                    A pull-through cache of another registry. Durations are written as `90s`, `5m`,
+                    `7d` or `forever`.
+                  properties:
+                    aliases:
+                      description: Other names of the upstream in image names, such as `registry.example.com:5000`.
+                      items:
+                        type: string
+                      type: array
+                    bytes:
+                      description: The most bytes to store, such as `500Gi`. Defaults to no limit.
+                      type: string
+                    credentialsSecret:
+                      description: |-
+                        A Secret with the accounts of the upstream in the key `.dockerconfigjson`. If it has the type of a pull secret, it needs the label
+                        `roadstead.dev/upstream-credentials=true`.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    fresh:
+                      description: How long a tag is served without a check at the upstream. Defaults to `5m`.
+                      type: string
+                    from:
+                      description: |-
+                        Addresses of the upstream, in the order in which they are tried. Defaults to the name. With `[]`, the mirror has no upstream, and
+                        clients push its content.
+                      items:
+                        description: An address of an upstream.
+                        properties:
+                          ca:
+                            description: CA certificates to trust, in PEM.
+                            type: string
+                          public:
+                            default: false
+                            description: Allows anonymous clients to pull what only the account sees.
+                            type: boolean
+                          realms:
+                            description: Other hosts whose token service may get the credentials.
+                            items:
+                              type: string
+                            type: array
+                          url:
+                            description: "`https://host`. A path is the prefix of the repositories, unless it contains `/v2`."
+                            type: string
+                        required:
+                        - url
+                        type: object
+                      maxItems: 16
+                      type: array
+                    hosts:
+                      description: >-
+                        Host names of this registry that serve only this mirror. The certificate must
+                        be valid for them.
+                      items:
+                        type: string
+                      type: array
+                    name:
+                      description: "The first part of the names of its repositories: usually the host name of the upstream, such as `docker.io`."
+                      maxLength: 128
+                      minLength: 1
+                      type: string
+                    repositories:
+                      description: >-
+                        Patterns of the repositories that are mirrored, such as `library/*`. Defaults
+                        to all.
+                      items:
+                        type: string
+                      type: array
+                    stale:
+                      description: >-
+                        How long after `fresh` a tag is still served if the upstream fails. Defaults to
+                        `forever`.
+                      type: string
+                    tags:
+                      description: Exceptions from `fresh`. The first match counts.
+                      items:
+                        description: How long some tags are served without a check.
+                        properties:
+                          fresh:
+                            description: How long these tags are served without a check.
+                            type: string
+                          pattern:
+                            description: A tag in which `*` matches any characters.
+                            type: string
+                          repositories:
+                            description: Patterns of repositories. Defaults to all.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - fresh
+                        - pattern
+                        type: object
+                      type: array
+                    unused:
+                      description: How long an image is retained without a pull. Defaults to `30d`.
+                      type: string
+                    vanished:
+                      default: keep
+                      description: "What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it."
+                      enum:
+                      - keep
+                      - follow
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 100
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               networkPolicy:
                 default:
                   enabled: true
@@ -1163,9 +1281,21 @@ spec:
                 properties:
                   certsDirectory:
                     default: /etc/containerd/certs.d
-                    description: The `certs.d` directory of the container runtime on the Kubernetes nodes.
+                    description: >-
+                      The `certs.d` directory of the container runtime on the Kubernetes nodes. For
+                      CRI-O it is `/etc/containers/certs.d`.
                     pattern: ^/[-._/a-zA-Z0-9]*/certs\.d$
                     type: string
+                  mirrors:
+                    description: |-
+                      Registries whose images the Kubernetes nodes pull through this one, such as `docker.io`. Each must be in `spec.mirrors`, and in
+                      `nodes.mirrors` of the chart. If this registry fails, nodes pull from the upstream.
+                    items:
+                      maxLength: 253
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?(:[0-9]+)?$
+                      type: string
+                    maxItems: 100
+                    type: array
                   trust:
                     default: false
                     description: |-
@@ -2327,6 +2457,9 @@ spec:
               rule: "!has(self.storage.claim) || !has(self.autoscaling)"
             - message: "a registry on storage.claim cannot be restored from a backup: use storage.s3"
               rule: "!has(self.bootstrap) || !has(self.storage.claim)"
+            - fieldPath: .nodes.mirrors
+              message: "nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors"
+              rule: "!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust"
             - message: "bootstrap is only read when the Registry is created: it cannot be added later"
               rule: has(oldSelf.bootstrap) || !has(self.bootstrap)
             - fieldPath: .hostname

@@ -72,9 +72,12 @@ nodes:
   # Host names that Registries may configure on the nodes: `registry.example.com`, or `.example.com` for all subdomains. With a prefix, as
   # in `images/registry.example.com`, only Registries in that namespace may use it. Empty allows none.
   hostnames: []
+  # Upstreams for which Registries may answer the nodes (`spec.nodes.mirrors`), such as `images/docker.io` for Registries in the namespace
+  # `images`. Such a Registry decides what every Pod with an image of that upstream runs. Empty allows none.
+  mirrors: []
   # Directories that Registries may configure (`spec.nodes.certsDirectory`). Only the container runtime may read them. The defaults are
-  # those of containerd, k3s and RKE2.
-  certsDirectories: [/etc/containerd/certs.d, /var/lib/rancher/k3s/agent/etc/containerd/certs.d, /var/lib/rancher/rke2/agent/etc/containerd/certs.d]
+  # those of containerd, k3s, RKE2 and CRI-O.
+  certsDirectories: [/etc/containerd/certs.d, /var/lib/rancher/k3s/agent/etc/containerd/certs.d, /var/lib/rancher/rke2/agent/etc/containerd/certs.d, /etc/containers/certs.d]
 
 # Reports which images the workloads of this cluster run or name. A registry asks before it deletes such an image.
 uses:

@@ -42,7 +42,7 @@ monitoring: {enabled: true, labels: {release: prometheus}, rules: {labels: {team
 test: {registry: images, namespace: pictures}`,
 	"everything in two namespaces": `
 watchNamespaces: [a, b]
-nodes: {enabled: true, namespace: the-nodes, hostnames: [registry.example.com, a/.example.com]}
+nodes: {enabled: true, namespace: the-nodes, hostnames: [registry.example.com, a/.example.com], mirrors: [a/docker.io, "registry.example.com:5000"]}
 monitoring: {enabled: true, dashboard: {enabled: true}}
 test: {registry: images}`,
 }

@@ -162,12 +162,13 @@ mod tests {
         let claim = json!({ "storage": { "claim": { "size": "1Gi" } }, "paused": true });
         let paused = json!({ "storage": { "s3": { "bucket": "b" } }, "paused": true });
         let deleted = json!({ "deletionTimestamp": "2026-11-28T12:00:00Z" });
-        for (registry, reason, is_final) in [
+        let cases = vec![
             (None, "RegistryMissing", true),
             (Some(registry(&deleted, &paused)), "RegistryMissing", true),
             (Some(registry(&json!({}), &claim)), "NotSupported", true),
             (Some(registry(&json!({}), &paused)), "Paused", false),
-        ] {
+        ];
+        for (registry, reason, is_final) in cases {
             let unavailable = why_unavailable(registry.as_ref(), "ns", "images").unwrap();
             assert_eq!(!matches!(unavailable, Unavailable::Temporary(_)), is_final, "{unavailable:?}");
             assert_eq!(unavailable.into_error().reason, reason);

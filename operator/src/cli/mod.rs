@@ -84,6 +84,9 @@ struct RunArgs {
     /// prefix `namespace/`, only registries in that namespace may use it.
     #[arg(long, env = "NODES_HOSTNAMES", value_delimiter = ',')]
     nodes_hostnames: Vec<String>,
+    /// Upstreams for which registries may answer Kubernetes nodes, in the format of `--nodes-hostnames`.
+    #[arg(long, env = "NODES_MIRRORS", value_delimiter = ',')]
+    nodes_mirrors: Vec<String>,
     /// Directories on Kubernetes nodes that registries may configure.
     #[arg(long, env = "NODES_CERTS_DIRECTORIES", value_delimiter = ',', default_value = "/etc/containerd/certs.d")]
     nodes_certs_directories: Vec<String>,
@@ -207,6 +210,7 @@ async fn run_operator(args: RunArgs) -> anyhow::Result<()> {
         namespace: args.namespace,
         nodes: nodes.clone(),
         hostnames: args.nodes_hostnames,
+        mirrors: args.nodes_mirrors,
         certs_directories: args.nodes_certs_directories,
         is_ipv6: args.address.contains(':'),
     };

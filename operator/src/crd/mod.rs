@@ -12,6 +12,7 @@ pub mod backup;
 pub mod exposure;
 pub mod identities;
 pub mod index;
+pub mod mirrors;
 pub mod nodes;
 pub mod pods;
 pub mod policy;

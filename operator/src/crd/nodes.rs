@@ -11,7 +11,15 @@ pub struct Nodes {
     /// trust the registry's CA. The chart must be installed with `nodes.enabled`.
     #[serde(default)]
     pub trust: bool,
-    /// The `certs.d` directory of the container runtime on the Kubernetes nodes.
+    /// Registries whose images the Kubernetes nodes pull through this one, such as `docker.io`. Each must be in `spec.mirrors`, and in
+    /// `nodes.mirrors` of the chart. If this registry fails, nodes pull from the upstream.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 100),
+        inner(length(max = 253), regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?(:[0-9]+)?$"))
+    )]
+    pub mirrors: Vec<String>,
+    /// The `certs.d` directory of the container runtime on the Kubernetes nodes. For CRI-O it is `/etc/containers/certs.d`.
     #[serde(default = "certs_d")]
     #[schemars(regex(pattern = r"^/[-._/a-zA-Z0-9]*/certs\.d$"))]
     pub certs_directory: String,

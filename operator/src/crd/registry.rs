@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::exposure::Exposure;
 use super::identities::{Kubernetes, Ldap, SecretKey};
 use super::index::{Index, Volume};
+use super::mirrors::Mirror;
 use super::nodes::Nodes;
 use super::pods::Pods;
 use super::status::RegistryStatus;
@@ -51,6 +52,7 @@ use super::tls::Tls;
     validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use storage.s3").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use storage.s3"),
     validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim)").message("a registry on storage.claim cannot be restored from a backup: use storage.s3"),
+    validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),
     validation = Rule::new("self.hostname == oldSelf.hostname || !has(self.nodes) || !has(oldSelf.nodes) || !self.nodes.trust || !oldSelf.nodes.trust").message("the Kubernetes nodes are configured for this hostname: set nodes.trust to false before changing it").field_path(".hostname"),
     validation = Rule::new("!has(self.nodes) || !has(oldSelf.nodes) || !self.nodes.trust || !oldSelf.nodes.trust || self.nodes.certsDirectory == oldSelf.nodes.certsDirectory").message("the Kubernetes nodes have files in this directory: set nodes.trust to false before changing certsDirectory").field_path(".nodes.certsDirectory")
@@ -93,6 +95,11 @@ pub struct RegistrySpec {
     /// RegistryRobot and RegistryPolicy.
     #[serde(default)]
     pub access: Access,
+    /// Mirrors of other registries, such as Docker Hub. Their images are downloaded once and then served from this registry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 100))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub mirrors: Vec<Mirror>,
     /// Configures the container runtimes of the Kubernetes nodes to pull from this registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,

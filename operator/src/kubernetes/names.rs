@@ -21,6 +21,8 @@ pub const TEMPLATE_ANNOTATION: &str = "roadstead.dev/template";
 pub const KEYS_ANNOTATION: &str = "roadstead.dev/keys";
 /// The label on a pull secret with its RegistryRobot. An annotation identifies the robot exactly.
 pub const ROBOT_LABEL: &str = "roadstead.dev/robot";
+/// The label with which the owner of a pull secret allows Registries to use it for their upstreams.
+pub const UPSTREAM_CREDENTIALS_LABEL: &str = "roadstead.dev/upstream-credentials";
 /// The finalizer on users, robots and policies, which holds them until the registry is updated.
 pub const ACCESS_FINALIZER: &str = "roadstead.dev/access";
 /// The name of the container in each pod.
@@ -121,6 +123,11 @@ impl Names {
     /// The name of the ConfigMap with the CA certificates for clients.
     pub fn ca_config_map(&self) -> String {
         format!("{}-ca", self.name)
+    }
+
+    /// The name of the ConfigMap with the definitions of mirrors.
+    pub fn mirrors_config_map(&self) -> String {
+        format!("{}-mirrors", self.name)
     }
 
     /// The name of the StatefulSet: that of the index, or of the single pod.

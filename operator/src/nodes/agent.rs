@@ -1,4 +1,4 @@
-//! The agent on each Kubernetes node. It maintains the directory of one registry, and reports the state of the node on
+//! The agent on each Kubernetes node. It maintains the files of one registry, and reports the state of the node on
 //! its own pod.
 
 use std::path::PathBuf;
@@ -12,11 +12,11 @@ use kube::{Api, Client};
 use roadstead_types::digest::sha256_hex;
 use serde_json::json;
 
-use super::certs_directory::{CA_FILE, Directory, DirectoryError};
-use super::hosts_toml::HostsToml;
+use super::certs_directory::DirectoryError;
+use super::files::NodeFiles;
 use super::objects::{agent_settings, daemon_set_name};
 use super::runtime::{ReadsCertsDirectory, Runtime, reads_certs_directory};
-use super::{NODE_REPORT_ANNOTATION, NodeReport};
+use super::{NODE_REPORT_ANNOTATION, NodeMirror, NodeReport};
 use crate::kubernetes::names::Names;
 
 /// How often the directory is checked.
@@ -35,6 +35,12 @@ pub struct AgentArgs {
     /// The host name of the registry.
     #[arg(long)]
     host: String,
+    /// An upstream whose images the node pulls through the registry, as `HOST`, or as `HOST=NAME` if its mirror has another name.
+    #[arg(long = "mirror")]
+    mirrors: Vec<NodeMirror>,
+    /// The directory `registries.conf.d` of CRI-O, as mounted into this container; with it, the files are those of CRI-O.
+    #[arg(long)]
+    drop_ins: Option<PathBuf>,
     /// The Service, as `host:port`, whose IP address nodes connect to; by default, they connect to the host name.
     #[arg(long)]
     service: Option<String>,
@@ -65,7 +71,14 @@ pub struct AgentArgs {
 /// Runs until `shutdown` completes.
 pub async fn run(args: AgentArgs, shutdown: impl Future<Output = ()>) -> anyhow::Result<()> {
     let client = Client::try_default().await?;
-    let directory = Directory::new(&args.directory, &args.host, &args.registry);
+    let files = NodeFiles {
+        registry: args.registry.clone(),
+        host: args.host.clone(),
+        mirrors: args.mirrors.clone(),
+        certs_directory: args.certs_directory.clone(),
+        mounted: args.directory.clone(),
+        drop_ins: args.drop_ins.clone(),
+    };
     let pods = Api::<Pod>::namespaced(client.clone(), &args.namespace);
     let mut reported: Option<NodeReport> = None;
     let maintenance = async {
@@ -74,7 +87,7 @@ pub async fn run(args: AgentArgs, shutdown: impl Future<Output = ()>) -> anyhow:
             if runtime.1.is_none_or(|checked| checked.elapsed() >= RUNTIME_CHECK_INTERVAL) {
                 runtime = (runtime_of(&client, args.node.as_deref()).await, Some(Instant::now()));
             }
-            let report = report_node(&client, &args, &directory, runtime.0).await;
+            let report = report_node(&client, &args, &files, runtime.0).await;
             if reported.as_ref() != Some(&report) {
                 tracing::info!(host = args.host, ok = report.ok, message = report.message, "checked the node");
                 let patch =
@@ -92,7 +105,7 @@ pub async fn run(args: AgentArgs, shutdown: impl Future<Output = ()>) -> anyhow:
         () = shutdown => {}
     }
     if is_uninstalled(&client, &args).await {
-        directory.remove()?;
+        files.remove()?;
         tracing::info!(host = args.host, "removed the registry from the node");
     }
     Ok(())
@@ -113,8 +126,8 @@ async fn runtime_of(client: &Client, node: Option<&str>) -> Runtime {
     Runtime::of(info.as_ref().map(|info| info.container_runtime_version.as_str()))
 }
 
-async fn report_node(client: &Client, args: &AgentArgs, directory: &Directory, runtime: Runtime) -> NodeReport {
-    match configure_node(client, args, directory, runtime).await {
+async fn report_node(client: &Client, args: &AgentArgs, files: &NodeFiles, runtime: Runtime) -> NodeReport {
+    match configure_node(client, args, files, runtime).await {
         Ok(report) => report,
         Err(error) => NodeReport { ok: false, message: format!("{error:#}"), trust: String::new() },
     }
@@ -124,15 +137,9 @@ async fn report_node(client: &Client, args: &AgentArgs, directory: &Directory, r
 async fn configure_node(
     client: &Client,
     args: &AgentArgs,
-    directory: &Directory,
+    files: &NodeFiles,
     runtime: Runtime,
 ) -> anyhow::Result<NodeReport> {
-    if let Err(DirectoryError::OtherRegistry { owner, .. }) = directory.check()
-        && is_deleted(client, args, &owner).await
-    {
-        tracing::info!(host = args.host, owner, "taking over the directory of a Registry that no longer exists");
-        directory.take_over()?;
-    }
     let ca =
         match &args.ca {
             Some(path) => Some(std::fs::read_to_string(path).map_err(|error| {
@@ -142,7 +149,7 @@ async fn configure_node(
         };
     // Write the CA certificates first, since a CA rotation waits for them.
     if let Some(ca) = &ca {
-        directory.trust(ca)?;
+        files.trust(ca)?;
     }
     let mut targets = Vec::new();
     if let Some(service) = &args.service {
@@ -155,13 +162,15 @@ async fn configure_node(
         targets.dedup();
         anyhow::ensure!(!targets.is_empty(), "the Service {service} has no IP address");
     }
-    let hosts = HostsToml {
-        registry: args.registry.clone(),
-        host: args.host.clone(),
-        targets: targets.clone(),
-        ca: ca.as_ref().map(|_| format!("{}/{}/{CA_FILE}", args.certs_directory.trim_end_matches('/'), args.host)),
-    };
-    directory.write(&hosts.text(), ca.as_deref()).map_err(anyhow::Error::from)?;
+    for (host, _) in files.wanted(&targets, ca.is_some()) {
+        if let Err(DirectoryError::OtherRegistry { owner, .. }) = files.directory(&host).check()
+            && is_deleted(client, args, &owner, &host).await
+        {
+            tracing::info!(host, owner, "taking over the directory of a Registry that no longer uses it");
+            files.directory(&host).take_over()?;
+        }
+    }
+    files.write(&targets, ca.as_deref())?;
     let trust = ca.as_ref().map(|ca| sha256_hex(ca.as_bytes())).unwrap_or_default();
     let config = std::fs::read_to_string(&args.runtime).ok();
     Ok(match reads_certs_directory(runtime, config.as_deref(), &args.certs_directory) {
@@ -181,22 +190,22 @@ fn bracketed(address: std::net::IpAddr) -> String {
     }
 }
 
-/// Whether the nodes are no longer configured for another Registry, `namespace/name`, under this host and directory.
+/// Whether the nodes are no longer configured for another Registry, `namespace/name`, under a host in this directory.
 /// This node was offline when the others removed it.
-async fn is_deleted(client: &Client, args: &AgentArgs, owner: &str) -> bool {
+async fn is_deleted(client: &Client, args: &AgentArgs, owner: &str, host: &str) -> bool {
     let Some((namespace, name)) = owner.split_once('/') else { return false };
     let names = Names { namespace: namespace.to_owned(), name: name.to_owned() };
     let sets = Api::<DaemonSet>::namespaced(client.clone(), &args.namespace);
     match tokio::time::timeout(SHUTDOWN_CALL_TIMEOUT, sets.get_opt(&daemon_set_name(&names))).await {
-        Ok(Ok(set)) => set.is_none_or(|set| !configures_this_directory(&set, args)),
+        Ok(Ok(set)) => set.is_none_or(|set| !configures(&set, args, host)),
         Ok(Err(_)) | Err(_) => false,
     }
 }
 
-/// Whether a DaemonSet configures this agent's host and directory.
-fn configures_this_directory(set: &DaemonSet, args: &AgentArgs) -> bool {
+/// Whether a DaemonSet configures a host in this agent's directory.
+fn configures(set: &DaemonSet, args: &AgentArgs, host: &str) -> bool {
     let settings = agent_settings(set);
-    settings.host == Some(&args.host) && settings.directory == Some(&args.certs_directory)
+    settings.hosts.contains(&host) && settings.directory == Some(&args.certs_directory)
 }
 
 /// Whether this agent was uninstalled, rather than restarted: nodes continue to pull during a restart. Missing
@@ -207,7 +216,7 @@ async fn is_uninstalled(client: &Client, args: &AgentArgs) -> bool {
         Ok(Ok(None)) => true,
         // A DaemonSet of the same name may now configure another directory. If it configures this one, its agents
         // continue.
-        Ok(Ok(Some(set))) => set.metadata.deletion_timestamp.is_some() || !configures_this_directory(&set, args),
+        Ok(Ok(Some(set))) => set.metadata.deletion_timestamp.is_some() || !configures(&set, args, &args.host),
         Ok(Err(kube::Error::Api(status))) => matches!(status.code, 401 | 403),
         Ok(Err(_)) | Err(_) => false,
     }

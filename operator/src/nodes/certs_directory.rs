@@ -15,7 +15,7 @@ pub const CA_FILE: &str = "ca.crt";
 /// Why the directory could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
-    #[error("{path} exists and was not created by Roadstead: remove it, or set spec.nodes.trust to false")]
+    #[error("{path} exists and was not created by Roadstead: remove it, or remove its host from spec.nodes")]
     NotManaged { path: PathBuf },
     #[error("{path} belongs to the Registry {owner}: two registries cannot share a host name")]
     OtherRegistry { path: PathBuf, owner: String },
@@ -49,7 +49,7 @@ impl Directory {
     }
 
     /// Writes the files if they have changed. Returns whether anything was written.
-    pub fn write(&self, hosts: &str, ca: Option<&str>) -> Result<bool, DirectoryError> {
+    pub fn write(&self, hosts: Option<&str>, ca: Option<&str>) -> Result<bool, DirectoryError> {
         if self.path.is_dir() {
             self.check()?;
         } else {
@@ -61,9 +61,10 @@ impl Directory {
             fs::rename(new, &self.path).map_err(|source| io_error("rename", &self.path, source))?;
         }
         // The CA file must exist before hosts.toml refers to it, and for as long as it does.
+        let put = |name, text| put_file(&self.path, name, text);
         Ok(match ca {
-            Some(ca) => self.write_if_changed(CA_FILE, ca)? | self.write_if_changed(HOSTS_FILE, hosts)?,
-            None => self.write_if_changed(HOSTS_FILE, hosts)? | remove(&self.path.join(CA_FILE))?,
+            Some(_) => put(CA_FILE, ca)? | put(HOSTS_FILE, hosts)?,
+            None => put(HOSTS_FILE, hosts)? | put(CA_FILE, None)?,
         })
     }
 
@@ -73,7 +74,7 @@ impl Directory {
             return Ok(false);
         }
         self.check()?;
-        self.write_if_changed(CA_FILE, ca)
+        put_file(&self.path, CA_FILE, Some(ca))
     }
 
     /// Removes the files of the agent, and the directory if it is empty then.
@@ -127,13 +128,27 @@ impl Directory {
         }
         Ok(true)
     }
+}
 
-    fn write_if_changed(&self, name: &str, text: &str) -> Result<bool, DirectoryError> {
-        if fs::read_to_string(self.path.join(name)).is_ok_and(|current| current == text) {
-            return Ok(false);
-        }
-        write_file(&self.path, name, text)?;
-        Ok(true)
+/// The hosts whose directories belong to a Registry.
+pub fn hosts_of(certs: &Path, owner: &str) -> Result<Vec<String>, DirectoryError> {
+    let failed = |source| io_error("read", certs, source);
+    let mut hosts = Vec::new();
+    for entry in fs::read_dir(certs).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        let is_owned = fs::read_to_string(entry.path().join(OWNER_FILE)).is_ok_and(|text| text.trim() == owner);
+        hosts.extend(entry.file_name().into_string().ok().filter(|name| is_owned && !name.starts_with('.')));
+    }
+    Ok(hosts)
+}
+
+/// Writes a file if it differs, or removes it for `None`. Returns whether anything has changed.
+pub fn put_file(directory: &Path, name: &str, text: Option<&str>) -> Result<bool, DirectoryError> {
+    let path = directory.join(name);
+    match text {
+        None => remove(&path),
+        Some(text) if fs::read_to_string(&path).is_ok_and(|current| current == text) => Ok(false),
+        Some(text) => write_file(directory, name, text).map(|()| true),
     }
 }
 
@@ -180,11 +195,11 @@ mod tests {
         let certs = tempfile::tempdir().unwrap();
         let directory = Directory::new(certs.path(), "r.example.com", "ns/name");
         assert!(!directory.trust("ca").unwrap(), "the directory does not exist yet");
-        assert!(directory.write("hosts", Some("ca")).unwrap());
+        assert!(directory.write(Some("hosts"), Some("ca")).unwrap());
         assert!(!directory.trust("ca").unwrap() && directory.trust("ca 2").unwrap());
-        assert!(directory.write("hosts", Some("ca")).unwrap());
-        assert!(!directory.write("hosts", Some("ca")).unwrap(), "nothing changed");
-        assert!(directory.write("hosts 2", None).unwrap());
+        assert!(directory.write(Some("hosts"), Some("ca")).unwrap());
+        assert!(!directory.write(Some("hosts"), Some("ca")).unwrap(), "nothing changed");
+        assert!(directory.write(Some("hosts 2"), None).unwrap());
         assert!(!certs.path().join("r.example.com/ca.crt").exists());
         directory.remove().unwrap();
         directory.remove().unwrap();
@@ -198,7 +213,7 @@ mod tests {
         fs::create_dir(&other).unwrap();
         fs::write(other.join("hosts.toml"), "theirs").unwrap();
         let directory = Directory::new(certs.path(), "r.example.com", "ns/name");
-        assert!(matches!(directory.write("hosts", None), Err(DirectoryError::NotManaged { .. })));
+        assert!(matches!(directory.write(Some("hosts"), None), Err(DirectoryError::NotManaged { .. })));
         assert!(matches!(directory.remove(), Err(DirectoryError::NotManaged { .. })));
         assert_eq!(fs::read_to_string(other.join("hosts.toml")).unwrap(), "theirs");
     }
@@ -207,11 +222,13 @@ mod tests {
     fn a_host_belongs_to_one_registry_until_another_takes_it_over() {
         let certs = tempfile::tempdir().unwrap();
         let one = Directory::new(certs.path(), "r.example.com", "ns/one");
-        one.write("1", None).unwrap();
+        one.write(Some("1"), None).unwrap();
         let two = Directory::new(certs.path(), "r.example.com", "ns/two");
-        assert!(matches!(two.write("2", None), Err(DirectoryError::OtherRegistry { owner, .. }) if owner == "ns/one"));
+        assert!(
+            matches!(two.write(Some("2"), None), Err(DirectoryError::OtherRegistry { owner, .. }) if owner == "ns/one")
+        );
         two.take_over().unwrap();
-        assert!(two.write("2", None).unwrap());
+        assert!(two.write(Some("2"), None).unwrap());
         assert!(matches!(one.remove(), Err(DirectoryError::OtherRegistry { owner, .. }) if owner == "ns/two"));
     }
 
@@ -221,14 +238,14 @@ mod tests {
         let path = certs.path().join("r.example.com");
         let directory = Directory::new(certs.path(), "r.example.com", "ns/name");
         // The disk was full while a file was written, and then the registry was removed.
-        directory.write("hosts", Some("ca")).unwrap();
+        directory.write(Some("hosts"), Some("ca")).unwrap();
         fs::write(path.join(".ca.crt.part"), "half").unwrap();
         directory.remove().unwrap();
         assert!(!path.exists());
         // A crash between the removal of the marker and of the directory.
         fs::create_dir(&path).unwrap();
         fs::write(path.join(".hosts.toml.part"), "").unwrap();
-        assert!(directory.write("hosts", None).unwrap());
+        assert!(directory.write(Some("hosts"), None).unwrap());
         directory.remove().unwrap();
         assert!(!path.exists());
     }
@@ -250,8 +267,8 @@ mod tests {
         assert!(all.iter().all(|path| path.file_name().unwrap().to_str().unwrap().starts_with('.')));
         // A registry neither uses nor removes the temporary files of another one.
         fs::create_dir(&directories[1].new).unwrap();
-        directories[0].write("hosts", None).unwrap();
-        directories[3].write("hosts", None).unwrap();
+        directories[0].write(Some("hosts"), None).unwrap();
+        directories[3].write(Some("hosts"), None).unwrap();
         assert!(directories[1].new.is_dir());
         directories[1].remove().unwrap();
         assert!(!directories[1].new.exists());
@@ -261,7 +278,7 @@ mod tests {
     fn files_of_others_are_not_removed() {
         let certs = tempfile::tempdir().unwrap();
         let directory = Directory::new(certs.path(), "r.example.com", "ns/name");
-        directory.write("hosts", Some("ca")).unwrap();
+        directory.write(Some("hosts"), Some("ca")).unwrap();
         fs::write(certs.path().join("r.example.com/notes"), "theirs").unwrap();
         directory.remove().unwrap();
         assert_eq!(fs::read_dir(certs.path().join("r.example.com")).unwrap().count(), 1);

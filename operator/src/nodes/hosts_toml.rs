@@ -2,6 +2,10 @@
 
 use std::fmt::Write;
 
+use roadstead_protocol::mirror::{DOCKER_HUB, DOCKER_HUB_ALIASES};
+
+use super::NodeMirror;
+
 /// The time limit for connecting to the IP address of the Service.
 const SERVICE_DIAL_TIMEOUT: &str = "3s";
 
@@ -31,15 +35,37 @@ impl HostsToml {
         if let Some(ca) = &self.ca {
             let _ = writeln!(text, "ca = {ca:?}");
         }
-        let direct = self.targets.iter().chain(self.targets.is_empty().then_some(&server));
-        for target in direct {
+        text + &self.host_sections("")
+    }
+
+    /// The file in the directory of an upstream. The path has the name of the mirror, so that a registry without this mirror answers 404,
+    /// and never with a repository of its own.
+    pub fn mirror_text(&self, mirror: &NodeMirror) -> String {
+        let host = if mirror.upstream == DOCKER_HUB { DOCKER_HUB_ALIASES[0] } else { &mirror.upstream };
+        format!(
+            "# Written by Roadstead for the Registry {}, which overwrites changes.\n\
+             # The runtime tries `server` last.\n\
+             server = \"https://{host}\"\n{}",
+            self.registry,
+            self.host_sections(&format!("/{}", mirror.name))
+        )
+    }
+
+    /// The URLs that the runtime connects to.
+    pub fn urls(&self) -> Vec<String> {
+        if self.targets.is_empty() { vec![format!("https://{}", self.host)] } else { self.targets.clone() }
+    }
+
+    fn host_sections(&self, path: &str) -> String {
+        let mut text = String::new();
+        for target in self.urls().into_iter().map(|url| url + path) {
             let _ = write!(text, "\n[host.{target:?}]\n  capabilities = [\"pull\", \"resolve\"]\n");
             if let Some(ca) = &self.ca {
                 let _ = writeln!(text, "  ca = {ca:?}");
             }
-            // A connection to a Service without ready pods hangs. With this time limit, containerd soon tries the host name instead.
+            // A connection to a Service without ready pods hangs. With this time limit, containerd soon tries the next host.
             // Versions that do not know it ignore this setting: 1.6, 1.7 and 2 all read the file leniently.
-            if !self.targets.is_empty() {
+            if !self.targets.is_empty() || !path.is_empty() {
                 let _ = writeln!(text, "  dial_timeout = {SERVICE_DIAL_TIMEOUT:?}");
             }
         }

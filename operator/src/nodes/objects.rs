@@ -11,7 +11,7 @@ use kube::{Api, Client, ResourceExt};
 use roadstead_types::digest::sha256_hex;
 use serde_json::json;
 
-use super::{NODE_REPORT_ANNOTATION, NodeReport};
+use super::{NODE_REPORT_ANNOTATION, NodeMirror, NodeReport, registries_conf};
 use crate::crd::Registry;
 use crate::crd::status::{NodeStatus, NodesStatus};
 use crate::kubernetes::apply::{Applier, ApplyError, Change};
@@ -39,7 +39,13 @@ fn selector(names: &Names) -> String {
 }
 
 /// The DaemonSet and the ConfigMap of a registry.
-pub fn build(registry: &Registry, namespace: &str, image: &str, trust: Option<&str>) -> Vec<Object> {
+pub fn build(
+    registry: &Registry,
+    namespace: &str,
+    image: &str,
+    trust: Option<&str>,
+    mirrors: &[NodeMirror],
+) -> Vec<Object> {
     let names = Names::of(registry);
     let nodes = registry.spec.nodes.clone().unwrap_or_default();
     let certs = nodes.certs_directory.trim_end_matches('/').to_owned();
@@ -71,6 +77,13 @@ pub fn build(registry: &Registry, namespace: &str, image: &str, trust: Option<&s
         json!({ "name": "certs", "hostPath": { "path": certs, "type": "DirectoryOrCreate" } }),
         json!({ "name": "runtime", "hostPath": { "path": runtime, "type": "DirectoryOrCreate" } }),
     ];
+    args.extend(mirrors.iter().map(|mirror| format!("--mirror={mirror}")));
+    if certs == registries_conf::CERTS_DIRECTORY {
+        args.push("--drop-ins=/host/registries.conf.d".into());
+        mounts.push(json!({ "name": "drop-ins", "mountPath": "/host/registries.conf.d" }));
+        let path = json!({ "path": registries_conf::DROP_IN_DIRECTORY, "type": "DirectoryOrCreate" });
+        volumes.push(json!({ "name": "drop-ins", "hostPath": path }));
+    }
     let mut objects = Vec::new();
     if let Some(trust) = trust {
         args.push(format!("--ca=/trust/{CA_FILE}"));
@@ -130,32 +143,26 @@ pub fn build(registry: &Registry, namespace: &str, image: &str, trust: Option<&s
 }
 
 /// The arguments that a DaemonSet passes to its agents.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AgentSettings<'a> {
-    pub host: Option<&'a str>,
+    /// The host name of the registry, and the upstreams of its mirrors.
+    pub hosts: Vec<&'a str>,
     pub directory: Option<&'a str>,
 }
 
 pub fn agent_settings(set: &DaemonSet) -> AgentSettings<'_> {
     let containers = set.spec.iter().flat_map(|spec| spec.template.spec.iter().flat_map(|pod| &pod.containers));
     let args: Vec<&String> = containers.flat_map(|container| container.args.iter().flatten()).collect();
-    let value = |flag: &str| args.iter().find_map(|arg| arg.strip_prefix(flag));
-    AgentSettings { host: value("--host="), directory: value("--certs-directory=") }
-}
-
-/// Finds another Registry that the nodes are configured for under a host name. The first Registry keeps the name until
-/// it gives it up, so that no Registry can take over the images of another.
-pub async fn other_registry_with_host(
-    client: &Client,
-    namespace: &str,
-    names: &Names,
-    host: &str,
-) -> kube::Result<Option<String>> {
-    Ok(first_other(&daemon_sets(client, namespace).await?, names, host))
+    let values = |flag: &'static str| args.iter().filter_map(move |arg| arg.strip_prefix(flag));
+    let upstreams = values("--mirror=").filter_map(|mirror| mirror.split('=').next());
+    AgentSettings {
+        hosts: values("--host=").chain(upstreams).collect(),
+        directory: values("--certs-directory=").next(),
+    }
 }
 
 /// The DaemonSets of all Registries.
-async fn daemon_sets(client: &Client, namespace: &str) -> kube::Result<Vec<DaemonSet>> {
+pub async fn daemon_sets(client: &Client, namespace: &str) -> kube::Result<Vec<DaemonSet>> {
     let sets = Api::<DaemonSet>::namespaced(client.clone(), namespace);
     let labeled = ListParams::default().labels(&format!("app.kubernetes.io/component=node-trust,{REGISTRY_LABEL}"));
     Ok(sets.list(&labeled).await?.items)
@@ -167,8 +174,16 @@ fn registry_of(set: &DaemonSet) -> Names {
     Names { name: label(REGISTRY_LABEL), namespace: label(REGISTRY_NAMESPACE_LABEL) }
 }
 
-fn first_other(sets: &[DaemonSet], names: &Names, host: &str) -> Option<String> {
-    let first = sets.iter().filter(|set| agent_settings(set).host == Some(host)).min_by_key(|set| {
+/// The upstreams whose images nodes pull through a Registry.
+pub fn upstreams_of<'s>(sets: &'s [DaemonSet], names: &Names) -> Vec<&'s str> {
+    let own = sets.iter().filter(|set| set.name_any() == daemon_set_name(names));
+    own.flat_map(|set| agent_settings(set).hosts.into_iter().skip(1)).collect()
+}
+
+/// Finds another Registry that the nodes are configured for under a host name. The first Registry keeps the name until
+/// it gives it up, so that no Registry can take over the images of another.
+pub fn other_registry_with_host(sets: &[DaemonSet], names: &Names, host: &str) -> Option<String> {
+    let first = sets.iter().filter(|set| agent_settings(set).hosts.contains(&host)).min_by_key(|set| {
         // If two were created at the same time, both controllers see both and choose the same one.
         (set.metadata.creation_timestamp.clone(), set.metadata.uid.clone())
     })?;
@@ -283,8 +298,7 @@ mod tests {
     fn daemon_set(registry: &str, host: &str, created: &str, uid: &str) -> DaemonSet {
         let labels = json!({ REGISTRY_LABEL: registry, REGISTRY_NAMESPACE_LABEL: "ns" });
         let metadata = json!({ "name": registry, "labels": labels, "uid": uid, "creationTimestamp": created });
-        let container =
-            json!({ "name": "a", "args": ["node-trust", format!("--host={host}"), "--certs-directory=/c"] });
+        let container = json!({ "name": "a", "args": ["node-trust", format!("--host={host}"), "--mirror=quay.io=quay", "--certs-directory=/c"] });
         let template = json!({ "metadata": {}, "spec": { "containers": [container] } });
         let spec = json!({ "selector": {}, "template": template });
         serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap()
@@ -317,19 +331,23 @@ mod tests {
         let first = daemon_set("one", "r.example.com", "2026-01-01T00:00:00Z", "b");
         let second = daemon_set("two", "r.example.com", "2026-01-02T00:00:00Z", "a");
         let other = daemon_set("three", "s.example.com", "2025-01-01T00:00:00Z", "c");
-        assert_eq!(agent_settings(&first), AgentSettings { host: Some("r.example.com"), directory: Some("/c") });
-        let sets = [second.clone(), other, first];
-        assert_eq!(first_other(&sets, &names("two"), "r.example.com").as_deref(), Some("ns/one"));
-        assert_eq!(first_other(&sets, &names("new"), "r.example.com").as_deref(), Some("ns/one"));
-        assert_eq!(first_other(&sets, &names("one"), "r.example.com"), None);
         assert_eq!(
-            first_other(std::slice::from_ref(&second), &names("two"), "r.example.com"),
+            agent_settings(&first),
+            AgentSettings { hosts: vec!["r.example.com", "quay.io"], directory: Some("/c") }
+        );
+        let sets = [second.clone(), other, first];
+        assert_eq!(other_registry_with_host(&sets, &names("two"), "r.example.com").as_deref(), Some("ns/one"));
+        assert_eq!(other_registry_with_host(&sets, &names("new"), "r.example.com").as_deref(), Some("ns/one"));
+        assert_eq!(other_registry_with_host(&sets, &names("one"), "quay.io").as_deref(), Some("ns/three"));
+        assert_eq!(other_registry_with_host(&sets, &names("one"), "r.example.com"), None);
+        assert_eq!(
+            other_registry_with_host(std::slice::from_ref(&second), &names("two"), "r.example.com"),
             None,
             "the first one was deleted"
         );
         // If two were created in the same second, the UID decides.
         let simultaneous = [second, daemon_set("four", "r.example.com", "2026-01-02T00:00:00Z", "0")];
-        assert_eq!(first_other(&simultaneous, &names("two"), "r.example.com").as_deref(), Some("ns/four"));
-        assert_eq!(first_other(&simultaneous, &names("four"), "r.example.com"), None);
+        assert_eq!(other_registry_with_host(&simultaneous, &names("two"), "r.example.com").as_deref(), Some("ns/four"));
+        assert_eq!(other_registry_with_host(&simultaneous, &names("four"), "r.example.com"), None);
     }
 }

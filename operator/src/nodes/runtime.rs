@@ -45,10 +45,15 @@ const FIRST_WITH_DEFAULT_PATH: (u32, u32) = (2, 2);
 /// Checks a runtime and the content of containerd's `config.toml`. `None` means that the file does not exist.
 pub fn reads_certs_directory(runtime: Runtime, config: Option<&str>, certs_directory: &str) -> ReadsCertsDirectory {
     let version = match runtime {
+        Runtime::CriO | Runtime::Containerd(None) if certs_directory == super::registries_conf::CERTS_DIRECTORY => {
+            return ReadsCertsDirectory::Unknown(
+                "the files of CRI-O are written: it reads changed mirrors after a reload, or with auto_reload_registries".into(),
+            );
+        }
         Runtime::Containerd(version) => version,
         Runtime::CriO => {
             return ReadsCertsDirectory::No(
-                "this node runs CRI-O, which does not read hosts.toml: run `roadstead-operator snippet --for crio` for its configuration"
+                "this node runs CRI-O, which does not read hosts.toml: set spec.nodes.certsDirectory to /etc/containers/certs.d"
                     .into(),
             );
         }
@@ -202,7 +207,9 @@ mod tests {
     }
 
     #[test]
-    fn cri_o_never_counts_as_configured() {
+    fn cri_o_only_counts_as_configured_with_its_own_directory() {
+        let own = reads_certs_directory(Runtime::CriO, None, "/etc/containers/certs.d");
+        assert!(matches!(own, ReadsCertsDirectory::Unknown(why) if why.contains("reload")));
         assert!(matches!(
             reads_certs_directory(Runtime::of(Some("cri-o://1.35.0")), None, CERTS),
             ReadsCertsDirectory::No(_)

@@ -3,6 +3,9 @@
 
 use clap::{Args, ValueEnum};
 
+use super::hosts_toml::HostsToml;
+use super::{NodeMirror, registries_conf};
+
 /// The supported systems.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum System {
@@ -30,6 +33,9 @@ pub struct SnippetArgs {
     /// needed if the certificate is publicly trusted.
     #[arg(long)]
     ca: Option<std::path::PathBuf>,
+    /// An upstream to pull through the registry, such as docker.io, or `HOST=NAME` if its mirror has another name; for containerd and crio.
+    #[arg(long = "mirror")]
+    mirrors: Vec<NodeMirror>,
 }
 
 /// The configuration, with comments that say how to apply it.
@@ -38,7 +44,32 @@ pub fn text(args: &SnippetArgs) -> anyhow::Result<String> {
         Some(path) => Some(std::fs::read_to_string(path)?.trim_end().to_owned()),
         None => None,
     };
-    Ok(write(args.system, &args.host, ca.as_deref()))
+    Ok(write(args.system, &args.host, ca.as_deref()) + &mirrors(args)?)
+}
+
+fn mirrors(args: &SnippetArgs) -> anyhow::Result<String> {
+    let ca = args.ca.as_ref().map(|_| format!("/etc/containerd/certs.d/{}/ca.crt", args.host));
+    let hosts = HostsToml { registry: "of this cluster".into(), host: args.host.clone(), targets: Vec::new(), ca };
+    let file = |mirror: &NodeMirror| {
+        format!(
+            "\n# /etc/containerd/certs.d/{}/hosts.toml on each node:\n{}",
+            mirror.upstream,
+            hosts.mirror_text(mirror)
+        )
+    };
+    Ok(match args.system {
+        _ if args.mirrors.is_empty() => String::new(),
+        System::Containerd => args.mirrors.iter().map(file).collect(),
+        System::Crio => format!(
+            "\n# {}/50-roadstead.conf on each node; then reload CRI-O.\n{}",
+            registries_conf::DROP_IN_DIRECTORY,
+            registries_conf::text(&hosts, &args.mirrors)
+        ),
+        System::K3s | System::Talos | System::Gke | System::Bottlerocket | System::Openshift => anyhow::bail!(
+            "--mirror only works for containerd and crio; on other systems, add https://{} as a mirror of the upstream",
+            args.host
+        ),
+    })
 }
 
 fn write(system: System, host: &str, ca: Option<&str>) -> String {
@@ -124,7 +155,7 @@ fn write(system: System, host: &str, ca: Option<&str>) -> String {
         }
         System::Containerd => {
             let path = format!("/etc/containerd/certs.d/{host}");
-            let hosts = super::hosts_toml::HostsToml {
+            let hosts = HostsToml {
                 registry: "of this cluster".into(),
                 host: host.to_owned(),
                 targets: Vec::new(),

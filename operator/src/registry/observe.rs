@@ -53,6 +53,8 @@ pub struct Observed {
     pub classes: BTreeMap<String, Class>,
     /// The state of the object storage as each pod reports it: `ok`, or the problem.
     pub stores: BTreeMap<String, String>,
+    /// Why the mirrors of the spec are not in force, by pod.
+    pub mirror_problems: BTreeMap<String, String>,
     /// The reports of the agents, by Kubernetes node.
     pub reports: Vec<(String, ReportResult)>,
     /// When the objects were read.
@@ -99,7 +101,7 @@ impl Observed {
         self.pods.iter().filter(move |pod| selector.iter().all(|(name, value)| pod.labels().get(name) == Some(value)))
     }
 
-    /// Adds the reports of the pods: the certificates that they have loaded, and the state of the object storage.
+    /// Adds the reports of the pods: the certificates that they have loaded, the state of the object storage, and refused mirrors.
     pub async fn with_pod_reports(self) -> Self {
         let requests = self.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).filter_map(|pod| {
             let address: IpAddr = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
@@ -108,18 +110,22 @@ impl Observed {
                 let get = |path| pod_metrics::get(SocketAddr::new(address, ADMIN_PORT), path, POD_TIMEOUT);
                 let (metrics, ready) = tokio::join!(get("/metrics"), get("/readyz"));
                 let (metrics, ready) = (metrics.unwrap_or_default(), ready.unwrap_or_default());
-                (name, pod_metrics::loaded_certificates(&metrics), pod_metrics::storage_state(&ready, &metrics))
+                let store = pod_metrics::storage_state(&ready, &metrics);
+                (name, pod_metrics::loaded_certificates(&metrics), store, pod_metrics::mirrors_problem(&ready))
             })
         });
         let mut responses = futures::stream::iter(requests.collect::<Vec<_>>()).buffer_unordered(MAX_CONCURRENT_PODS);
         let deadline = tokio::time::Instant::now() + ALL_PODS_TIMEOUT;
-        let (mut loaded, mut stores) = (BTreeMap::new(), BTreeMap::new());
-        while let Ok(Some((name, certificates, store))) = tokio::time::timeout_at(deadline, responses.next()).await {
+        let (mut loaded, mut stores, mut mirror_problems) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        while let Ok(Some((name, certificates, store, mirrors))) =
+            tokio::time::timeout_at(deadline, responses.next()).await
+        {
             stores.extend(store.map(|store| (name.clone(), store)));
+            mirror_problems.extend(mirrors.map(|why| (name.clone(), why)));
             loaded.insert(name, certificates);
         }
         drop(responses);
-        Self { loaded, stores, ..self }
+        Self { loaded, stores, mirror_problems, ..self }
     }
 }
 

@@ -84,7 +84,7 @@ pub fn fingerprint(observed: &Observed, secrets: &[String]) -> String {
         let version = observed.secrets.get(name).and_then(ResourceExt::resource_version);
         format!("{name} {version:?}")
     });
-    let stores = observed.stores.iter().map(|(pod, store)| format!("{pod} {store}"));
+    let stores = observed.stores.iter().chain(&observed.mirror_problems).map(|(pod, store)| format!("{pod} {store}"));
     pods.chain(secrets).chain(stores).collect::<Vec<_>>().join("\n")
 }
 

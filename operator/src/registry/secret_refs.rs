@@ -9,6 +9,9 @@ use roadstead_types::digest::sha256_hex;
 use super::build::CredentialChecksums;
 use crate::crd::{Registry, RegistrySpec};
 
+/// The key of a pull secret with the accounts, in the format of Docker's `config.json`.
+pub const DOCKER_CONFIG_KEY: &str = ".dockerconfigjson";
+
 /// The purpose of a Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
@@ -26,6 +29,8 @@ pub enum Purpose {
     ClientCertificate,
     /// The same. Which keys it has depends on the issuers.
     LoginClients,
+    /// The same.
+    UpstreamCredentials,
 }
 
 /// A field that refers to a Secret.
@@ -64,6 +69,9 @@ pub fn references(spec: &RegistrySpec) -> Vec<SecretRef<'_>> {
     }
     if let Some(name) = &spec.access.login_clients_secret_name {
         add(Purpose::LoginClients, "spec.access.loginClientsSecretName", name, Vec::new());
+    }
+    for name in spec.mirrors.iter().filter_map(|mirror| mirror.credentials_secret.as_ref()) {
+        add(Purpose::UpstreamCredentials, "spec.mirrors.credentialsSecret", name, vec![DOCKER_CONFIG_KEY]);
     }
     if let Some(name) = &spec.tls.secret_name {
         add(Purpose::ClientCertificate, "spec.tls.secretName", name, vec!["tls.crt", "tls.key"]);

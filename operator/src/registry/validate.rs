@@ -2,6 +2,7 @@
 //! its author may have. An invalid spec does not affect running pods. Pure.
 
 mod external_systems;
+mod mirrors;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -13,7 +14,7 @@ use roadstead_config::load;
 
 use crate::crd::Registry;
 use crate::crd::pods::Pods;
-use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL};
+use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL, UPSTREAM_CREDENTIALS_LABEL};
 use crate::registry::build::{is_managed_key, ldap_keys};
 use crate::registry::secret_refs::{self, Purpose, SecretRef};
 
@@ -42,10 +43,11 @@ pub(crate) const FORBIDDEN_SECRET_TYPES: [&str; 6] = [
     "kubernetes.io/service-account-token",
     "bootstrap.kubernetes.io/token",
     "helm.sh/release.v1",
-    "kubernetes.io/dockerconfigjson",
+    PULL_SECRET_TYPE,
     "kubernetes.io/dockercfg",
     "kubernetes.io/ssh-auth",
 ];
+const PULL_SECRET_TYPE: &str = "kubernetes.io/dockerconfigjson";
 pub(crate) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
 
 /// A problem in the spec of a Registry.
@@ -64,6 +66,7 @@ pub fn validate(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Vec<
     ldap_server(registry, &mut problems);
     references(registry, secrets, &mut problems);
     external_systems::validate_external_systems(registry, secrets, &mut problems);
+    mirrors::validate_mirrors(registry, &mut problems);
     pods("spec.pods", &registry.spec.pods, &mut problems);
     pods("spec.index.pods", &registry.spec.index.pods, &mut problems);
     problems
@@ -207,7 +210,18 @@ fn references(registry: &Registry, secrets: &BTreeMap<String, Secret>, problems:
         // Access keys are sent to the endpoint and passwords to the LDAP server, so neither may come from a Secret with
         // a certificate. The operator or cert-manager writes the certificate of clients into the Secret `tls()`.
         let is_written = *name == names.tls() && spec.tls.secret_name.as_ref() != Some(name);
-        let is_foreign = FORBIDDEN_SECRET_TYPES.contains(&kind)
+        // Those who may write a Registry cannot always read the pull secrets of its namespace.
+        let is_for_upstream = purpose == Purpose::UpstreamCredentials && kind == PULL_SECRET_TYPE;
+        if is_for_upstream && secret.labels().get(UPSTREAM_CREDENTIALS_LABEL).is_none_or(|value| value != "true") {
+            let message = format!(
+                "{field}: the Secret {name} is a pull secret: to allow its use, run `kubectl --namespace {} label secret {name} \
+                 {UPSTREAM_CREDENTIALS_LABEL}=true`",
+                names.namespace
+            );
+            problems.push(ValidationError { reason: "ForeignSecret", message });
+            continue;
+        }
+        let is_foreign = (FORBIDDEN_SECRET_TYPES.contains(&kind) && !is_for_upstream)
             || (kind == TLS_SECRET_TYPE
                 && !matches!(purpose, Purpose::ClientCertificate | Purpose::LdapCa | Purpose::S3Ca));
         if is_foreign || is_written || own_secrets.contains(name) || secret.labels().contains_key(REGISTRY_LABEL) {

@@ -107,6 +107,7 @@ impl Cluster {
             namespace: "system".into(),
             nodes: None,
             hostnames: Vec::new(),
+            mirrors: Vec::new(),
             certs_directories: Vec::new(),
             is_ipv6: false,
         };

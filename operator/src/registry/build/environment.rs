@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::revision::Revision;
-use super::{BuildContext, variable};
+use super::{BuildContext, mirrors, variable};
 use crate::crd::identities::Ldap;
 use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT};
 
@@ -27,6 +27,10 @@ pub fn is_managed_key(key: &str) -> bool {
                 | "server.peer_listen"
                 | "server.data"
                 | "server.public_url"
+                | "mirrors.public"
+                | "mirrors.file"
+                | "mirrors.credentials"
+                | "mirrors.listen"
         );
     // Users may set these: the operator does not.
     let is_allowed = matches!(key, "cluster.election_milliseconds" | "cluster.snapshot_entries" | "log.filter")
@@ -63,6 +67,9 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
         set("access.anonymous", spec.access.anonymous.config_value());
         for (key, value) in spec.access.ldap.iter().flat_map(|ldap| ldap_keys(ldap)) {
             set(key, &escape_dollars(&value));
+        }
+        for (key, value) in mirrors::keys(context) {
+            set(key, &value);
         }
         if spec.access.login_clients_secret_name.is_some() {
             set("access.login_clients", LOGIN_CLIENTS_DIR);

@@ -9,6 +9,7 @@ mod environment;
 mod exposure;
 mod index;
 mod ingress;
+mod mirrors;
 mod monitoring;
 mod network_policy;
 mod observed_state;
@@ -46,6 +47,8 @@ pub struct OperatorConfig {
     /// Host names that Registries may configure on Kubernetes nodes. `.example.com` allows all subdomains; with a
     /// prefix `namespace/`, only Registries in that namespace may use it.
     pub hostnames: Vec<String>,
+    /// Upstreams for which Registries may answer Kubernetes nodes, in the format of `hostnames`.
+    pub mirrors: Vec<String>,
     /// Directories on Kubernetes nodes that Registries may configure.
     pub certs_directories: Vec<String>,
     /// Whether the cluster uses IPv6.
@@ -72,14 +75,7 @@ impl OperatorConfig {
             ));
         }
         let host = registry.spec.hostname.as_str();
-        let registry_namespace = registry.metadata.namespace.as_deref();
-        let fits = |allowed: &String| {
-            let (only, allowed) =
-                allowed.split_once('/').map_or((None, allowed.as_str()), |(only, host)| (Some(only), host));
-            (only.is_none() || only == registry_namespace)
-                && (host == allowed || (allowed.starts_with('.') && host.ends_with(allowed)))
-        };
-        if self.hostnames.iter().any(fits) {
+        if is_allowed(&self.hostnames, registry, host) {
             return Ok(namespace);
         }
         Err(format!(
@@ -87,6 +83,26 @@ impl OperatorConfig {
              of the chart"
         ))
     }
+
+    /// Checks whether a Registry may answer the Kubernetes nodes for an upstream. It then decides what all Pods with such images run.
+    pub fn check_node_mirror(&self, registry: &Registry, upstream: &str) -> Result<(), String> {
+        if is_allowed(&self.mirrors, registry, upstream) {
+            return Ok(());
+        }
+        let namespace = registry.metadata.namespace.as_deref().unwrap_or_default();
+        Err(format!(
+            "spec.nodes.mirrors: {upstream} is not allowed for Registries of this namespace: add {namespace}/{upstream} to \
+             nodes.mirrors of the chart"
+        ))
+    }
+}
+
+fn is_allowed(entries: &[String], registry: &Registry, host: &str) -> bool {
+    entries.iter().any(|entry| {
+        let (only, allowed) = entry.split_once('/').map_or((None, entry.as_str()), |(only, host)| (Some(only), host));
+        (only.is_none() || only == registry.metadata.namespace.as_deref())
+            && (host == allowed || (allowed.starts_with('.') && host.ends_with(allowed)))
+    })
 }
 
 /// The decisions of the plan that affect the objects.
@@ -132,6 +148,7 @@ pub fn build(registry: &Registry, config: &OperatorConfig, decisions: &PlanDecis
     values.extend(network_policy::build(&context));
     values.extend(services::build(&context));
     values.extend(disruption::build(&context));
+    values.extend(mirrors::config_map(&context));
     if context.is_single() {
         values.push(single::build(&context, decisions));
     } else {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::environment::{self, DATA_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_DIR, STORAGE_CA_DIR, TLS_DIR};
 use super::revision::Revision;
-use super::{BuildContext, placement};
+use super::{BuildContext, mirrors, placement};
 use crate::crd::pods::Pods;
 use crate::kubernetes::names::{
     ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, TEMPLATE_ANNOTATION,
@@ -104,6 +104,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         if context.registry.spec.access.login_clients_secret_name.is_some() {
             mounts.push(json!({ "name": "login-clients", "mountPath": LOGIN_CLIENTS_DIR, "readOnly": true }));
         }
+        mounts.extend(mirrors::mount(context));
     }
     if context.store_ca().is_some() {
         mounts.push(json!({ "name": "store", "mountPath": STORAGE_CA_DIR, "readOnly": true }));
@@ -163,6 +164,7 @@ fn volumes(context: &BuildContext<'_>, component: Component) -> Vec<Value> {
         if let Some(name) = &context.registry.spec.access.login_clients_secret_name {
             volumes.push(secret("login-clients", name.clone()));
         }
+        volumes.extend(mirrors::volume(context));
     }
     if let Some((name, key)) = context.store_ca() {
         let mut volume = secret("store", name.clone());

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod exposure;
+mod mirrors;
 mod placement;
 mod restricted;
 
@@ -105,6 +106,7 @@ fn everything() -> Registry {
 fn operator_config() -> OperatorConfig {
     OperatorConfig {
         hostnames: vec![".example.com".into()],
+        mirrors: vec!["ns/docker.io".into(), "other/quay.io".into(), ".k8s.io".into()],
         certs_directories: vec!["/etc/containerd/certs.d".into()],
         image: "ghcr.io/roadstead-registry/roadstead:1".into(),
         namespace: "roadstead-system".into(),

@@ -55,7 +55,8 @@ impl Reconciler {
     pub(super) async fn apply(&self, registry: &Registry, desired: Desired) -> Applied {
         let mut outcome = Outcome::default();
         // Withdrawn permissions also apply to paused and invalid Registries.
-        if registry.spec.configures_nodes() && desired.constraints.may_configure_nodes.is_err() {
+        let is_withdrawn = desired.constraints.nodes.as_ref().map_or(true, |allowed| allowed.is_withdrawn);
+        if registry.spec.configures_nodes() && is_withdrawn {
             outcome.add(self.apply_node_trust(registry, &desired).await);
         }
         if registry.spec.paused {
@@ -108,7 +109,7 @@ impl Reconciler {
         let failed = |error: &(dyn std::error::Error + 'static)| {
             format!("could not apply the objects that make nodes trust the registry: {}", error_text(error))
         };
-        if !registry.spec.configures_nodes() || desired.constraints.may_configure_nodes.is_err() {
+        let (true, Ok(allowed)) = (registry.spec.configures_nodes(), &desired.constraints.nodes) else {
             let removed = objects::remove(&self.operator.client, namespace, &Names::of(registry)).await;
             let is_removed = removed.map_err(|error| failed(&error))?;
             if is_removed {
@@ -116,9 +117,9 @@ impl Reconciler {
                 self.operator.publish_event(registry, EVENT_ACTION, EventType::Normal, "Deleted", note).await;
             }
             return Ok(is_removed);
-        }
+        };
         let trust = desired.validated.certificates.clients_trust.as_deref();
-        let wanted = objects::build(registry, namespace, &self.settings.image, trust);
+        let wanted = objects::build(registry, namespace, &self.settings.image, trust, &allowed.mirrors);
         let changes = objects::apply(&self.operator.applier, namespace, &wanted).await;
         let changes = changes.map_err(|error| failed(&error))?;
         self.report_changes(registry, &changes).await;

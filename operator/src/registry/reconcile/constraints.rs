@@ -7,7 +7,7 @@ use super::validated::Validated;
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
 use crate::kubernetes::pod_state::is_ready;
-use crate::nodes::objects;
+use crate::nodes::{NodeMirror, objects};
 use crate::registry::build::OperatorConfig;
 use crate::registry::controller::{Reconciler, Watched};
 use crate::registry::observe::Observed;
@@ -21,12 +21,29 @@ pub(super) struct Constraints {
     pub settings: OperatorConfig,
     /// Why this is not the image of the current release yet.
     pub waits_for_turn: Option<String>,
-    /// Whether the operator may configure the Kubernetes nodes for this registry, or why not.
-    pub may_configure_nodes: Result<(), String>,
+    /// What the operator may configure on the Kubernetes nodes for this registry, or why it may configure nothing.
+    pub nodes: Result<AllowedMirrors, String>,
     /// An older Registry with the same host name.
     pub same_host: Option<String>,
     /// What to install for fields of the spec that need other custom resources.
     pub missing_kinds: Vec<String>,
+}
+
+/// The entries of `spec.nodes.mirrors` that are allowed. One that is not does not keep nodes from pulling the registry's own images.
+#[derive(Default)]
+pub(super) struct AllowedMirrors {
+    pub mirrors: Vec<NodeMirror>,
+    /// Why the first of the others is not allowed.
+    pub refusal: Option<String>,
+    /// Whether nodes use a mirror that the chart no longer allows.
+    pub is_withdrawn: bool,
+}
+
+impl Constraints {
+    /// Whether all of `spec.nodes` is allowed, or why not.
+    pub fn may_configure_nodes(&self) -> Result<(), String> {
+        self.nodes.as_ref()?.refusal.clone().map_or(Ok(()), Err)
+    }
 }
 
 impl Reconciler {
@@ -48,7 +65,7 @@ impl Reconciler {
         Ok(Constraints {
             settings,
             waits_for_turn,
-            may_configure_nodes: self.may_configure_nodes(registry).await?,
+            nodes: self.allowed_on_nodes(registry).await?,
             same_host: self.same_host(registry).await,
             missing_kinds: self.operator.installed_apis.missing(registry),
         })
@@ -85,23 +102,35 @@ impl Reconciler {
         (settings, waits_for_turn)
     }
 
-    async fn may_configure_nodes(&self, registry: &Registry) -> Result<Result<(), String>, ControllerError> {
+    async fn allowed_on_nodes(&self, registry: &Registry) -> Result<Result<AllowedMirrors, String>, ControllerError> {
+        let mut allowed = AllowedMirrors::default();
         if !registry.spec.configures_nodes() {
-            return Ok(Ok(()));
+            return Ok(Ok(allowed));
         }
         let namespace = match self.settings.check_node_configuration(registry) {
             Ok(namespace) => namespace,
             Err(why) => return Ok(Err(why)),
         };
-        let host = &registry.spec.hostname;
-        let holder =
-            objects::other_registry_with_host(&self.operator.client, namespace, &Names::of(registry), host).await;
-        Ok(match holder.map_err(ControllerError::Nodes)? {
+        let sets = objects::daemon_sets(&self.operator.client, namespace).await.map_err(ControllerError::Nodes)?;
+        let check_owner = |host: &str| match objects::other_registry_with_host(&sets, &Names::of(registry), host) {
             None => Ok(()),
             Some(other) => Err(format!(
                 "nodes already pull images of {host} from the Registry {other}: a host name can belong to one Registry only"
             )),
-        })
+        };
+        let configured = objects::upstreams_of(&sets, &Names::of(registry));
+        allowed.is_withdrawn =
+            configured.iter().any(|upstream| self.settings.check_node_mirror(registry, upstream).is_err());
+        for upstream in registry.spec.nodes.iter().flat_map(|nodes| &nodes.mirrors) {
+            let mirror = registry.spec.mirrors.iter().find(|mirror| mirror.answers_for(upstream));
+            match self.settings.check_node_mirror(registry, upstream).and_then(|()| check_owner(upstream)) {
+                Ok(()) => allowed
+                    .mirrors
+                    .extend(mirror.map(|mirror| NodeMirror { upstream: upstream.clone(), name: mirror.name.clone() })),
+                Err(why) => allowed.refusal = allowed.refusal.or(Some(why)),
+            }
+        }
+        Ok(check_owner(&registry.spec.hostname).map(|()| allowed))
     }
 
     /// Whether a Registry, given as `namespace/name`, still exists. Assumed if the API server does not answer.

@@ -40,7 +40,7 @@ impl Applied {
             unusable_trust: certificates.unusable_trust.clone(),
             certificates_in_use: in_use::in_use(registry, &validated.observed.secrets),
             has_trust: certificates.clients_trust.is_some(),
-            may_configure_nodes: constraints.may_configure_nodes.clone(),
+            may_configure_nodes: constraints.may_configure_nodes(),
             missing_kinds: constraints.missing_kinds.clone(),
             problems: Vec::new(),
             recent_problems: Vec::new(),

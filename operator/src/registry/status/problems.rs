@@ -66,6 +66,10 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
     if let (true, Err(why)) = (registry.spec.configures_nodes(), &found.may_configure_nodes) {
         problems.push(Problem::new("NodesNotAllowed", why));
     }
+    problems.extend(observed.mirror_problems.values().next().map(|why| {
+        Problem::without_numbers("MirrorsRefused", "", why, format!("spec.mirrors is not in force: {why}"))
+            .with_grace_period(ELECTION_GRACE)
+    }));
     problems.extend(found.missing_kinds.iter().map(|why| Problem::new("KindMissing", why)));
     let killed = observed.pods.iter().filter_map(|pod| Some((pod.name_any(), killed_for_memory(pod, observed.at)?)));
     problems.extend(killed.take(1).map(|(pod, why)| Problem::of_reason("OOMKilled", format!("{pod}: {why}"))));

@@ -336,6 +336,13 @@ fn an_index_without_a_leader_is_a_problem() {
 }
 
 #[test]
+fn a_mirror_that_the_index_refuses_is_reported() {
+    let why = crate::registry::observe::pod_metrics::mirrors_problem(r#"{"ready":true,"mirrors":"it is taken"}"#);
+    let observed = Observed { mirror_problems: [("r-0".to_owned(), why.unwrap())].into(), ..Observed::default() };
+    assert_eq!(condition(&registry(&json!({})), &observed, &Findings::default(), "Degraded"), "True MirrorsRefused");
+}
+
+#[test]
 fn storage_failures_are_reported_with_their_cause() {
     let store = |state: &str| Observed { stores: [("r-0".to_owned(), state.to_owned())].into(), ..Observed::default() };
     let registry = registry(&json!({}));

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod endpoint;
+mod mirrors;
 
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
