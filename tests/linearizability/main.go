@@ -24,10 +24,11 @@ var modes = map[string]func(*Run) error{
 	"watch":          runWatch,
 	"reclaim":        runReclaim,
 	"undo":           runUndo,
+	"mirror":         runMirror,
 }
 
 func main() {
-	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim, undo")
+	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim, undo, mirror")
 	long := flag.Bool("long", false, "run the long form")
 	single := flag.Bool("single", false, "run one process instead of a cluster, as the baseline")
 	binary := flag.String("binary", "", "path of the roadstead binary")
@@ -41,7 +42,7 @@ func main() {
 	nodes := flag.Int("nodes", 0, "number of index nodes, instead of the form's")
 	registries := flag.Int("registries", 0, "number of registry processes, instead of the form's")
 	pulling := flag.Int("pulling", 0, "number of registry processes from which the mode tags only reads")
-	expected := flag.Duration("expect-violation", 0, "pass only if a violation of the mode tags or passwords is found within this time")
+	expected := flag.Duration("expect-violation", 0, "pass only if a violation of the mode tags, passwords or mirror is found within this time")
 	keep := flag.Bool("keep", false, "keep the files of the cluster")
 	flag.Parse()
 
@@ -49,7 +50,7 @@ func main() {
 	if *long {
 		form = longForm
 	}
-	for _, schedule := range []*Schedule{&form.tags, &form.passwords, &form.push} {
+	for _, schedule := range []*Schedule{&form.tags, &form.passwords, &form.push, &form.mirror} {
 		if *duration > 0 {
 			schedule.Duration = *duration
 		}

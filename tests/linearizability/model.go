@@ -1,6 +1,10 @@
 package main
 
-import "github.com/anishathalye/porcupine"
+import (
+	"strconv"
+
+	"github.com/anishathalye/porcupine"
+)
 
 // Register is the model of one key, which its history must follow.
 type Register struct {
@@ -68,6 +72,17 @@ func (o Operation) effect(state string) string {
 	}
 	return o.Value // empty for a DELETE
 }
+
+// mirroredTag is the model of a tag in a mirror. Its state is a version of the upstream's tag, which Found of a read has as
+// a number. Any read may move it to a later version, but none to an earlier one.
+var mirroredTag = Register{Model: porcupine.Model{
+	Init: func() interface{} { return 0 },
+	Step: func(state, input, _ interface{}) (bool, interface{}) {
+		version, err := strconv.Atoi(input.(Operation).Found)
+		return err == nil && version >= state.(int), version
+	},
+	DescribeOperation: func(input, _ interface{}) string { return input.(Operation).String() },
+}}
 
 // password is the model of an account's password: a register. Its state is the password, or the empty string before the
 // account is created. A successful login tells what the password is, a failed one only what it is not. A change by the

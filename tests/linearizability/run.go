@@ -21,6 +21,7 @@ type Form struct {
 	tags              Schedule
 	push              Schedule
 	passwords         Schedule
+	mirror            Schedule
 	accounts          int // of an epoch of passwords
 	pushers           int // of read-your-push, at once
 	kills             int // of leader-kill
@@ -43,6 +44,10 @@ var shortForm = Form{
 		Duration: 30 * time.Second, Firings: 0, Useful: 200, Calm: time.Second, Floor: 1, Recovery: 30 * time.Second,
 		Pause: [2]time.Duration{time.Second, 3 * time.Second}, Down: time.Second,
 	},
+	mirror: Schedule{
+		Duration: 15 * time.Second, Firings: 0, Useful: 500, Calm: time.Second, Floor: 1, Recovery: 30 * time.Second,
+		Pause: [2]time.Duration{time.Second, 3 * time.Second}, Down: time.Second,
+	},
 	accounts: 6,
 	pushers:  6, kills: 5, leaders: 10, writers: 2, perNode: 200, reclaim: 15 * time.Second,
 }
@@ -59,6 +64,10 @@ var longForm = Form{
 	},
 	passwords: Schedule{
 		Duration: 20 * time.Minute, Firings: 5, Useful: 10_000, Calm: 5 * time.Second, Floor: 1, Recovery: time.Minute,
+		Pause: [2]time.Duration{time.Second, 30 * time.Second}, Down: 5 * time.Second,
+	},
+	mirror: Schedule{
+		Duration: 10 * time.Minute, Firings: 3, Useful: 10_000, Calm: 5 * time.Second, Floor: 1, Recovery: time.Minute,
 		Pause: [2]time.Duration{time.Second, 30 * time.Second}, Down: 5 * time.Second,
 	},
 	accounts: 20,

@@ -4,7 +4,6 @@
 //! members directly.
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -100,7 +99,7 @@ fn kill_run_time(plan: &Plan) -> Duration {
 }
 
 /// A roadstead cluster, which stops when this is dropped.
-struct Cluster<'a> {
+pub struct Cluster<'a> {
     script: &'a Path,
     roadstead: PathBuf,
     directory: PathBuf,
@@ -124,10 +123,28 @@ struct Member {
     leads: bool,
 }
 
-impl Cluster<'_> {
-    async fn start(&self) -> Result<SocketAddr> {
+#[derive(Deserialize)]
+struct Processes {
+    registry: Vec<RegistryProcess>,
+}
+
+#[derive(Deserialize)]
+struct RegistryProcess {
+    url: String,
+}
+
+impl<'a> Cluster<'a> {
+    pub fn new(programs: &Programs, script: &'a Path, parent_directory: &Path) -> Result<Self> {
+        let roadstead = std::path::absolute(&programs.roadstead)?;
+        Ok(Self { script, roadstead, directory: parent_directory.join("cluster") })
+    }
+
+    /// Returns the addresses of the registry processes.
+    pub async fn start(&self, registries: usize, settings: &[String]) -> Result<Vec<Endpoint>> {
         let mut up = Command::new(self.script);
-        up.args(["up", "--nodes", &NODES.to_string(), "--registries", "1", "--dir"]).arg(&self.directory);
+        up.args(["up", "--nodes", &NODES.to_string(), "--registries", &registries.to_string(), "--dir"])
+            .arg(&self.directory);
+        up.args(settings.iter().flat_map(|setting| ["--set", setting]));
         up.args(["--set", "log.filter=error"]).env("BINARY", &self.roadstead).stdin(Stdio::null());
         // The processes of the cluster inherit its output, so a pipe would never close.
         let log_path = self.directory.join("up.log");
@@ -136,12 +153,11 @@ impl Cluster<'_> {
         let status = up.stdout(file.try_clone()?).stderr(file).status().await?;
         let text = std::fs::read_to_string(&log_path)?;
         ensure!(status.success(), "could not start the cluster: {text}");
-        let address = text
-            .lines()
-            .last()
-            .and_then(|line| line.strip_prefix("http://"))
-            .context("the cluster printed no address")?;
-        Ok(address.parse()?)
+        let processes: Processes = serde_json::from_slice(&std::fs::read(self.directory.join("cluster.json"))?)?;
+        let endpoint = |process: RegistryProcess| {
+            Ok(Endpoint { address: process.url.trim_start_matches("http://").parse()?, tls: None })
+        };
+        processes.registry.into_iter().map(endpoint).collect()
     }
 
     async fn leader(&self) -> Result<u32> {
@@ -160,9 +176,8 @@ async fn measure_roadstead(
     plan: &Plan,
     parent_directory: &Path,
 ) -> Result<Figures> {
-    let roadstead = std::path::absolute(&programs.roadstead)?;
-    let cluster = Cluster { script, roadstead, directory: parent_directory.join("cluster") };
-    let address = Endpoint { address: cluster.start().await?, tls: None };
+    let cluster = Cluster::new(programs, script, parent_directory)?;
+    let address = cluster.start(1, &[]).await?.pop().context("the cluster has no registry process")?;
     let manifest = address.connect().await?.prepare(REPOSITORY, 600).await?;
     let leader = cluster.leader().await?;
     let next = Cell::new(0);

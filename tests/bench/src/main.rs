@@ -11,6 +11,7 @@ mod content;
 mod figure;
 mod http;
 mod load;
+mod mirrors;
 mod oci_client;
 mod page;
 mod runner;
@@ -18,6 +19,7 @@ mod s3;
 mod server;
 mod steal_time;
 mod tls;
+mod upstream;
 
 use std::num::NonZero;
 use std::path::PathBuf;

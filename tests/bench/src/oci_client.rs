@@ -158,7 +158,12 @@ impl Connection {
 
     /// Pulls a blob and compares its bytes.
     pub async fn get_blob(&mut self, repository: &str, digest: &str, content: Content) -> Result<()> {
-        let path = format!("/v2/{repository}/blobs/{digest}");
+        self.time_first_byte(repository, digest, content).await.map(drop)
+    }
+
+    /// Like [`Self::get_blob`]. Returns the time until the first byte of the body.
+    pub async fn time_first_byte(&mut self, repository: &str, digest: &str, content: Content) -> Result<Duration> {
+        let (path, began, mut first) = (format!("/v2/{repository}/blobs/{digest}"), Instant::now(), None);
         let response = self.send(RequestSpec::get(&path), 0, crate::http::full_body(Bytes::new())).await?;
         ensure!(response.status() == StatusCode::OK, "{path}: {}", response.status());
         let (mut body, mut at) = (response.into_body(), 0);
@@ -166,9 +171,10 @@ impl Connection {
             let Ok(data) = frame?.into_data() else { continue };
             ensure!(content.is_at(at, &data), "{path}: the bytes differ after offset {at}");
             at += data.len() as u64;
+            first.get_or_insert_with(|| began.elapsed());
         }
         ensure!(at == content.size, "{path}: got {at} bytes instead of {}", content.size);
-        Ok(())
+        Ok(first.unwrap_or_default())
     }
 
     /// A page of a list, and the path of the next page.

@@ -114,7 +114,11 @@ pub async fn measure_case(
     data: &Path,
     reference: Option<&Figures>,
 ) -> Result<CaseResult> {
-    let Work::Registries(new) = case.work else { return clusters::measure_case(programs, plan, data).await };
+    let new = match case.work {
+        Work::Registries(new) => new,
+        Work::Clusters => return clusters::measure_case(programs, plan, data).await,
+        Work::Mirrors => return Box::pin(crate::mirrors::measure_case(programs, plan, data)).await,
+    };
     let directory = tempfile::tempdir_in(data)?;
     let certificate = case.needs.tls.then(|| Certificate::new(directory.path())).transpose()?;
     let settings = ServerSettings {
@@ -123,6 +127,7 @@ pub async fn measure_case(
         is_pinned: case.needs.pinned,
         reclaims: case.needs.reclaims,
         needs_accounts: case.needs.accounts,
+        ..ServerSettings::default()
     };
     let mut measured = CaseResult { id: case.id.to_owned(), ..CaseResult::default() };
     let mut servers = Vec::new();

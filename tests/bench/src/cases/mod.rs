@@ -99,6 +99,8 @@ pub enum Work {
     Registries(fn() -> Box<dyn Workload>),
     /// See [`crate::clusters`].
     Clusters,
+    /// See [`crate::mirrors`].
+    Mirrors,
 }
 
 /// The workload of a case on one registry.
@@ -126,6 +128,7 @@ pub fn all() -> Vec<Case> {
         mixed::MIXED,
         buckets::MANY,
         buckets::FINISH,
+        crate::mirrors::CASE,
         crate::clusters::CASE,
         restart::RESTART,
         scale::MANIFESTS,
@@ -161,7 +164,8 @@ mod tests {
         let here = std::env::current_exe().unwrap();
         let roadstead = here.parent().and_then(std::path::Path::parent).unwrap().join("roadstead");
         assert!(roadstead.exists(), "roadstead is not built; run cargo build --workspace --bin roadstead");
-        Programs { roadstead, ..Programs::default() }
+        let local_cluster = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/../local-cluster").into());
+        Programs { roadstead, local_cluster, ..Programs::default() }
     }
 
     #[tokio::test]
@@ -181,8 +185,7 @@ mod tests {
         let time = Duration::from_millis(50);
         let plan = Plan { divisor: 10_000, runs: 1, time, fill_timeout: Duration::from_mins(1) };
         let data = tempfile::tempdir().unwrap();
-        for case in all().into_iter().filter(|case| case.needs.s3.is_none() && matches!(case.work, Work::Registries(_)))
-        {
+        for case in all().into_iter().filter(|case| case.needs.s3.is_none() && !matches!(case.work, Work::Clusters)) {
             let measured = runner::measure_case(&case, &programs, &plan, data.path(), None).await.unwrap();
             assert_eq!(measured.missing, [], "{}", case.id);
             let (_, figures) = &measured.runs[0];

@@ -47,7 +47,6 @@ fn render(results: &Results, elsewhere: &Results, plots: &str) -> Result<String>
             "\nzot is not included, because it is not available as a package. `ZOT=/path/to/zot make bench` includes it."
         )?;
     }
-    writeln!(page, "\nP15 is reserved for mirrors, which are not implemented.")?;
     write_targets(&mut page, results, elsewhere)?;
     for (case, row) in rows(results) {
         write_section(&mut page, &case, row, plots, &results.machine)?;

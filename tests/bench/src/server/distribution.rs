@@ -27,10 +27,13 @@ pub fn command(start: &StartOptions) -> Result<Command> {
     if let Some(certificate) = &start.settings.certificate {
         http["tls"] = json!({ "certificate": certificate.path, "key": certificate.key_path });
     }
-    let config = json!({
+    let mut config = json!({
         "version": 0.1, "storage": storage, "http": http,
         "log": { "level": "error", "accesslog": { "disabled": true } },
     });
+    if let Some(upstream) = start.settings.upstream {
+        config["proxy"] = json!({ "remoteurl": format!("http://{upstream}") });
+    }
     // YAML is a superset of JSON.
     let path = start.directory.path().join("config.yml");
     std::fs::write(&path, serde_json::to_vec_pretty(&config)?)?;

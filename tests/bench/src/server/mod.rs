@@ -21,6 +21,7 @@ use crate::s3::Store;
 use crate::tls::Certificate;
 
 pub use process::{Process, taskset};
+pub use roadstead::{MIRROR, mirror_settings};
 
 /// A product, with its durability settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -121,6 +122,10 @@ pub struct ServerSettings {
     pub reclaims: bool,
     /// Allows nothing without an account. Only roadstead supports it here.
     pub needs_accounts: bool,
+    /// Mirrors the registry at this address.
+    pub upstream: Option<SocketAddr>,
+    /// The data directory, if several processes share one.
+    pub shared_data: Option<PathBuf>,
 }
 
 /// A running registry, which stops when this is dropped.
@@ -145,8 +150,8 @@ impl Server {
         let program =
             programs.of(product).with_context(|| format!("no program given for {}", product.name()))?.to_owned();
         let directory = tempfile::Builder::new().prefix(&format!("{product:?}-")).tempdir_in(parent_directory)?;
-        let data = directory.path().join("data");
-        std::fs::create_dir(&data)?;
+        let data = settings.shared_data.clone().unwrap_or_else(|| directory.path().join("data"));
+        std::fs::create_dir_all(&data)?;
         let store = match (settings.s3, &programs.versitygw) {
             (None, _) => None,
             (Some(_), None) => bail!("no program given for versitygw"),
@@ -237,7 +242,7 @@ struct StartOptions {
 impl StartOptions {
     fn process(&self, product: Product) -> Result<Process> {
         let command = match product {
-            Product::Roadstead => roadstead::command(self),
+            Product::Roadstead => roadstead::command(self)?,
             Product::Distribution => distribution::command(self)?,
             Product::ZotCommit => zot::command(self, true)?,
             Product::Zot => zot::command(self, false)?,

@@ -1,10 +1,24 @@
 //! Starts roadstead as a single process, with its default settings where possible.
 
+use std::net::SocketAddr;
+use std::path::Path;
+
+use anyhow::Result;
 use tokio::process::Command;
 
 use super::StartOptions;
 
-pub fn command(start: &StartOptions) -> Command {
+/// The name of the mirror.
+pub const MIRROR: &str = "upstream";
+
+/// The settings of a mirror, whose definition is written into `directory`.
+pub fn mirror_settings(directory: &Path, upstream: SocketAddr) -> Result<Vec<String>> {
+    let file = std::path::absolute(directory.join("mirrors.yaml"))?;
+    std::fs::write(&file, format!("mirrors: [{{name: {MIRROR}, from: ['http://{upstream}']}}]"))?;
+    Ok(vec![format!("mirrors.file={}", file.display()), format!("mirrors.private={upstream}")])
+}
+
+pub fn command(start: &StartOptions) -> Result<Command> {
     let mut command = Command::new(&start.program);
     command.arg("serve").arg("--data").arg(&start.data).args(["--listen", &format!("127.0.0.1:{}", start.port)]);
     command.args(["--admin-listen", "127.0.0.1:0", "--set", "log.filter=error"]);
@@ -33,5 +47,10 @@ pub fn command(start: &StartOptions) -> Command {
         set("reclaim.reader_pause_seconds", "1");
         set("reclaim.interval_seconds", "1");
     }
-    command
+    if let Some(upstream) = start.settings.upstream {
+        for setting in mirror_settings(start.directory.path(), upstream)? {
+            command.args(["--set", &setting]);
+        }
+    }
+    Ok(command)
 }
