@@ -223,12 +223,14 @@ fn mirrors(config: &Config, rule: &mut impl FnMut(bool, &str)) {
     // The password of a proxy is hidden only in a URL with a scheme.
     rule(
         mirrors.proxy.as_deref().is_some_and(|proxy| !is_http_address(proxy)),
-        "mirrors.proxy is not a valid URL; write it as http://host:port",
+        "mirrors.proxy is not a valid URL; write it as http://host:port, and percent-encode special characters of a password",
     );
-    let is_host = |text: &String| text.parse::<http::uri::Authority>().is_ok() && !text.contains('@');
+    let is_host = |text: &String| {
+        text.parse::<http::uri::Authority>().is_ok() && !text.contains(['@', '*']) && !text.starts_with('.')
+    };
     rule(
         !mirrors.private.iter().all(|text| is_host(text) || text.parse::<ipnet::IpNet>().is_ok()),
-        "mirrors.private contains an invalid entry; write each as host, host:port or a network such as 10.0.0.0/8",
+        "mirrors.private contains an invalid entry; write each as host, host:port or a network such as 10.0.0.0/8, without wildcards",
     );
 }
 

@@ -23,6 +23,8 @@ pub enum Code {
     Denied,
     Unsupported,
     TooManyRequests,
+    /// A code of distribution. The specification prescribes only those of 4xx responses.
+    Unavailable,
 }
 
 impl Code {
@@ -42,6 +44,7 @@ impl Code {
             Self::Denied => "DENIED",
             Self::Unsupported => "UNSUPPORTED",
             Self::TooManyRequests => "TOOMANYREQUESTS",
+            Self::Unavailable => "UNAVAILABLE",
         }
     }
 }

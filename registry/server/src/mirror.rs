@@ -46,7 +46,9 @@ pub enum MirrorError {
     #[error("could not use the upstream: {0}")]
     Upstream(#[from] UpstreamError),
     /// The caller is anonymous, and the upstream shows the repository at most to the account of the registry.
-    #[error("the upstream shows no such repository to anonymous clients; if it is private, log in to this registry")]
+    #[error(
+        "the upstream shows no such repository to anonymous clients; if it is private, put this registry before the name of the image, and log in"
+    )]
     NeedsLogin,
     /// The rest of the pull limit is for images that are not cached.
     #[error("the pull limit of the upstream is nearly reached")]

@@ -17,7 +17,7 @@ pub mod transport;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, LOCATION, RETRY_AFTER};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use reqwest::{Response, Url};
 
@@ -59,8 +59,13 @@ pub enum UpstreamError {
 impl UpstreamError {
     /// The error for a response that is not a success.
     fn of(response: &Response) -> Self {
+        let is_page =
+            response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
         match response.status() {
             StatusCode::NOT_FOUND => Self::NotFound,
+            StatusCode::FORBIDDEN if is_page => Self::Invalid(
+                "it has answered 403 with a web page, as a proxy or a firewall does that blocks it".into(),
+            ),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Self::Denied,
             StatusCode::TOO_MANY_REQUESTS => {
                 let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());

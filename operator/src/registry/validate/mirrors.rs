@@ -15,8 +15,12 @@ pub(super) fn validate_mirrors(registry: &Registry, problems: &mut Vec<Validatio
     let spec = &registry.spec;
     let mut invalid = |message: String| problems.push(ValidationError { reason: "InvalidSettings", message });
     for (number, mirror) in spec.mirrors.iter().enumerate() {
-        if let Err(why) = mirror.body().parse(&mirror.name) {
-            invalid(format!("spec.mirrors[{number}]: {why}"));
+        match mirror.body().parse(&mirror.name) {
+            Ok(parsed) if parsed.hosts.contains(&spec.hostname) => invalid(format!(
+                "spec.mirrors[{number}]: hosts has spec.hostname, whose own images the mirror would hide: use another name"
+            )),
+            Ok(_) => {}
+            Err(why) => invalid(format!("spec.mirrors[{number}]: {why}")),
         }
     }
     for upstream in spec.nodes.iter().flat_map(|nodes| &nodes.mirrors) {

@@ -11,9 +11,7 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::access::pattern::Pattern;
-use crate::mirror::{
-    DOCKER_HUB, DOCKER_HUB_ALIASES, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished,
-};
+use crate::mirror::{DOCKER_HUB, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished};
 pub use address::check_name;
 use roadstead_config::input::{pem, quantities};
 use roadstead_types::reference::Tag;
@@ -21,6 +19,7 @@ use roadstead_types::time::Time;
 
 const DEFAULT_FRESH: &str = "5m";
 const DEFAULT_UNUSED: &str = "30d";
+const MIN_UNUSED_MS: u64 = 24 * 3_600_000;
 const FOREVER: &str = "forever";
 
 /// The definition of a mirror. All fields are optional. Durations are written as `90s`, `5m`, `7d` or `forever`.
@@ -197,7 +196,7 @@ impl MirrorBody {
                 aliases: vec![host],
                 ..Self::default()
             },
-            _ if DOCKER_HUB_ALIASES.contains(&host.as_str()) => Self::of_host(DOCKER_HUB),
+            _ if address::means_docker_hub(&host) => Self::of_host(DOCKER_HUB),
             _ => Self { name: Some(host), ..Self::default() },
         }
     }
@@ -262,6 +261,9 @@ impl MirrorBody {
             unused: duration("unused", self.unused.as_deref().unwrap_or(DEFAULT_UNUSED))?,
             bytes: self.bytes.as_ref().map(size).transpose()?,
         };
+        if mirror.unused.is_some_and(|unused| unused < MIN_UNUSED_MS) {
+            return Err("unused: images stay for a day after any pull; write 1d or more".into());
+        }
         if serde_json::to_vec(&mirror).map_or(0, |json| json.len()) > MAX_MIRROR_BYTES {
             let most = MAX_MIRROR_BYTES >> 10;
             return Err(format!("the definition is larger than {most} KiB; use fewer patterns or CA certificates"));
@@ -272,6 +274,9 @@ impl MirrorBody {
 
 impl SourceBody {
     fn parse(&self) -> Result<MirrorSource, String> {
+        if self.ca.as_ref().is_some_and(|ca| !ca.contains("-----")) {
+            return Err("from.ca: write the certificates themselves in PEM, not the name of a file".into());
+        }
         let ca = self.ca.as_ref().map(|ca| pem::clean_certificates(ca.as_bytes())).transpose();
         let realms = self.realms.iter().map(|realm| address::host(realm)).collect::<Result<_, _>>();
         Ok(MirrorSource {

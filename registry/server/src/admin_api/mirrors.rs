@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::{ApiContext, ApiResult, done, json as reply};
 use crate::api_error::{ApiError, bad_request};
+use crate::mirror::configured::check_hosts;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::admin_api::mirrors::{MirrorBody, NamedMirror};
 use roadstead_protocol::command::Refusal;
@@ -57,6 +58,7 @@ pub async fn put(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiRe
              clients use",
         ));
     }
+    check_hosts(&mirror, context.server).map_err(bad_request)?;
     change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
         .await?;
     get(context, name).await

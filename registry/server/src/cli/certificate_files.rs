@@ -37,7 +37,9 @@ pub(super) fn check_files(config: &Config) -> FileFindings {
         }
     }
     if serves_clients {
-        findings.problems.extend(ConfiguredMirrors::read(&config.mirrors).err().map(|error| format!("{error:#}")));
+        findings
+            .problems
+            .extend(ConfiguredMirrors::read(&config.mirrors, &config.server).err().map(|error| format!("{error:#}")));
         // A Secret may come later, and public images need no credentials.
         findings.warn("mirrors.credentials", CredentialFiles::new(&config.mirrors.credentials).check().err());
     }

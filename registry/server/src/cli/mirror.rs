@@ -96,14 +96,16 @@ fn read(name: &str, file: Option<&PathBuf>) -> anyhow::Result<MirrorBody> {
 
 fn print_mirrors(mirrors: &[NamedMirror]) {
     let row = |mirror: &NamedMirror| {
+        // Without an upstream, its repositories are ordinary ones, which it does not count.
+        let counted = |number: String| if mirror.upstreams().is_empty() { "-".into() } else { number };
         [
             mirror.name.clone(),
             if mirror.deleted { "(deleted)".into() } else { mirror.managed_by.clone() },
-            display_size(mirror.stored_bytes),
-            mirror.hits.to_string(),
-            mirror.misses.to_string(),
-            display_size(mirror.served_bytes),
-            display_size(mirror.upstream_bytes),
+            counted(display_size(mirror.stored_bytes)),
+            counted(mirror.hits.to_string()),
+            counted(mirror.misses.to_string()),
+            counted(display_size(mirror.served_bytes)),
+            counted(display_size(mirror.upstream_bytes)),
             mirror.pulls_left(),
             Some(mirror.upstreams()).filter(|from| !from.is_empty()).unwrap_or_else(|| "-".into()),
         ]

@@ -71,7 +71,8 @@ fn convert_error(call: &HandlerContext, repository: &MirroredRepository, code: C
         }
         MirrorError::NeedsLogin if call.target.is_transparent => not_found(error.to_string()),
         MirrorError::NeedsLogin => ApiError::new(StatusCode::UNAUTHORIZED, Code::Unauthorized, error.to_string()),
-        _ => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, format!("mirror {mirror}: {error}"))
+        // Users would take `TOOMANYREQUESTS` for the pull limit of the upstream.
+        _ => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, format!("mirror {mirror}: {error}"))
             .header(RETRY_AFTER, HeaderValue::from_static("5")),
     }
 }

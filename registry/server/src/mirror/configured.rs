@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 
 use super::Mirrors;
+use crate::origin::{Host, Origin};
 use roadstead_config::input::document::{self, DocumentError};
 use roadstead_config::input::text;
 use roadstead_config::telemetry::LogDedup;
@@ -26,7 +27,7 @@ pub struct ConfiguredMirrors(BTreeMap<String, (Mirror, MirrorKeeper)>);
 
 impl ConfiguredMirrors {
     /// Blocks on the disk. A definition in the file takes precedence over an entry of `mirrors.public`.
-    pub fn read(config: &roadstead_config::Mirrors) -> anyhow::Result<Self> {
+    pub fn read(config: &roadstead_config::Mirrors, server: &roadstead_config::Server) -> anyhow::Result<Self> {
         let mut all = BTreeMap::new();
         for body in config.public.iter().map(|host| MirrorBody::of_host(host)) {
             let name = body.name.clone().unwrap_or_default();
@@ -37,6 +38,9 @@ impl ConfiguredMirrors {
         if let Some(path) = &config.file {
             let place = || format!("could not use {} (mirrors.file)", text::shown_path(path).display());
             all.extend(parse_file(&text::read(path).with_context(place)?).with_context(place)?.0);
+        }
+        for (name, (mirror, _)) in &all {
+            check_hosts(mirror, server).map_err(|why| anyhow!("mirror {name}: {why}"))?;
         }
         Ok(Self(all))
     }
@@ -57,6 +61,20 @@ impl ConfiguredMirrors {
             keeper: keeper.clone(),
         };
         deletions.chain(changed.map(put)).collect()
+    }
+}
+
+/// Refuses the main address of the registry as a host of a mirror. The upstream would answer for the registry's own images.
+pub fn check_hosts(mirror: &Mirror, server: &roadstead_config::Server) -> Result<(), String> {
+    let own = match server.public_url.first() {
+        Some(url) => Origin::parse(url).map(|origin| origin.host().clone()),
+        None => Host::parse(&format!("localhost:{}", server.listen.port())),
+    };
+    match mirror.hosts.iter().find(|pattern| own.as_ref().is_some_and(|own| own.matches(pattern))) {
+        Some(host) => Err(format!(
+            "hosts: {host} is the address of the registry itself, whose own images the mirror would hide; use another name or port"
+        )),
+        None => Ok(()),
     }
 }
 
@@ -102,8 +120,10 @@ impl Mirrors {
     pub async fn follow_configuration(&self, mut applied: Option<ConfiguredMirrors>, report: impl Fn(Option<String>)) {
         let (config, log) = (&self.app.config.mirrors, LogDedup::new());
         while applied.is_none() || config.file.is_some() {
-            let owned = config.clone();
-            let read = tokio::task::spawn_blocking(move || ConfiguredMirrors::read(&owned)).await;
+            let app = std::sync::Arc::clone(&self.app);
+            let read =
+                tokio::task::spawn_blocking(move || ConfiguredMirrors::read(&app.config.mirrors, &app.config.server))
+                    .await;
             let (failure, delay) = match read.unwrap_or_else(|error| Err(error.into())) {
                 Ok(configured) if applied.as_ref() == Some(&configured) => (None, FILE_CHECK_INTERVAL),
                 Ok(configured) => match self.apply_configured(&configured).await {

@@ -77,10 +77,10 @@ fn host_of(key: &str) -> String {
     if DOCKER_HUB_ALIASES.contains(&host.as_str()) { DOCKER_HUB.to_owned() } else { host }
 }
 
-/// The value for a host. Of several keys, the shortest one counts: the others have a path.
+/// The value for a host. Of several keys, the one that `docker login` writes counts, or else the shortest: the others have a path.
 fn for_host<'m, T>(map: Option<&'m BTreeMap<String, T>>, host: &str) -> Option<&'m T> {
     let matching = map?.iter().filter(|(key, _)| host_of(key) == host);
-    matching.min_by_key(|(key, _)| key.len()).map(|(_, value)| value)
+    matching.min_by_key(|(key, _)| (*key != DOCKER_HUB_SERVER, key.len())).map(|(_, value)| value)
 }
 
 impl Auth {

@@ -11,7 +11,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::{Client, Proxy, Response, Url};
 use tokio::sync::OnceCell;
 
-use super::address_filter::{AddressFilter, FilteringResolver, Trust};
+use super::address_filter::{AddressFilter, FilteringResolver, Trust, authority};
 use super::credentials::CredentialFiles;
 use super::{ResponseObserver, UpstreamError};
 use roadstead_config::input::certificates::reqwest_certificates;
@@ -119,20 +119,22 @@ impl Transport {
         let client = self.clients[route as usize].get_or_try_init(|| self.build_client(route)).await?;
         // Some registries compress responses otherwise, and then the length is not that of the content.
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        let target = format!("{}{}", authority(&url), if is_proxied { " through the proxy" } else { "" });
         let mut request = client.request(method, url).headers(headers);
         if let Some(body) = body {
             request = request.body(body);
         }
         let response = request.send().await;
         (self.observer)(response.as_ref().ok().map(Response::status));
-        response.map_err(request_error)
+        response
+            .map_err(|error| UpstreamError::Unavailable(format!("no answer from {target}: {}", request_error(error))))
     }
 }
 
 /// Names only the innermost cause. The errors around it repeat the URL, which may be signed.
 pub fn request_error(error: reqwest::Error) -> UpstreamError {
     if error.is_timeout() {
-        return UpstreamError::Unavailable("it did not answer in time".into());
+        return UpstreamError::Unavailable("timed out".into());
     }
     let error = error.without_url();
     let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());

@@ -162,7 +162,7 @@ pub async fn run_registry_process(
     config.reclaim.grace_seconds = GRACE_MS / 1000;
     config.mirrors.public.extend(mirror.map(str::to_owned));
     config.mirrors.lease_seconds = LEASE_SECONDS;
-    let configured = ConfiguredMirrors::read(&config.mirrors)?;
+    let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
     let auth = roadstead::login::authenticate::Authenticator::new(&config.access)?;
     let app = Arc::new(App {
         config,

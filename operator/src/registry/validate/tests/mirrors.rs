@@ -6,6 +6,7 @@ fn a_definition_that_the_server_would_refuse_is_rejected() {
         (json!({ "name": "https://docker.io" }), "spec.mirrors[0]: the name"),
         (json!({ "name": "hub" }), "from"),
         (json!({ "name": "docker.io", "fresh": "soon" }), "fresh"),
+        (json!({ "name": "docker.io", "hosts": ["R.example.com"] }), "spec.hostname"),
     ] {
         assert_rejected(&registry(json!({ "mirrors": [mirror] })), &[], "InvalidSettings", named);
     }

@@ -10,6 +10,9 @@ const MAX_MIRROR_NAME_BYTES: usize = 128;
 
 /// Checks the name of a mirror. It is one component of a repository name, and clients can also put it before `/v2`.
 pub fn check_name(name: &str) -> Result<(), String> {
+    if means_docker_hub(name) {
+        return Err(format!("image names have {DOCKER_HUB} for Docker Hub; use that as the name of the mirror"));
+    }
     let is_component = !name.contains('/') && name.parse::<RepositoryName>().is_ok();
     if is_component && name.len() <= MAX_MIRROR_NAME_BYTES && !matches!(name, "v2" | "api") {
         return Ok(());
@@ -18,6 +21,11 @@ pub fn check_name(name: &str) -> Result<(), String> {
         "the name of a mirror is a host name in lower case, such as docker.io, without a scheme, a port or a path, and with at most \
          {MAX_MIRROR_NAME_BYTES} characters; write the address in `from`"
     ))
+}
+
+/// Whether a host is one of the others that people know for Docker Hub.
+pub fn means_docker_hub(host: &str) -> bool {
+    DOCKER_HUB_ALIASES.contains(&host) || matches!(host, "hub.docker.com" | "registry.hub.docker.com")
 }
 
 /// `name` or `name:port`, in lower case.
@@ -54,6 +62,8 @@ pub fn url(text: &str) -> Result<String, String> {
     if uri.query().is_some() || text.contains('#') || path.split('/').any(|part| matches!(part, "." | "..")) {
         return Err(FORM.into());
     }
-    let is_hub = host == DOCKER_HUB || DOCKER_HUB_ALIASES.contains(&host.as_str());
+    let is_hub = host == DOCKER_HUB || means_docker_hub(&host);
+    // Docker's own name for Docker Hub ends like this.
+    let path = if is_hub && path == "/v1" { "" } else { path };
     Ok(format!("{scheme}://{}{path}", if is_hub { DOCKER_HUB_ALIASES[0] } else { &host }))
 }

@@ -18,13 +18,14 @@ fn a_name_alone_is_a_whole_definition() {
     let hub = parse("docker.io", "{}").unwrap();
     assert_eq!(urls(&hub), ["https://registry-1.docker.io"]);
     assert_eq!((hub.fresh, hub.stale, hub.unused, hub.bytes), (Some(300_000), None, Some(30 * 86_400_000), None));
+    assert_eq!(parse("docker.io", "from: https://index.docker.io/v1/").unwrap(), hub);
     assert_eq!(urls(&parse("quay.io", "{}").unwrap()), ["https://quay.io"]);
     assert!(!parse("quay.io", "from: []").unwrap().has_upstream());
 }
 
 #[test]
 fn an_entry_of_the_setting_is_a_host_as_people_write_it() {
-    for written in ["docker.io", " Docker.IO", "https://docker.io/", "registry-1.docker.io", "index.docker.io"] {
+    for written in ["docker.io", " Docker.IO", "https://docker.io/", "registry-1.docker.io", "hub.docker.com"] {
         assert_eq!(MirrorBody::of_host(written).name.unwrap(), "docker.io", "{written}");
     }
     let body = MirrorBody::of_host("registry.corp:5000");
@@ -67,6 +68,9 @@ fn a_mistake_is_reported_with_its_field_and_without_a_password() {
         ("hub", "{}", "from: it is missing"),
         ("a.io", "name: b.io", "name: it is not a.io"),
         ("a.io", "from:", "write a list"),
+        ("a.io", "unused: 1h", "1d or more"),
+        ("registry-1.docker.io", "{}", "docker.io for Docker Hub"),
+        ("a.io", "from: {url: a.io, ca: /etc/ca.pem}", "not the name of a file"),
         ("a.io", "from: 'https://me:hunter2@a.io'", "mirrors.credentials"),
         ("a.io", "from: 'https://a.io/?token=hunter2'", "from: write an address"),
         ("a.io", "from: ftp://a.io", "from: write an address"),

@@ -55,7 +55,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let address = listener.local_addr().context("could not get the address of server.listen")?;
     let mirror_listeners = config.mirrors.listen.iter().map(|address| bind(*address, "mirrors.listen"));
     let listeners = std::iter::once(Ok(listener)).chain(mirror_listeners).collect::<anyhow::Result<Vec<_>>>()?;
-    let configured = ConfiguredMirrors::read(&config.mirrors)?;
+    let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
     let identity = if config.server.role == Role::Registry { Some(peers::identity(&config)?) } else { None };
     CertificateMetrics::register(&process.registry, identity.clone(), certificates.clone())
         .context("could not set up the metrics of certificates")?;

@@ -20,6 +20,12 @@ fn a_host_is_found_under_the_names_that_tools_write() {
 }
 
 #[test]
+fn the_entry_that_docker_login_writes_takes_precedence() {
+    let text = r#"{"auths": {"docker.io": {"auth": "b2xkOng="}, "https://index.docker.io/v1/": {"auth": "bWU6cHc="}}}"#;
+    assert_eq!(find_in(text, "registry-1.docker.io").unwrap(), Some(password("me", "pw")));
+}
+
+#[test]
 fn a_login_that_echo_has_encoded_has_no_line_end() {
     let text = r#"{"auths": {"a": {"auth": "bWU6\ncHcK"}}}"#;
     assert_eq!(find_in(text, "a").unwrap(), Some(password("me", "pw")));

@@ -93,6 +93,7 @@ async fn a_mirror_needs_the_names_of_the_registry() {
     assert!(
         run(&["config", "check", "--set", "mirrors.public=hub"], b"", &[]).text.contains("mirrors.public contains")
     );
+    assert!(run(&["config", "check", "--set", "mirrors.private=*.example.com"], b"", &[]).text.contains("wildcards"));
 
     let team = Team::with(|config| config.server.listen = "0.0.0.0:5000".parse().unwrap()).await;
     let refusal = api(&team.root, "PUT", "mirrors/a.io", &json!({})).await.expect(400);
@@ -129,4 +130,16 @@ async fn a_mirror_can_have_a_port_of_its_own() {
     let _server = Server::with(Options { set, ..Options::default() }).await;
     let image = upstream.add_image("library/app", "v1", small("layer"));
     pull(&Client::new(&format!("http://{address}")), "library/app", "v1", &image).await;
+}
+
+#[tokio::test]
+async fn a_mirror_cannot_take_the_address_of_the_registry() {
+    let team = Team::with(|config| config.server.public_url = vec!["https://r.example:8443".into()]).await;
+    for (host, status) in [("r.example", 400), ("R.example:8443", 400), (":8443", 400), ("r.example:9443", 200)] {
+        api(&team.root, "PUT", "mirrors/a.io", &json!({ "hosts": [host] })).await.expect(status);
+    }
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "mirrors: [{name: a.io, hosts: [localhost]}]").unwrap();
+    let checked = run(&["config", "check", "--set", &format!("mirrors.file={}", file.path().display())], b"", &[]);
+    assert!(checked.text.contains("the address of the registry itself"), "{}", checked.text);
 }

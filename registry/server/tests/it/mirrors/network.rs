@@ -106,3 +106,25 @@ async fn the_proxy_of_the_environment_or_the_configuration_is_used_except_for_th
         assert!(!seen.is_empty() && seen.iter().all(|line| line.starts_with("CONNECT hub.invalid:443")), "{seen:?}");
     }
 }
+
+#[tokio::test]
+async fn a_proxy_that_refuses_is_named_with_the_host_and_is_not_taken_for_a_missing_image() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut client, mut head) = (BufReader::new(client), String::new());
+            while client.read_line(&mut head).await.unwrap() > 2 {}
+            client.write_all(b"HTTP/1.1 403 No\r\ncontent-type: text/html\r\nconnection: close\r\n\r\n").await.unwrap();
+        }
+    });
+    let settings = |config: &mut Config| {
+        (config.mirrors.proxy, config.mirrors.private) = (Some(proxy), vec!["hub.invalid".into()]);
+    };
+    let registry = Registry::with(settings).await;
+    for (scheme, cause) in [("https", "hub.invalid through the proxy"), ("http", "403 with a web page")] {
+        define(&registry, "docker.io", &format!("from: {scheme}://hub.invalid")).await;
+        let error = registry.get(&manifest_path(APP, "v1")).await.expect(503).json()["errors"][0].to_string();
+        assert!(error.contains(cause) && error.contains("UNAVAILABLE"), "{error}");
+    }
+}
