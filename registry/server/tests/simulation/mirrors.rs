@@ -15,10 +15,10 @@ use super::upstream::{Counts, Upstream};
 use super::world::{Cluster, cluster};
 
 const MIRROR: &str = "upstream.example.com";
-const IMAGE_COUNT: usize = 10;
+const IMAGE_COUNT: usize = 12;
 /// The first pull of each image begins this long after that of the one before.
 const IMAGE_INTERVAL: Duration = Duration::from_secs(2);
-const FAULTS_END: Duration = Duration::from_secs(28);
+const FAULTS_END: Duration = Duration::from_secs(32);
 
 /// Pulls an image once. `false` means that it has failed in a way that faults explain.
 async fn pull(upstream: &Upstream, registry: &str, image: usize) -> bool {
@@ -76,7 +76,7 @@ pub fn run(seed: u64) -> Counts {
     let (upstream, mut random) = (Upstream::start(seed, IMAGE_COUNT), SmallRng::seed_from_u64(seed));
     sim.client("clients", clients(upstream.clone(), registries.clone()));
     // The first segments are recorded by then.
-    let mut time = Duration::from_secs(7);
+    let mut time = Duration::from_secs(9);
     for round in 0.. {
         step_until(&mut sim, time, seed);
         time += Duration::from_millis(LEASE_SECONDS * 1000 + random.random_range(500..2000));
@@ -94,12 +94,17 @@ pub fn run(seed: u64) -> Counts {
             }
             // It still reaches the upstream and the store, so it becomes a late writer.
             _ => {
-                index.iter().for_each(|node| sim.partition(registry, node.as_str()));
+                for node in &index {
+                    sim.partition(registry, node.as_str());
+                }
                 step_until(&mut sim, time, seed);
-                index.iter().for_each(|node| sim.repair(registry, node.as_str()));
+                for node in &index {
+                    sim.repair(registry, node.as_str());
+                }
             }
         }
-        time += Duration::from_millis(random.random_range(500..2000));
+        // Long enough for the new holders to record a segment.
+        time += Duration::from_millis(random.random_range(4000..6000));
     }
     assert!(step_until(&mut sim, Duration::MAX, seed));
     upstream.state.lock().unwrap().counts

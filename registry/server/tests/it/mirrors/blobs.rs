@@ -140,7 +140,7 @@ async fn a_response_begins_only_with_its_first_bytes() {
     let (registry, upstream) = start("").await;
     let (_, path) = cold_layer(&registry, &upstream, 1, MIB).await;
     upstream.change(|habits| habits.breaks_after = Some(0));
-    registry.get(&path).await.expect_error(503, "TOOMANYREQUESTS");
+    registry.get(&path).await.expect_error(503, "UNAVAILABLE");
     assert_eq!(usage(&registry).await.reserved_bytes, 0);
 }
 

@@ -127,7 +127,7 @@ async fn a_failing_upstream_is_left_alone_and_used_again_when_it_works() {
     upstream.add_image("library/app", "v1", small("layer"));
     upstream.change(|habits| habits.status = Some(500));
     for number in 0..50 {
-        get_tag(&registry, &format!("t{number}")).await.expect_error(503, "TOOMANYREQUESTS");
+        get_tag(&registry, &format!("t{number}")).await.expect_error(503, "UNAVAILABLE");
     }
     assert!((3..10).contains(&upstream.count("", "")), "{}", upstream.count("", ""));
     upstream.change(|habits| habits.status = None);
