@@ -12,8 +12,12 @@ cli $host robot create account --allow '**=push' >"$work/account" 2>/dev/null
 cli $host policy apply public - <<<'{"rules": [{"subjects": ["anonymous"], "repositories": ["library/*"], "role": "pull"}]}' >/dev/null
 unset ROADSTEAD_USER ROADSTEAD_PASSWORD
 crane auth login $host -u account -p "$(cat "$work/account")" 2>/dev/null
-push_app app $host/library/app:1
 push_app app $host/team/private:1
+# With a layer that no node has yet.
+head -c 3M /dev/urandom >"$work/file"
+tar -C "$work" -cf "$work/layer.tar" file
+crane append --base $host/team/private:1 --new_layer "$work/layer.tar" --new_tag $host/library/app:1
+digest=$(crane digest $host/library/app:1)
 upstream=hub.$ns.svc
 
 # Nodes go on to the upstream if the mirror fails. This entry ends that on the node itself.
@@ -25,7 +29,7 @@ k create secret docker-registry upstream --docker-server="$upstream" --docker-us
 k label secret upstream roadstead.dev/upstream-credentials=true >/dev/null
 { small_index; cat <<YAML; } | anonymous=Pull registry images registry.example.test
   nodes: { trust: true, mirrors: [docker.io] }
-  settings: { mirrors.private: "$upstream", log.audit: /dev/stdout }
+  settings: { mirrors.private: "$upstream" }
   mirrors:
     - { name: docker.io, credentialsSecret: upstream, fresh: 1s, from: [{ url: "https://$upstream", ca: $(jq -Rs . "$ca") }] }
 YAML
@@ -55,16 +59,24 @@ run_app private team/private:1 1
 is_failing() { k get pods -l app=private -o 'jsonpath={.items[*].status.containerStatuses[*].state.waiting.reason}' | grep -qE 'ErrImagePull|ImagePullBackOff'; }
 wait_for 60 is_failing
 k delete deployment private >/dev/null
-k logs deployment/images --all-pods --tail=-1 >"$work/log"
-requests=$(grep -c 'docker.io/library/app' "$work/log")
-expect "lines of the audit log with the user of the pull secret, or with 401" "$(grep -cE 'hub-user|"status":401' "$work/log" || true)" 0
-note "$requests requests of nodes are in the audit log; none was asked for a login, and none had the pull secret"
+# Prints the number of requests with these labels that the mirror has answered.
+counted() { # PATTERN
+    for pod in $(k get pods -l roadstead.dev/registry=images,app.kubernetes.io/component=registry -o 'jsonpath={.items[*].metadata.name}'); do
+        kubectl get --raw "/api/v1/namespaces/$ns/pods/$pod:5002/proxy/metrics"
+    done | awk -v pattern="$1" '/^roadstead_requests_total/ && $0 ~ pattern { sum += $2 } END { print sum + 0 }'
+}
+# The registry would have refused the password of the pull secret.
+expect "challenges, refused logins and requests for tokens" "$(counted 'status="40[13]"|issue_token')" 0
+blobs=$(counted 'get_blob.*status="200"')
+at_most "blobs that nodes have pulled from the mirror, at least" 2 "$blobs"
+note "the mirror has answered $(counted 'manifest|blob') requests; none was asked for a login, and none had the pull secret"
 
 k delete registry hub --cascade=foreground >/dev/null
 k delete deployment app --cascade=foreground >/dev/null
-# shellcheck disable=SC2016 # for the shell of the node
-on_nodes sh -c 'ctr -n k8s.io images ls -q | grep ^docker.io/library/app | xargs -r ctr -n k8s.io images rm --sync' >/dev/null
+on_nodes sh -c "ctr -n k8s.io images ls | grep -F $digest | cut -d' ' -f1 | xargs -r ctr -n k8s.io images rm --sync" >/dev/null
 start_pods "without the upstream"
+at_most "blobs that nodes have pulled again, at least" $((blobs + 2)) "$(counted 'get_blob.*status="200"')"
+note "$(k exec deployment/images -- roadstead status | grep '^docker.io')"
 open_proxy images
 expect "the warning" "$(curl -sI --cacert "$ca" --proxy "http://127.0.0.1:$proxy" https://registry.example.test/docker.io/v2/app/manifests/1 |
     grep -ci '^warning: 299')" 1

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::mirrors::NamedMirror;
+
 /// The state of the registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -14,6 +16,8 @@ pub struct StatusBody {
     pub storage: StorageBody,
     pub nodes: Vec<NodeBody>,
     pub backups: Vec<BackupBody>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mirrors: Vec<NamedMirror>,
 }
 
 /// What is stored.

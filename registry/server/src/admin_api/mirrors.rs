@@ -22,7 +22,7 @@ impl ApiContext<'_> {
     }
 }
 
-async fn all(context: ApiContext<'_>) -> Result<Vec<NamedMirror>, ApiError> {
+pub(super) async fn all(context: ApiContext<'_>) -> Result<Vec<NamedMirror>, ApiError> {
     context.check_level(MIRRORS_LEVEL).await?;
     let now = context.index.time();
     Ok(context.index.query(ListMirrors { now }).await?.into_iter().map(|status| NamedMirror::of(status, now)).collect())

@@ -1,14 +1,15 @@
-//! The API operation that shows the state of the registry: what is stored, the index nodes, and the backups.
+//! The API operation that shows the state of the registry: what is stored, the index nodes, the backups, and the mirrors.
 
 use http::StatusCode;
 
 use super::{ApiContext, ApiResult, json as reply};
 use roadstead_protocol::admin_api::status::{BackupBody, NodeBody, StatusBody, StorageBody};
+use roadstead_protocol::feature_level::MIRRORS_LEVEL;
 use roadstead_protocol::query::{GetStatus, ListBackups};
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_types::time::rfc3339;
 
-/// Returns what is stored, the index nodes, and the backups.
+/// Returns what is stored, the index nodes, the backups, and the mirrors.
 #[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = StatusBody)))]
 pub async fn get(context: ApiContext<'_>) -> ApiResult {
     let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
@@ -19,6 +20,7 @@ pub async fn get(context: ApiContext<'_>) -> ApiResult {
         expires: backup.keep_until.map(rfc3339),
         complete: backup.snapshot.is_some(),
     };
+    let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { super::mirrors::all(context).await? };
     let counts = status.counts;
     reply(
         StatusCode::OK,
@@ -39,6 +41,7 @@ pub async fn get(context: ApiContext<'_>) -> ApiResult {
             },
             nodes: nodes_of(&nodes),
             backups: backups?.into_iter().map(backup).collect(),
+            mirrors,
         },
     )
 }

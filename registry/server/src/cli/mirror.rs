@@ -94,7 +94,7 @@ fn read(name: &str, file: Option<&PathBuf>) -> anyhow::Result<MirrorBody> {
     Ok(MirrorBody::of(&body.parse(name).map_err(|why| anyhow!("{}: {why}", display_name(file)))?))
 }
 
-fn print_mirrors(mirrors: &[NamedMirror]) {
+pub(super) fn print_mirrors(mirrors: &[NamedMirror]) {
     let row = |mirror: &NamedMirror| {
         // Without an upstream, its repositories are ordinary ones, which it does not count.
         let counted = |number: String| if mirror.upstreams().is_empty() { "-".into() } else { number };

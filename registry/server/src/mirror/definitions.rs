@@ -16,6 +16,7 @@ use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, MAX_DEFINITIONS_AGE}
 
 /// How long a request waits for a newer copy.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
+const REFRESH_AFTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 const LOAD_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A mirror that is not deleted.
@@ -89,7 +90,8 @@ impl Definitions {
     /// Reads the definitions now, after this process has changed them.
     pub(super) async fn refresh(&self) -> Result<(), IndexError> {
         let _refreshing = self.0.refreshing.lock().await;
-        tokio::time::timeout(REFRESH_TIMEOUT, self.0.refresh()).await.unwrap_or(Ok(()))
+        let refreshed = tokio::time::timeout(REFRESH_AFTER_CHANGE_TIMEOUT, self.0.refresh()).await;
+        refreshed.unwrap_or_else(|_| Err(IndexError::Unavailable { reason: "it did not answer in time".into() }))
     }
 }
 

@@ -21,6 +21,9 @@ use world::{Report, run};
 /// Seeds that once found a bug, and some with many different events. All of them must pass.
 const REGRESSION_SEEDS: &str = include_str!("seeds.txt");
 
+/// 1 has many late writers. 1001 finds a process that serves before it has read the mirror that it has defined.
+const MIRROR_SEEDS: [u64; 2] = [1, 1001];
+
 fn seeds() -> Vec<u64> {
     if let Ok(filter) = std::env::var("SIMULATION_LOG") {
         let _ =
@@ -82,9 +85,8 @@ fn tags_are_linearizable_and_acknowledged_writes_survive_all_faults() {
 #[test]
 fn a_mirror_stores_and_serves_only_right_blobs_when_leases_run_out() {
     let (mut resumed, mut late) = (0, 0);
-    // The first seeds are enough for every change.
-    let count = if std::env::var_os("TORTURE").is_some() { usize::MAX } else { 2 };
-    for seed in seeds().into_iter().take(count) {
+    let is_chosen = ["SEED", "TORTURE"].iter().any(|name| std::env::var_os(name).is_some());
+    for seed in if is_chosen { seeds() } else { MIRROR_SEEDS.into() } {
         let counts = mirrors::run(seed);
         println!("mirror, seed {seed}: {counts:?}");
         (resumed, late) = (resumed + counts.resumed, late + counts.late);

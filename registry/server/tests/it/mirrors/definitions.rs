@@ -30,6 +30,7 @@ async fn a_mirror_is_applied_shown_listed_and_deleted_on_the_command_line() {
     let shown = admin(&server, &["mirror", "show", "docker.io"], b"").text;
     assert!(shown.contains("bytes: 10Gi") && shown.contains("fresh: 5m") && apply(&shown).code == Some(0), "{shown}");
     assert!(admin(&server, &["mirror", "list"], b"").text.contains("docker.io  administrator"));
+    assert!(admin(&server, &["status"], b"").text.contains("docker.io  administrator"));
     assert!(admin(&server, &["mirror", "apply", "docker.io"], b"").text.contains("exists with other settings"));
     assert!(apply("fresh: soon").text.contains("stdin: fresh: "));
 
