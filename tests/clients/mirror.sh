@@ -34,11 +34,12 @@ daemon mirror.log "$BINARY" serve --listen 127.0.0.1:0 --admin-listen 127.0.0.1:
 soon grep -q 'listening on' "$work/mirror.log"
 mirror=$(sed -n 's#^roadstead is listening on http://##p' "$work/mirror.log")
 
+downloaded() { "$BINARY" mirror list --json --data "$work/mirror" | jq -c '.[] | [.storedBytes, .upstreamBytes]'; }
+
 # Succeeds if the mirror has one copy of the image, and has downloaded each of its bytes once.
 one_copy() {
     local bytes
     bytes=$(cat "$IMAGES"/plain/blobs/sha256/* | wc -c)
-    downloaded() { "$BINARY" mirror list --json --data "$work/mirror" | jq -c '.. | objects | select(has("hits")) | [.storedBytes, .upstreamBytes]'; }
     soon prints "[$bytes,$bytes]" downloaded &&
         prints '["docker.io/library/plain"]' jq -c .repositories <(curl -s "http://$mirror/v2/_catalog")
 }

@@ -129,7 +129,11 @@ async fn runtime_of(client: &Client, node: Option<&str>) -> Runtime {
 async fn report_node(client: &Client, args: &AgentArgs, files: &NodeFiles, runtime: Runtime) -> NodeReport {
     match configure_node(client, args, files, runtime).await {
         Ok(report) => report,
-        Err(error) => NodeReport { ok: false, message: format!("{error:#}"), trust: String::new() },
+        Err(error) => {
+            // Users look for a path on the node.
+            let message = format!("{error:#}").replace(&*args.directory.to_string_lossy(), &args.certs_directory);
+            NodeReport { ok: false, message, trust: String::new() }
+        }
     }
 }
 

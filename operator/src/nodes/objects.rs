@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, PodSpec};
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, Client, ResourceExt};
 use roadstead_types::digest::sha256_hex;
@@ -151,7 +151,11 @@ pub struct AgentSettings<'a> {
 }
 
 pub fn agent_settings(set: &DaemonSet) -> AgentSettings<'_> {
-    let containers = set.spec.iter().flat_map(|spec| spec.template.spec.iter().flat_map(|pod| &pod.containers));
+    pod_settings(set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref()))
+}
+
+fn pod_settings(pod: Option<&PodSpec>) -> AgentSettings<'_> {
+    let containers = pod.into_iter().flat_map(|pod| &pod.containers);
     let args: Vec<&String> = containers.flat_map(|container| container.args.iter().flatten()).collect();
     let values = |flag: &'static str| args.iter().filter_map(move |arg| arg.strip_prefix(flag));
     let upstreams = values("--mirror=").filter_map(|mirror| mirror.split('=').next());
@@ -244,11 +248,22 @@ pub async fn remove_orphans(client: &Client, namespace: &str) -> kube::Result<()
     Ok(())
 }
 
-/// The reports of the agents by node, or why a report is missing.
-pub async fn reports(client: &Client, namespace: &str, names: &Names) -> kube::Result<Vec<(String, ReportResult)>> {
+/// The pods of the agents of a registry.
+pub async fn agents(client: &Client, namespace: &str, names: &Names) -> kube::Result<Vec<Pod>> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
-    let list = pods.list(&ListParams::default().labels(&selector(names))).await?;
-    let running = list.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    Ok(pods.list(&ListParams::default().labels(&selector(names))).await?.items)
+}
+
+/// The number of agents that were started for other mirrors than these.
+pub fn count_outdated(agents: &[Pod], upstreams: &[String]) -> usize {
+    let wanted: BTreeSet<&str> = upstreams.iter().map(String::as_str).collect();
+    let started_for = |pod| pod_settings(pod).hosts.into_iter().skip(1).collect::<BTreeSet<_>>();
+    agents.iter().filter(|agent| started_for(agent.spec.as_ref()) != wanted).count()
+}
+
+/// The reports of the agents by node, or why a report is missing.
+pub fn reports(agents: Vec<Pod>) -> Vec<(String, ReportResult)> {
+    let running = agents.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
     let mut reports: Vec<(String, ReportResult)> = running
         .map(|pod| {
             let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_else(|| pod.name_any());
@@ -256,7 +271,7 @@ pub async fn reports(client: &Client, namespace: &str, names: &Names) -> kube::R
         })
         .collect();
     reports.sort_by(|one, two| one.0.cmp(&two.0));
-    Ok(reports)
+    reports
 }
 
 /// The last report of an agent is valid as long as its pod is ready.
@@ -323,6 +338,14 @@ mod tests {
         assert_eq!(why, "the pod p, which configures this node, does not run: ImagePullBackOff: not found");
         assert!(report_of(&pod("False", report(), json!([]))).unwrap_err().contains("not ready"));
         assert!(report_of(&pod("True", json!({}), json!([]))).unwrap_err().contains("not reported yet"));
+    }
+
+    #[test]
+    fn an_agent_is_outdated_until_it_has_exactly_the_mirrors_of_the_spec() {
+        let spec = daemon_set("one", "r.example.com", "2026-01-01T00:00:00Z", "a").spec.unwrap().template.spec;
+        let agents = [Pod { spec, ..Pod::default() }];
+        let wanted = [vec!["quay.io".to_owned()], vec![], vec!["quay.io".into(), "docker.io".into()]];
+        assert_eq!(wanted.map(|upstreams| count_outdated(&agents, &upstreams)), [0, 1, 1]);
     }
 
     #[test]

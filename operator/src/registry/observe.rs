@@ -57,6 +57,8 @@ pub struct Observed {
     pub mirror_problems: BTreeMap<String, String>,
     /// The reports of the agents, by Kubernetes node.
     pub reports: Vec<(String, ReportResult)>,
+    /// The agents that do not have the mirrors of the spec yet.
+    pub outdated_agents: usize,
     /// When the objects were read.
     pub at: Timestamp,
     /// The newest warning about each object that is not ready, by kind and name.

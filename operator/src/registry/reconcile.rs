@@ -80,13 +80,15 @@ impl Reconciler {
     async fn observe(&self, registry: &Registry) -> Result<Observed, ControllerError> {
         let client = &self.operator.client;
         let observed = observe::registry(client, registry, &self.operator.installed_apis).await?;
-        let reports = match &self.settings.nodes {
+        let agents = match &self.settings.nodes {
             Some(namespace) if registry.spec.configures_nodes() => {
-                objects::reports(client, namespace, &Names::of(registry)).await.map_err(ControllerError::Nodes)?
+                objects::agents(client, namespace, &Names::of(registry)).await.map_err(ControllerError::Nodes)?
             }
             _ => Vec::new(),
         };
-        Ok(Observed { reports, ..observed })
+        let upstreams = registry.spec.nodes.as_ref().map_or(&[][..], |nodes| &nodes.mirrors);
+        let outdated_agents = objects::count_outdated(&agents, upstreams);
+        Ok(Observed { reports: objects::reports(agents), outdated_agents, ..observed })
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 use super::controller::MAX_FAILURE_RETRY;
 use super::status::Findings;
 use crate::runtime::operator::{BLOCKED_RETRY, RESYNC_INTERVAL};
@@ -19,6 +21,19 @@ pub struct Delay {
     pub max: Duration,
     /// Why the registry does not match its spec.
     pub cause: Option<String>,
+}
+
+impl Delay {
+    /// Shortens the delay of a Registry that only waits for its agents, whose pods are not watched.
+    #[must_use]
+    pub fn with_nodes(self, conditions: &[Condition]) -> Self {
+        let is_pending =
+            |found: &&Condition| found.type_ == "NodesTrust" && found.status != "True" && found.reason != "NotAllowed";
+        match conditions.iter().find(is_pending).filter(|_| self.min == RESYNC_INTERVAL) {
+            Some(pending) => Self { min: RETRY_IN_PROGRESS, cause: Some(pending.message.clone()), ..self },
+            None => self,
+        }
+    }
 }
 
 pub fn delay(found: &Findings<'_>, is_ready: bool) -> Delay {
@@ -70,6 +85,16 @@ mod tests {
     /// The findings after the grace periods of all problems.
     fn lasting(found: Findings<'_>) -> Findings<'_> {
         Findings { problems: problems(&registry(), &Observed::default(), &found), ..found }
+    }
+
+    #[test]
+    fn nodes_that_are_being_configured_are_checked_soon() {
+        let with = |status: &str, reason: &str| {
+            let condition = json!({ "type": "NodesTrust", "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+            delay(&Findings::default(), true).with_nodes(&[serde_json::from_value(condition).unwrap()]).min
+        };
+        assert_eq!(with("Unknown", "Updating"), RETRY_IN_PROGRESS);
+        assert_eq!([with("True", "NodesTold"), with("False", "NotAllowed")], [RESYNC_INTERVAL; 2]);
     }
 
     #[test]

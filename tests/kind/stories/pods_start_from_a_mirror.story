@@ -82,4 +82,5 @@ expect "the warning" "$(curl -sI --cacert "$ca" --proxy "http://127.0.0.1:$proxy
     grep -ci '^warning: 299')" 1
 
 k patch registry images --type json -p '[{"op":"remove","path":"/spec/nodes/mirrors"}]' >/dev/null
-wait_for 180 on_nodes test ! -e /etc/containerd/certs.d/docker.io
+k wait registry/images --for=condition=NodesTrust --timeout=3m >/dev/null
+on_nodes test ! -e /etc/containerd/certs.d/docker.io

@@ -79,13 +79,13 @@ impl Reconciler {
             self.rollouts.finish(&uid);
         }
         self.update_metrics(registry, &found, is_ready);
+        let requeue::Delay { min, max, cause } = requeue::delay(&found, is_ready).with_nodes(&status.conditions);
         let written_version = if registry.status.as_ref() == Some(&status) {
             None
         } else {
             self.operator.write_status(registry, &status.without_bootstrap_facts()).await?
         };
 
-        let requeue::Delay { min, max, cause } = requeue::delay(&found, is_ready);
         let delay = self.operator.backoff.delay(&uid, cause, min, max, now());
         let secrets: Vec<String> =
             secret_refs::references(&registry.spec).into_iter().map(|reference| reference.name.clone()).collect();

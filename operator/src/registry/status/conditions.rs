@@ -179,6 +179,12 @@ fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
             "NodesFail",
             format!("{} Kubernetes nodes are configured; {}: {}", status.trusting, node.name, node.message),
         ),
+        None if observed.outdated_agents > 0 => ConditionDraft::new(
+            kind,
+            "Unknown",
+            "Updating",
+            format!("{} Kubernetes nodes do not have spec.nodes.mirrors yet", observed.outdated_agents),
+        ),
         None if observed.reports.is_empty() => {
             ConditionDraft::new(kind, "Unknown", "NothingReported", "no Kubernetes node has reported yet")
         }

@@ -1,3 +1,5 @@
+//! The files that give mirrors to the pods, and the permission of the chart for nodes.
+
 use roadstead_config::input::document;
 use roadstead_protocol::admin_api::mirrors::MirrorsFile;
 

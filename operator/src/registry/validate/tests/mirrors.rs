@@ -1,3 +1,5 @@
+//! Invalid mirrors, their Secrets, and the addresses that they may connect to.
+
 use super::*;
 
 #[test]
