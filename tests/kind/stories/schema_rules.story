@@ -55,6 +55,10 @@ rejects "$(spec '{"storage":{"s3":{"bucket":"My_Bucket"}}}')" "for any other nam
 accepts "$(spec '{"storage":{"s3":{"bucket":"My_Bucket","pathStyle":true}}}')"
 rejects "$(spec '{"storage":{"s3":{"endpoint":"ftp://a"}}}')" spec.storage.s3.endpoint
 rejects "$(spec '{"nodes":{"certsDirectory":"/etc"}}')" spec.nodes.certsDirectory
+accepts "$(spec '{"mirrors":[{"name":"docker.io"}],"nodes":{"trust":true,"mirrors":["docker.io"]}}')"
+rejects "$(spec '{"nodes":{"mirrors":["docker.io"]}}')" "nodes.mirrors needs nodes.trust"
+rejects "$(spec '{"nodes":{"trust":true,"mirrors":["../a"]}}')" spec.nodes.mirrors
+rejects "$(spec '{"mirrors":[{"name":"docker.io"},{"name":"docker.io"}]}')" "Duplicate value"
 ldap() { jq -c '{spec: {access: {ldap: ({url: "ldaps://a", userBase: "b"} * .)}}}' <<<"$1"; }
 accepts "$(ldap '{}')"
 accepts "$(ldap '{"url":"ldap://a:389","startTls":true,"bindDn":"c","bindPassword":{"secretName":"s"}}')"
