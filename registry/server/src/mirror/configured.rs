@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 
 use super::Mirrors;
+use super::definitions::ActiveMirrors;
 use crate::origin::{Host, Origin};
 use roadstead_config::input::document::{self, DocumentError};
 use roadstead_config::input::text;
@@ -112,7 +113,12 @@ impl Mirrors {
             let applied = index.submit(Some("machine"), Command::Access(Box::new(change))).await;
             result = result.and(applied.map(drop));
         }
-        result.and(self.definitions.refresh().await)
+        let is_applied = |active: &ActiveMirrors| {
+            let defined: Vec<_> = active.all.iter().map(|mirror| mirror.defined.clone()).collect();
+            result.is_err() || configured.changes(&defined).is_empty()
+        };
+        let seen = self.definitions.wait_for(is_applied).await;
+        result.and(seen)
     }
 
     /// Applies the configuration until that succeeds, and again whenever its file changes. `applied` is what the index has already.

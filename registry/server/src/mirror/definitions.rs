@@ -1,5 +1,5 @@
 //! This process's copy of the definitions of mirrors. Every request needs them to read its name, so it cannot wait for the index each time.
-//! A copy is used for at most [`MAX_DEFINITIONS_AGE`], unless no index node answers.
+//! A copy is used for at most [`MAX_DEFINITIONS_AGE`], unless no index node answers. It needs no quorum, so it is as new as the state of that node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,9 @@ use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, MAX_DEFINITIONS_AGE}
 
 /// How long a request waits for a newer copy.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
-const REFRESH_AFTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a process waits to see its own change.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+const CHANGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const LOAD_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A mirror that is not deleted.
@@ -87,11 +89,21 @@ impl Definitions {
         self.0.current.load_full()
     }
 
-    /// Reads the definitions now, after this process has changed them.
-    pub(super) async fn refresh(&self) -> Result<(), IndexError> {
-        let _refreshing = self.0.refreshing.lock().await;
-        let refreshed = tokio::time::timeout(REFRESH_AFTER_CHANGE_TIMEOUT, self.0.refresh()).await;
-        refreshed.unwrap_or_else(|_| Err(IndexError::Unavailable { reason: "it did not answer in time".into() }))
+    /// Reads the definitions until they have a change. The index node that answers may not have applied it yet.
+    pub(super) async fn wait_for(&self, has_change: impl Fn(&ActiveMirrors) -> bool) -> Result<(), IndexError> {
+        let waiting = async {
+            loop {
+                let refreshing = self.0.refreshing.lock().await;
+                self.0.refresh().await?;
+                drop(refreshing);
+                if has_change(&self.0.current.load_full()) {
+                    return Ok(());
+                }
+                tokio::time::sleep(CHANGE_POLL_INTERVAL).await;
+            }
+        };
+        let late = |_| Err(IndexError::Unavailable { reason: "its node lacks the change of the mirrors".into() });
+        tokio::time::timeout(CHANGE_TIMEOUT, waiting).await.unwrap_or_else(late)
     }
 }
 
