@@ -1,7 +1,7 @@
 //! Mirrors: fetches what a mirrored repository lacks from its upstream, and stores it as ordinary content.
 //!
 //! The handlers in `http` first ask the index, which also authorizes the caller. Only for what is missing or outdated they come here:
-//! [`manifests`], [`blobs`] and [`lists`]. [`sources`] chooses the upstream. `docs/explanation/mirrors.md` has the rules.
+//! [`manifests`], [`blobs`] and [`lists`]. `sources` chooses the upstream. `docs/explanation/mirrors.md` has the rules.
 
 pub mod blobs;
 mod breaker;

@@ -1,7 +1,7 @@
 //! The client of other registries. It knows nothing of mirrors or the index.
 //!
-//! [`Upstream`] sends the requests of the distribution specification to one address: [`api`] has them, [`login`] answers challenges, and
-//! [`transport`] connects. Every URL passes the [`address_filter`], including those of redirects and token services. Credentials go only to
+//! [`Upstream`] sends the requests of the distribution specification to one address: [`api`] has them, `login` answers challenges, and
+//! [`transport`] connects. Every URL passes the `address_filter`, including those of redirects and token services. Credentials go only to
 //! the address itself, and to the token services that its definition names.
 
 mod address_filter;
