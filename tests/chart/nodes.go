@@ -32,7 +32,7 @@ var nodeRules = []rule{
 		})
 	}},
 	{"the operator gets the directories on nodes that it may write to", func(c *chart, r *report) {
-		expected := "/etc/containerd/certs.d,/var/lib/rancher/k3s/agent/etc/containerd/certs.d,/var/lib/rancher/rke2/agent/etc/containerd/certs.d"
+		expected := "/etc/containerd/certs.d,/var/lib/rancher/k3s/agent/etc/containerd/certs.d,/var/lib/rancher/rke2/agent/etc/containerd/certs.d,/etc/containers/certs.d"
 		operators(c, func(set string, operator object) {
 			spec, _ := operator.pod()
 			if actual := valueAt(variable(listAt(spec, "containers")[0], "NODES_CERTS_DIRECTORIES"), "value"); actual != expected {

@@ -64,10 +64,8 @@ spec:
               value: {{ ternary .Values.nodes.namespace "" .Values.nodes.enabled | quote }}
             - name: NODES_HOSTNAMES
               value: {{ join "," .Values.nodes.hostnames | quote }}
-            {{- with .Values.nodes.mirrors }}
             - name: NODES_MIRRORS
-              value: {{ join "," . | quote }}
-            {{- end }}
+              value: {{ join "," .Values.nodes.mirrors | quote }}
             {{- with .Values.nodes.certsDirectories }}
             - name: NODES_CERTS_DIRECTORIES
               value: {{ join "," . | quote }}
