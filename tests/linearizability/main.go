@@ -25,10 +25,11 @@ var modes = map[string]func(*Run) error{
 	"reclaim":        runReclaim,
 	"undo":           runUndo,
 	"mirror":         runMirror,
+	"retention":      runRetention,
 }
 
 func main() {
-	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim, undo, mirror")
+	names := flag.String("mode", "tags", "modes to run, separated by commas: tags, passwords, read-your-push, two-writers, leader-kill, watch, reclaim, undo, mirror, retention")
 	long := flag.Bool("long", false, "run the long form")
 	single := flag.Bool("single", false, "run one process instead of a cluster, as the baseline")
 	binary := flag.String("binary", "", "path of the roadstead binary")
@@ -50,7 +51,7 @@ func main() {
 	if *long {
 		form = longForm
 	}
-	for _, schedule := range []*Schedule{&form.tags, &form.passwords, &form.push, &form.mirror} {
+	for _, schedule := range []*Schedule{&form.tags, &form.passwords, &form.push, &form.mirror, &form.retention} {
 		if *duration > 0 {
 			schedule.Duration = *duration
 		}

@@ -22,11 +22,13 @@ type Form struct {
 	push              Schedule
 	passwords         Schedule
 	mirror            Schedule
-	accounts          int // of an epoch of passwords
-	pushers           int // of read-your-push, at once
-	kills             int // of leader-kill
-	leaders           int // that watch kills
-	writers, perNode  int // of two-writers
+	retention         Schedule
+	retentionFaults   []string // nil means all but clock
+	accounts          int      // of an epoch of passwords
+	pushers           int      // of read-your-push, at once
+	kills             int      // of leader-kill
+	leaders           int      // that watch kills
+	writers, perNode  int      // of two-writers
 	reclaim           time.Duration
 }
 
@@ -48,8 +50,13 @@ var shortForm = Form{
 		Duration: 15 * time.Second, Firings: 0, Useful: 500, Calm: time.Second, Floor: 1, Recovery: 30 * time.Second,
 		Pause: [2]time.Duration{time.Second, 3 * time.Second}, Down: time.Second,
 	},
-	accounts: 6,
-	pushers:  6, kills: 5, leaders: 10, writers: 2, perNode: 200, reclaim: 15 * time.Second,
+	retention: Schedule{
+		Duration: 10 * time.Second, Firings: 1, Calm: 1500 * time.Millisecond, Floor: 1, Recovery: 30 * time.Second,
+		Pause: [2]time.Duration{time.Second, 3 * time.Second}, Down: time.Second,
+	},
+	retentionFaults: []string{"kill-index", "pause-leader", "leader-in-minority"},
+	accounts:        6,
+	pushers:         6, kills: 5, leaders: 10, writers: 2, perNode: 200, reclaim: 15 * time.Second,
 }
 
 var longForm = Form{
@@ -67,6 +74,10 @@ var longForm = Form{
 		Pause: [2]time.Duration{time.Second, 30 * time.Second}, Down: 5 * time.Second,
 	},
 	mirror: Schedule{
+		Duration: 10 * time.Minute, Firings: 3, Useful: 10_000, Calm: 5 * time.Second, Floor: 1, Recovery: time.Minute,
+		Pause: [2]time.Duration{time.Second, 30 * time.Second}, Down: 5 * time.Second,
+	},
+	retention: Schedule{
 		Duration: 10 * time.Minute, Firings: 3, Useful: 10_000, Calm: 5 * time.Second, Floor: 1, Recovery: time.Minute,
 		Pause: [2]time.Duration{time.Second, 30 * time.Second}, Down: 5 * time.Second,
 	},
