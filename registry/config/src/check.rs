@@ -63,6 +63,8 @@ pub fn check(config: &Config) -> Vec<String> {
         ("mirrors.lease_seconds", config.mirrors.lease_seconds),
         ("mirrors.downloads", config.mirrors.downloads.into()),
         ("reclaim.interval_seconds", config.reclaim.interval_seconds),
+        ("retention.interval_seconds", config.retention.interval_seconds),
+        ("webhooks.timeout_seconds", config.webhooks.timeout_seconds),
         ("history.per_tag", config.history.per_tag),
         ("archive.seconds", config.archive.seconds),
         ("archive.snapshot_entries", config.archive.snapshot_entries),
@@ -134,6 +136,8 @@ pub fn check(config: &Config) -> Vec<String> {
 
     ldap(&config.access.ldap, &mut rule);
     mirrors(config, &mut rule);
+    outgoing("mirrors", config.mirrors.proxy.as_deref(), &config.mirrors.private, &mut rule);
+    outgoing("webhooks", config.webhooks.proxy.as_deref(), &config.webhooks.private, &mut rule);
 
     let s3 = &config.storage.s3;
     match config.storage.kind {
@@ -220,17 +224,25 @@ fn mirrors(config: &Config, rule: &mut impl FnMut(bool, &str)) {
         server.listen.ip().is_loopback() && mirrors.listen.iter().any(|address| !address.ip().is_loopback()),
         "mirrors.listen is reachable from other machines, but server.listen is not; use the same host in both",
     );
+}
+
+/// Checks how the section `mirrors` or `webhooks` connects to other hosts.
+fn outgoing(section: &str, proxy: Option<&str>, private: &[String], rule: &mut impl FnMut(bool, &str)) {
     // The password of a proxy is hidden only in a URL with a scheme.
     rule(
-        mirrors.proxy.as_deref().is_some_and(|proxy| !is_http_address(proxy)),
-        "mirrors.proxy is not a valid URL; write it as http://host:port, and percent-encode special characters of a password",
+        proxy.is_some_and(|proxy| !is_http_address(proxy)),
+        &format!(
+            "{section}.proxy is not a valid URL; write it as http://host:port, and percent-encode special characters of a password"
+        ),
     );
     let is_host = |text: &String| {
         text.parse::<http::uri::Authority>().is_ok() && !text.contains(['@', '*']) && !text.starts_with('.')
     };
     rule(
-        !mirrors.private.iter().all(|text| is_host(text) || text.parse::<ipnet::IpNet>().is_ok()),
-        "mirrors.private contains an invalid entry; write each as host, host:port or a network such as 10.0.0.0/8, without wildcards",
+        !private.iter().all(|text| is_host(text) || text.parse::<ipnet::IpNet>().is_ok()),
+        &format!(
+            "{section}.private contains an invalid entry; write each as host, host:port or a network such as 10.0.0.0/8, without wildcards"
+        ),
     );
 }
 

@@ -15,6 +15,7 @@ mod reference_test;
 pub mod secrets;
 pub mod show;
 pub mod telemetry;
+mod upkeep;
 pub mod value;
 pub mod warnings;
 
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use access::{Access, AnonymousAccess, EncryptionKeys, Kubernetes, Ldap};
 pub use mirrors::Mirrors;
+pub use upkeep::{Retention, Webhooks};
 
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);
@@ -47,6 +49,8 @@ pub struct Config {
     pub mirrors: Mirrors,
     pub delete: Delete,
     pub reclaim: Reclaim,
+    pub retention: Retention,
+    pub webhooks: Webhooks,
     pub history: History,
     pub archive: Archive,
     pub log: Log,

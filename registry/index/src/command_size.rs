@@ -5,6 +5,7 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::command::{Command, PutManifest};
 use roadstead_protocol::mirror::MirrorCommand;
+use roadstead_protocol::upkeep::UpkeepCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// The size of a command without its content.
@@ -16,6 +17,7 @@ pub fn estimate(command: &Command) -> usize {
         + match command {
             Command::PutManifest(put) => manifest(put),
             Command::Mirror(command) => mirror(command),
+            Command::Upkeep(command) => upkeep(command),
             Command::RecordUpload(record) => segment(&record.segment) + record.hash.state.len(),
             Command::CommitBlob(commit) => commit.segment.as_ref().map_or(0, segment),
             Command::ReplaceSegments(replace) => 128 * replace.old.len() + segment(&replace.new),
@@ -71,6 +73,17 @@ fn mirror(command: &MirrorCommand) -> usize {
     }
 }
 
+fn upkeep(command: &UpkeepCommand) -> usize {
+    match command {
+        // It may delete hundreds of images.
+        UpkeepCommand::ApplyRetention(_) => LARGE_COMMAND_BYTES,
+        UpkeepCommand::RecordDeliveries(record) => {
+            1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len())
+        }
+        UpkeepCommand::SetBrake { .. } | UpkeepCommand::ResumeUses => 0,
+    }
+}
+
 fn access(change: &AccessChange) -> usize {
     let grants = |grants: Option<&Vec<_>>| 512 * grants.map_or(0, Vec::len);
     match change {
@@ -92,6 +105,7 @@ fn access(change: &AccessChange) -> usize {
             let certificates: usize = mirror.from.iter().filter_map(|source| source.ca.as_ref()).map(String::len).sum();
             certificates + 128 * (mirror.from.len() + mirror.repositories.len() + mirror.tags.len())
         }
+        AccessChange::Upkeep(change) => crate::state::records::encode(change).len(),
         AccessChange::DeleteAccount { .. }
         | AccessChange::DeleteMirror { .. }
         | AccessChange::SetPassword { .. }

@@ -91,6 +91,7 @@ pub fn adds_data(command: &Command) -> bool {
         | Command::MoveTags(_)
         | Command::DeleteImages(_)
         | Command::Undo(_)
+        | Command::Upkeep(_)
         | Command::ForgetUses(_) => false,
         Command::Access(change) => matches!(**change, AccessChange::PutAccount(_) | AccessChange::PutToken(_)),
         Command::Mirror(command) => matches!(

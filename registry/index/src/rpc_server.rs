@@ -31,6 +31,7 @@ use roadstead_protocol::query::{
     BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects, ListBackups,
     ListBlobs, ListReferrers, ListRepositories, ListTags, TagHistory,
 };
+use roadstead_protocol::retention::{ListRetentions, ReplayRetention, Survey};
 use roadstead_protocol::rpc::messages::{
     BootstrapCluster, ClusterInfo, CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, Fault, JoinCluster,
     JoinReply, MembershipChange, NodeStatus, QueryBatch, QueryReplies, ReplaceNodeId, SubmittedCommand, decode, encode,
@@ -41,7 +42,9 @@ use roadstead_protocol::rpc::paths::{
 };
 use roadstead_protocol::rpc::server::{CallHandler, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
+use roadstead_protocol::upkeep::{GetNotes, GetUpkeep};
 use roadstead_protocol::uses::{GetUses, ListClusters, ListUsedImages};
+use roadstead_protocol::webhook::{ListFailures, ListWebhooks};
 
 /// How long the bootstrap of a cluster may take, including the election of its first leader.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -156,6 +159,15 @@ impl NodeRpcServer {
             ListMirrors::NAME => self.answer_as::<ListMirrors>(encoded).await,
             GetRestriction::NAME => self.answer_as::<GetRestriction>(encoded).await,
             GetFill::NAME => self.answer_as::<GetFill>(encoded).await,
+            GetUpkeep::NAME => self.answer_as::<GetUpkeep>(encoded).await,
+            ListRetentions::NAME => self.answer_as::<ListRetentions>(encoded).await,
+            Survey::NAME => self.answer_as::<Survey>(encoded).await,
+            ReplayRetention::NAME => self.answer_as::<ReplayRetention>(encoded).await,
+            ListWebhooks::NAME => self.answer_as::<ListWebhooks>(encoded).await,
+            ListFailures::NAME => self.answer_as::<ListFailures>(encoded).await,
+            <messages::AuthorizedQuery<GetNotes>>::NAME => {
+                self.answer_as::<messages::AuthorizedQuery<GetNotes>>(encoded).await
+            }
             name => match self.access(name, encoded).await {
                 Some(answered) => answered,
                 None => Err(Fault::NoSuchCall),

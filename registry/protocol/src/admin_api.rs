@@ -4,7 +4,11 @@ pub mod audit_detail;
 pub mod browse;
 pub mod images;
 pub mod mirrors;
+pub mod notes;
+pub mod releases;
+pub mod retention;
 pub mod status;
+pub mod webhooks;
 
 use std::collections::BTreeSet;
 

@@ -171,6 +171,17 @@ pub struct EventCursor {
     pub number: u32,
 }
 
+impl EventCursor {
+    /// The cursor after which a list begins with this event.
+    #[must_use]
+    pub const fn predecessor(self) -> Self {
+        match self.number.checked_sub(1) {
+            Some(number) => Self { number, ..self },
+            None => Self { position: self.position.saturating_sub(1), number: u32::MAX, ..self },
+        }
+    }
+}
+
 impl fmt::Display for EventCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}.{}", self.epoch, self.position, self.number)

@@ -14,6 +14,7 @@ use super::access::messages::{AccessChange, OnBehalf};
 use super::changes::{Changed, DeleteImages, MountManifest, MoveTags, Undo};
 use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
+use super::upkeep::UpkeepCommand;
 use super::uses::{ForgetUses, RecordPulls, ReportUses};
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::object_key::ObjectKey;
@@ -194,6 +195,7 @@ pub enum Command {
     ReportUses(ReportUses),
     ForgetUses(ForgetUses),
     Mirror(Box<MirrorCommand>),
+    Upkeep(Box<UpkeepCommand>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     Note(Note),
@@ -232,6 +234,7 @@ impl Command {
             Self::ReportUses(_) => "report_uses",
             Self::ForgetUses(_) => "forget_uses",
             Self::Mirror(command) => command.name(),
+            Self::Upkeep(command) => command.name(),
             #[cfg(feature = "next-level")]
             Self::Note(_) => "note",
         }

@@ -41,11 +41,14 @@ pub const RESTORE_LEVEL: u32 = 8;
 /// Mirrors: their definitions, content from upstreams, leases of downloads, and eviction.
 pub const MIRRORS_LEVEL: u32 = 9;
 
+/// Retention, webhooks and notes, and when images stopped running.
+pub const UPKEEP_LEVEL: u32 = 10;
+
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = MIRRORS_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { MIRRORS_LEVEL + 1 } else { MIRRORS_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { UPKEEP_LEVEL } else { MIRRORS_LEVEL };
 
 /// An entry or a snapshot needs a level that this version does not support. It is not damaged, and a newer version can read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -100,6 +103,7 @@ impl Command {
                 }
                 AccessChange::SuspendPerson { .. } | AccessChange::DeletePerson { .. } => RESTORE_LEVEL,
                 AccessChange::PutMirror { .. } | AccessChange::DeleteMirror { .. } => MIRRORS_LEVEL,
+                AccessChange::Upkeep(_) => UPKEEP_LEVEL,
                 _ => ACCESS_LEVEL,
             },
             Self::OnBehalf(on_behalf) => {
@@ -119,6 +123,7 @@ impl Command {
             | Self::ReportUses(_)
             | Self::ForgetUses(_) => CHANGES_LEVEL,
             Self::Mirror(_) => MIRRORS_LEVEL,
+            Self::Upkeep(_) => UPKEEP_LEVEL,
             #[cfg(feature = "next-level")]
             Self::Note(_) => MAX_SUPPORTED_LEVEL,
         }

@@ -69,6 +69,9 @@ pub struct Manifest {
     /// Present if a mirror has fetched the manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fetched: Option<FetchedState>,
+    /// For the client: that the image is deprecated, or that retention will delete the tag.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A blob of a repository, and where its bytes are stored.

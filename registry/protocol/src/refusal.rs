@@ -117,4 +117,10 @@ pub enum Refusal {
         "the mirror has not fetched {digest}, a part of this image; pull all platforms of the image first, or copy it with a client"
     )]
     NotFetched { digest: Digest },
+    #[error("there is no retention {name}")]
+    RetentionUnknown { name: String },
+    #[error("mode Remove is refused: {}", crate::retention::Hold::NoReport)]
+    RunningUnknown,
+    #[error("there is no webhook {name}")]
+    WebhookUnknown { name: String },
 }

@@ -26,4 +26,5 @@ pub mod push;
 pub mod readiness;
 pub mod reclaim;
 pub mod request_context;
+pub mod upkeep;
 pub mod upstream;

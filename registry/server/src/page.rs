@@ -17,12 +17,15 @@ mod documents;
 mod forms;
 mod frame;
 mod login;
+mod notes;
 mod people;
 mod pull_command;
 mod quotas;
 mod registry;
 mod releases;
+mod retention;
 mod texts;
+mod webhooks;
 
 use std::io::Write;
 use std::sync::{Arc, LazyLock};
@@ -194,6 +197,9 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .merge(accounts::routes())
         .merge(audit::routes())
         .merge(documents::routes())
+        .merge(notes::routes())
+        .merge(retention::routes())
+        .merge(webhooks::routes())
         .merge(people::routes())
         .merge(quotas::routes())
         .merge(releases::routes())

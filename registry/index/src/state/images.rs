@@ -181,7 +181,7 @@ pub fn delete(
 }
 
 /// Deletes one image, if the repository has it. `entry_for` gives the policy for each of its manifests.
-fn delete_image<'e>(
+pub fn delete_image<'e>(
     transaction: &mut Transaction<'_>,
     entry_for: impl Fn(&Digest) -> Entry<'e>,
     name: &RepositoryName,

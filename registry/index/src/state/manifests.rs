@@ -9,7 +9,8 @@ use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
 use super::{
-    Entry, blobs, deleted, events, keys, links, mirrors, pulls, referrers, repositories, settings, tags, use_queries,
+    Entry, blobs, deleted, events, keys, links, mirrors, pulls, referrers, repositories, settings, tags, upkeep,
+    use_queries,
 };
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
@@ -145,6 +146,11 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     deleted::forget(transaction, entry, name, digest).map(drop)
 }
 
+/// Whether any repository has a manifest, or can restore it.
+pub fn is_stored(records: &dyn Records, digest: &Digest) -> Result<bool, RecordsError> {
+    exists(records, Table::Counts, &keys::count(MANIFEST_REPOSITORIES_KIND, &keys::digest(digest)))
+}
+
 /// Counts the repositories that need the bytes of a manifest. Returns the new number.
 pub fn count_repositories(
     transaction: &mut Transaction<'_>,
@@ -257,6 +263,7 @@ pub fn remove(
         tags::remove(transaction, entry, name, &tag, digest)?;
     }
     transaction.remove(Table::Manifests, &keys::in_repository(name, digest));
+    upkeep::retention::forget_untagged(transaction, name, digest)?;
     quotas::remove_digest_usage(transaction, Phase::Manifests, name, digest, record.size)?;
     let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();
     let is_restorable = entry.policy.undo > 0 && !is_fetched;
@@ -298,6 +305,7 @@ pub fn remove(
 pub fn release_bytes(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), RecordsError> {
     if count_repositories(transaction, digest, -1)? == 0 {
         transaction.remove(Table::ManifestBytes, &keys::digest(digest));
+        upkeep::usage::forget(transaction, digest)?;
     }
     Ok(())
 }
@@ -325,6 +333,7 @@ pub fn schedule_untagged_expiry(
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
+    upkeep::retention::forget_untagged(transaction, name, digest)?;
     // A mirror evicts by use. Many of its images are pulled by digest, and never have a tag.
     if mirrors::fetched::used(transaction, name, digest)?.is_some() {
         return mirrors::eviction::requeue(transaction, name, digest);

@@ -43,6 +43,7 @@ mod tags;
 #[cfg(test)]
 mod tests;
 mod undo;
+mod upkeep;
 mod uploads;
 mod use_queries;
 mod uses;
@@ -194,6 +195,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::ReportUses(report) => uses::report(transaction, entry, report),
         Command::ForgetUses(forget) => uses::forget(transaction, entry, forget),
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
+        Command::Upkeep(command) => upkeep::apply(transaction, entry, command),
         #[cfg(feature = "next-level")]
         Command::Note(note) => Ok(settings::note(transaction, note)),
     }

@@ -47,9 +47,5 @@ pub fn record(
 
 /// Forgets the pulls of a manifest that is permanently gone.
 pub fn forget(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest) -> Result<(), RecordsError> {
-    let key = keys::in_repository(name, digest);
-    if exists(transaction, Table::Pulls, &key)? {
-        transaction.remove(Table::Pulls, &key);
-    }
-    Ok(())
+    transaction.remove_existing(Table::Pulls, &keys::in_repository(name, digest))
 }

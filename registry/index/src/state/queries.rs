@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::records::{Records, RecordsError, Table, decode, exists, prefix_end};
 use super::{
     backups, blobs, keys, links, manifests, mirrors, objects, queue, referrers, repositories, settings, tag_history,
-    tags, uploads,
+    tags, upkeep, uploads,
 };
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::policy::Verb;
@@ -35,10 +35,10 @@ impl Query for GetManifest {
     const NAME: &'static str = "get_manifest";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let (digest, check) = match &self.reference {
-            Reference::Digest(digest) => (*digest, None),
+        let (digest, check, tag) = match &self.reference {
+            Reference::Digest(digest) => (*digest, None, None),
             Reference::Tag(tag) => match tags::get(records, &self.repository, tag)? {
-                Some(record) => (record.digest, record.check),
+                Some(record) => (record.digest, record.check, Some((tag, record.notice))),
                 None => return not_found(records, &self.repository),
             },
         };
@@ -59,6 +59,7 @@ impl Query for GetManifest {
             bytes,
             fetched: mirrors::fetched::used(records, &self.repository, &digest)?
                 .map(|used| FetchedState { used, check }),
+            warnings: upkeep::notes::warnings(records, &self.repository, tag)?,
         }))
     }
 

@@ -251,6 +251,14 @@ impl<'a> Transaction<'a> {
         self.put(table, key, encode(record));
     }
 
+    /// Removes a record, and writes nothing if there is none.
+    pub fn remove_existing(&mut self, table: Table, key: &[u8]) -> Result<(), RecordsError> {
+        if exists(self, table, key)? {
+            self.remove(table, key);
+        }
+        Ok(())
+    }
+
     pub fn remove(&mut self, table: Table, key: &[u8]) {
         self.change(table, key, None);
     }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load};
-use super::{latest, settings};
+use super::{latest, settings, upkeep};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::repository_name::RepositoryName;
@@ -97,6 +97,7 @@ pub fn update_counters(
     if repository.manifests == 0 && repository.tags == 0 && repository.links == 0 {
         transaction.remove(Table::Repositories, key);
         latest::remove_repository(transaction, name, &repository);
+        upkeep::retention::forget_repository(transaction, name)?;
         if !new {
             settings::update_counts(transaction, |counts| counts.repositories -= 1)?;
         }

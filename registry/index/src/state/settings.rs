@@ -9,7 +9,7 @@ use super::records::{Records, RecordsError, Table, Transaction, exists, load};
 #[cfg(feature = "next-level")]
 use roadstead_protocol::command::Note;
 use roadstead_protocol::command::{Bootstrap, Outcome, RaiseLevel, Refusal, Reply, RetentionSettings};
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, FIRST_LEVEL, SESSIONS_LEVEL};
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, FIRST_LEVEL, SESSIONS_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::query::{Cluster, Counts};
 use roadstead_types::time::Time;
 
@@ -150,6 +150,9 @@ pub fn raise_level(
     }
     if entry.level < SESSIONS_LEVEL && raise.level >= SESSIONS_LEVEL {
         super::latest::begin(transaction, entry.time)?;
+    }
+    if entry.level < UPKEEP_LEVEL && raise.level >= UPKEEP_LEVEL {
+        super::upkeep::usage::begin(transaction, entry.time)?;
     }
     Ok(Ok(Outcome::Done))
 }

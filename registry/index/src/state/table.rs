@@ -42,11 +42,14 @@ pub enum Table {
     RepositoriesByPush = 36,
     Mirrors = 37,
     Fills = 38,
+    Retention = 39,
+    Webhooks = 40,
+    Notes = 41,
 }
 
 impl Table {
     /// Every table, in the order of their numbers.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 41] = [
         Self::Settings,
         Self::Repositories,
         Self::Tags,
@@ -85,5 +88,8 @@ impl Table {
         Self::RepositoriesByPush,
         Self::Mirrors,
         Self::Fills,
+        Self::Retention,
+        Self::Webhooks,
+        Self::Notes,
     ];
 }

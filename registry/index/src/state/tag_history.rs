@@ -21,17 +21,17 @@ use roadstead_types::time::Time;
 const TAG_HISTORY_KIND: u8 = b'h';
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Change {
+pub struct Change {
     /// `None` means that the tag was deleted.
-    digest: Option<Digest>,
-    time: Time,
+    pub digest: Option<Digest>,
+    pub time: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     who: Option<String>,
     /// See [`events::Event::before`] and [`events::Event::cause`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     before: Option<Digest>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    cause: Option<String>,
+    pub cause: Option<String>,
 }
 
 /// Appends a change to the history of a tag, and removes at most two changes beyond the limits of the policy.

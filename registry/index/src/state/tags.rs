@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::access::quotas;
 use super::queue::{self, Item};
 use super::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
-use super::{Entry, keys, latest, manifests, queries, repositories, settings, tag_history};
+use super::{Entry, keys, latest, manifests, queries, repositories, settings, tag_history, undo, upkeep};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
 use roadstead_protocol::mirror::TagCheck;
+use roadstead_protocol::retention::Notice;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -27,6 +29,12 @@ pub struct TagRecord {
     /// The last check at the upstream of a mirror.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<TagCheck>,
+    /// Retention is going to delete it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<Notice>,
+    /// An undo has set it, so it displaces none of the newest tags. Never recorded below [`UPKEEP_LEVEL`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 pub fn get(records: &dyn Records, name: &RepositoryName, tag: &Tag) -> Result<Option<TagRecord>, RecordsError> {
@@ -64,12 +72,18 @@ pub fn set(
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let before = get(transaction, name, tag)?;
+    let is_restored = entry.level >= UPKEEP_LEVEL && entry.cause.is_some_and(undo::is_cause);
+    if is_restored && before.is_some() {
+        upkeep::retention::count_deletion(transaction, entry, name)?;
+    }
     let new = TagRecord {
         digest: *digest,
         position: entry.position,
         time: entry.time,
         who: entry.who.map(str::to_owned),
         check: None,
+        notice: None,
+        is_restored,
     };
     transaction.save(Table::Tags, &keys::tag(name, tag), &new);
     latest::add_tag(transaction, entry, name, tag, before.as_ref())?;
@@ -101,6 +115,7 @@ pub fn remove(
     if let Some(before) = get(transaction, name, tag)? {
         latest::remove_tag(transaction, entry, name, tag, &before);
     }
+    upkeep::retention::count_deletion(transaction, entry, name)?;
     transaction.remove(Table::Tags, &keys::tag(name, tag));
     transaction.remove(Table::TagsByDigest, &keys::tag_of(name, digest, tag));
     repositories::update_counters(transaction, entry.time, name, |repository| repository.tags -= 1)?;

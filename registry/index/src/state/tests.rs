@@ -16,6 +16,7 @@ mod pushing;
 mod quotas;
 mod requests;
 mod restoring;
+mod retention;
 mod sessions;
 mod uploads;
 mod uses;

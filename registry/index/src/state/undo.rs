@@ -38,6 +38,11 @@ pub enum Action {
     },
 }
 
+/// Whether an undo has caused a change.
+pub fn is_cause(cause: &str) -> bool {
+    cause.starts_with("undo:")
+}
+
 /// What reverts the deletion of a manifest. `None` if the manifest is back.
 fn restore_manifest(
     records: &dyn Records,

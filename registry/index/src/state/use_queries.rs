@@ -16,11 +16,15 @@ use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The manifests that are examined for the uses of one image.
-const MAX_RELATED_MANIFESTS: usize = 1000;
+pub const MAX_RELATED_MANIFESTS: usize = 1000;
 
 /// A manifest with those that are used together with it: the image indexes that list it, the subjects that it is attached to, and all that
 /// these list.
-fn related(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<BTreeSet<Digest>, RecordsError> {
+pub fn related(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<BTreeSet<Digest>, RecordsError> {
     let (mut above, mut upward) = (BTreeSet::new(), vec![*digest]);
     while let Some(next) = upward.pop() {
         if above.len() == MAX_RELATED_MANIFESTS || !above.insert(next) {
@@ -60,7 +64,7 @@ pub fn is_used_by_clusters(
 
 /// The names under which workloads may know a repository, without the host. A mirrored repository begins with the host that it mirrors,
 /// and `nginx` is short for `library/nginx`.
-fn names_without_host(name: &RepositoryName) -> impl Iterator<Item = RepositoryName> {
+pub fn names_without_host(name: &RepositoryName) -> impl Iterator<Item = RepositoryName> {
     let without = name.as_str().split_once('/').filter(|(first, _)| first.contains('.') || *first == "localhost");
     let without = without.map(|(_, rest)| rest);
     let short = without.unwrap_or(name.as_str()).strip_prefix("library/").filter(|rest| !rest.contains('/'));

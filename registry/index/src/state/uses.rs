@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
-use super::{Entry, keys};
+use super::{Entry, keys, upkeep};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -109,6 +109,7 @@ pub fn report(
             transaction.remove(Table::Uses, &key);
             transaction.remove(Table::Uses, &[list_prefix(name), keys::used_image(image)].concat());
             cluster.images = cluster.images.saturating_sub(1);
+            upkeep::usage::record_end(transaction, entry, image)?;
         }
     }
     for used in &report.put {

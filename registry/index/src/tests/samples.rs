@@ -49,12 +49,14 @@ mod changes;
 mod mirrors;
 mod people;
 mod sessions;
+mod upkeep;
 
 use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
-use mirrors::{all_entries, mirror_commands};
+use mirrors::{mirror_commands, mirror_entries};
 use people::{people_commands, people_entries};
 use sessions::{session_commands, session_entries};
+use upkeep::{all_entries, upkeep_commands};
 
 /// The version of the samples that are written now.
 const SAMPLE_VERSION: &str = "v1";
@@ -309,10 +311,11 @@ fn every_command_has_a_sample() {
         .chain(session_commands(0))
         .chain(people_commands())
         .chain(mirror_commands())
+        .chain(upkeep_commands(0))
         .collect();
     let names: std::collections::BTreeSet<_> = all.iter().map(Command::name).collect();
     // Adjust the number when you add a command; `Command::name` must list it, too.
-    assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2 + 13, "{names:?}");
+    assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2 + 13 + 12, "{names:?}");
     assert!(all.iter().any(|command| matches!(command, Command::OnBehalf(_))));
 }
 
@@ -343,7 +346,8 @@ fn archived_segments_of_all_released_versions_can_be_read() {
         ("segment-changes", change_entries()),
         ("segment-sessions", session_entries()),
         ("segment-people", people_entries()),
-        ("segment-mirrors", all_entries()),
+        ("segment-mirrors", mirror_entries()),
+        ("segment-upkeep", all_entries()),
     ] {
         let mut builder = SegmentBuilder::new(0, 0);
         for (_, entry) in &entries {

@@ -20,6 +20,7 @@ use crate::access::quota::Quota;
 use crate::access::secret::PasswordHash;
 use crate::command::Command;
 use crate::mirror::{Mirror, MirrorKeeper};
+use crate::upkeep::UpkeepChange;
 pub use audit::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -130,6 +131,7 @@ pub enum AccessChange {
         name: String,
         keeper: MirrorKeeper,
     },
+    Upkeep(Box<UpkeepChange>),
 }
 
 /// The kind of an account.

@@ -5,7 +5,10 @@ use crate::access::issuer::Issuer;
 use crate::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
 use crate::access::policy::Grant;
 use crate::admin_api::mirrors::MirrorBody;
+use crate::admin_api::retention::RetentionBody;
+use crate::admin_api::webhooks::WebhookBody;
 use crate::admin_api::{GrantBody, QuotaBody};
+use crate::upkeep::UpkeepChange;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -36,6 +39,7 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
         }
         AccessChange::PutMirror { mirror, keeper, .. } => vec![format!("by {keeper}"), json(&MirrorBody::of(mirror))],
         AccessChange::DeleteMirror { keeper, .. } => vec![format!("by {keeper}")],
+        AccessChange::Upkeep(change) => upkeep(change).into_iter().collect(),
         AccessChange::OfferFirst { expires, .. } => vec![format!("expires {}", time::rfc3339(*expires))],
         AccessChange::DeleteAccount { .. }
         | AccessChange::NoteUse { .. }
@@ -50,6 +54,21 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
         | AccessChange::DeletePerson { .. } => Vec::new(),
     };
     (!details.is_empty()).then(|| details.join("; "))
+}
+
+fn upkeep(change: &UpkeepChange) -> Option<String> {
+    match change {
+        UpkeepChange::PutRetention { retention, .. } => Some(json(&RetentionBody::of(retention))),
+        UpkeepChange::ConfirmRetention { repository, .. } => repository.as_ref().map(|name| format!("only {name}")),
+        UpkeepChange::PutWebhook { webhook, .. } => {
+            Some(format!("to {}; {}", webhook.receiver, json(&WebhookBody::of(webhook))))
+        }
+        UpkeepChange::Describe { text, .. } => Some(format!("{text:?}")),
+        UpkeepChange::Deprecate { tags, text, .. } => Some(format!("{tags}: {text:?}")),
+        UpkeepChange::DeleteRetention { .. }
+        | UpkeepChange::DeleteWebhook { .. }
+        | UpkeepChange::ResendWebhook { .. } => None,
+    }
 }
 
 /// Describes only the fields that the request set.

@@ -43,7 +43,7 @@ pub struct TagMoveBody {
 }
 
 /// Refuses `null`: a script that has found no image must not delete the tag.
-fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+pub(super) fn not_null<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     String::deserialize(deserializer).map(Some)
 }
 

@@ -21,7 +21,7 @@ use roadstead_protocol::rpc::server::{CallHandler, read_message};
 pub struct AdminRpcServer {
     pub index: Index,
     pub everyone: AnonymousAccess,
-    pub server: roadstead_config::Server,
+    pub config: roadstead_config::Config,
     pub backups: BackupRpcHandler,
 }
 
@@ -59,7 +59,7 @@ impl AdminRpcServer {
             index: &self.index,
             by: RequestOrigin::HostAdministrator,
             everyone: self.everyone,
-            server: &self.server,
+            config: &self.config,
             area: None,
         };
         context.authorize(&operation).await?.run(&call.body).await

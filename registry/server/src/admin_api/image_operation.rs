@@ -203,16 +203,16 @@ impl ImageOperation {
     }
 }
 
-fn parameter(query: &str, name: &str) -> Option<String> {
+pub(super) fn parameter(query: &str, name: &str) -> Option<String> {
     form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-fn repository(query: &str) -> Result<RepositoryName, ActionError> {
+pub(super) fn repository(query: &str) -> Result<RepositoryName, ActionError> {
     Ok(parameter(query, "repository").ok_or(ActionError::RepositoryMissing)?.parse()?)
 }
 
 /// The repository with a tag or a digest, if the request has one.
-fn image(query: &str) -> Result<ImageName, ActionError> {
+pub(super) fn image(query: &str) -> Result<ImageName, ActionError> {
     let tag = parameter(query, "tag").map(|tag| tag.parse().map_err(ActionError::TagUnknown)).transpose()?;
     let digest = parameter(query, "digest").map(|digest| digest.parse()).transpose()?;
     Ok(ImageName { repository: repository(query)?, tag, digest })

@@ -38,7 +38,7 @@ const MAX_RELEASE_NAME_CHARS: usize = 100;
 
 impl ApiContext<'_> {
     /// Refuses a deletion by a client if the configuration disables them.
-    fn check_deletion(&self) -> Result<(), ApiError> {
+    pub(super) fn check_deletion(&self) -> Result<(), ApiError> {
         match self.by {
             RequestOrigin::Client(request) if !request.app.config.delete.enabled => {
                 let text = "deletion is disabled in this registry (delete.enabled)";
@@ -134,7 +134,7 @@ impl ApiContext<'_> {
 
     /// An image name without the host of this registry, which people paste with it. Any other host is part of the repository's name.
     fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
-        let mut origins = self.server.public_url.iter().filter_map(|url| Origin::parse(url));
+        let mut origins = self.config.server.public_url.iter().filter_map(|url| Origin::parse(url));
         origins.find_map(|origin| origin.strip_host(text)).unwrap_or(text)
     }
 
@@ -204,7 +204,7 @@ impl ApiContext<'_> {
 }
 
 /// The command for one move, and the image that must be mounted before it.
-async fn parse_move(
+pub(super) async fn parse_move(
     context: &ApiContext<'_>,
     body: &TagMoveBody,
 ) -> Result<(TagMove, Option<MountManifest>), ApiError> {

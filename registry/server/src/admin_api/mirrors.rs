@@ -52,13 +52,13 @@ pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
 #[utoipa::path(put, path = "/api/v1/mirrors/{name}", request_body = MirrorBody, responses((status = 200, body = NamedMirror), (status = 409, description = "The configuration or a Registry manages the mirror")))]
 pub async fn put(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiResult {
     let mirror = Box::new(body.parse(name).map_err(bad_request)?);
-    if !context.server.knows_own_names() {
+    if !context.config.server.knows_own_names() {
         return Err(bad_request(
             "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that \
              clients use",
         ));
     }
-    check_hosts(&mirror, context.server).map_err(bad_request)?;
+    check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
     change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
         .await?;
     get(context, name).await

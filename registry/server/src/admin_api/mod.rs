@@ -1,5 +1,5 @@
-//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors and the audit log for
-//! administrators; tags, images and events for everyone who may change or see them.
+//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors, retentions, webhooks and the
+//! audit log for administrators; tags, images and events for everyone who may change or see them.
 //!
 //! A request is parsed into an [`Operation`], which a table maps to the permission that it needs.
 //! [`AuthorizedOperation::run`] executes it. The API is served over HTTP to all clients, and over RPC to administrators
@@ -15,15 +15,20 @@ pub mod image_operation;
 pub mod images;
 pub mod issuers;
 pub mod mirrors;
+pub mod notes;
 mod openapi;
 pub mod operation;
 pub mod people;
 pub mod policies;
 pub mod quotas;
+pub mod releases;
+pub mod retention;
 pub mod sessions;
 pub mod status;
 pub mod tokens;
+pub mod upkeep_operation;
 pub mod uses;
+pub mod webhooks;
 
 use bytes::Bytes;
 use http::StatusCode;
@@ -47,6 +52,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_account_name};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
+use roadstead_protocol::upkeep::UpkeepChange;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The most bytes of a request body, and of one to an operation that needs no login.
@@ -73,8 +79,7 @@ pub struct ApiContext<'a> {
     pub by: RequestOrigin<'a>,
     /// The permissions that the configuration grants to everyone, for explanations and warnings.
     pub everyone: AnonymousAccess,
-    /// The names of this registry.
-    pub server: &'a roadstead_config::Server,
+    pub config: &'a roadstead_config::Config,
     /// The repositories that the caller administers, if it is no administrator of the registry. Answers have nothing about others.
     pub area: Option<&'a ManagedArea>,
 }
@@ -86,7 +91,7 @@ impl<'d> ApiContext<'d> {
             index: &request.app.index,
             by: RequestOrigin::Client(request),
             everyone: request.app.config.access.anonymous_access(),
-            server: &request.app.config.server,
+            config: &request.app.config,
             area: None,
         }
     }
@@ -104,6 +109,10 @@ impl<'d> ApiContext<'d> {
             Ok(outcome) => Ok(outcome),
             Err(error) => Err(self.change_error(error).await),
         }
+    }
+
+    async fn change_upkeep(&self, change: UpkeepChange) -> Result<(), ApiError> {
+        self.change(AccessChange::Upkeep(Box::new(change))).await.map(drop)
     }
 
     /// The response to a change of access that failed.
@@ -241,8 +250,8 @@ fn outside_of(area: &ManagedArea) -> ApiError {
         *last = "…";
     }
     let text = format!(
-        "permission denied: you manage only {}; a policy or robot that is about other repositories, or a robot in a group, needs a \
-         registry administrator",
+        "permission denied: you manage only {}; a policy, robot, retention or webhook that is about other repositories, or a robot in \
+         a group, needs a registry administrator",
         patterns.join(", ")
     );
     ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
@@ -320,6 +329,7 @@ async fn perform(context: ApiContext<'_>, operation: &Operation, body: &Bytes) -
         Operation::ListPeople { last, limit } => people::list(context, last.clone(), *limit).await,
         Operation::DeletePerson { subject } => people::delete(context, subject).await,
         Operation::Status => status::get(context).await,
+        Operation::Upkeep(operation) => Box::pin(operation.perform(context, body)).await,
         Operation::Images(operation) => perform_on_images(context, operation, body).await,
     }
 }

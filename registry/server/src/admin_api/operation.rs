@@ -7,6 +7,7 @@ use http::Method;
 use percent_encoding::percent_decode_str;
 
 use super::image_operation::ImageOperation;
+use super::upkeep_operation::UpkeepOperation;
 use crate::api_error::ActionError;
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::access::policy::Verb;
@@ -58,6 +59,7 @@ pub enum Operation {
     Status,
     Explain { subject: Option<String>, groups: BTreeSet<String>, verb: Verb, repository: RepositoryName },
     Images(ImageOperation),
+    Upkeep(UpkeepOperation),
 }
 
 /// Which records of the audit log are listed.
@@ -171,6 +173,9 @@ impl Operation {
             },
             ["status"] => get().map(|()| Self::Status),
             ["explain"] => get().and_then(|()| explain(query.unwrap_or_default())),
+            path @ ["retentions" | "webhooks" | "notes" | "releases", ..] => {
+                UpkeepOperation::parse(method, path, query.unwrap_or_default()).map(Self::Upkeep)
+            }
             path => match ImageOperation::parse(method, path, query.unwrap_or_default()) {
                 Some(operation) => operation.map(Self::Images),
                 None => Err(ActionError::Operation),
@@ -191,6 +196,7 @@ impl Operation {
                 | ImageOperation::DeleteClusterUses { .. },
             ) => Permission::Authenticated,
             Self::Images(_) => Permission::Index,
+            Self::Upkeep(operation) => operation.permission(),
             Self::OfferFirst => Permission::HostAccess,
             Self::SetPassword { name } | Self::CreateToken { name, .. } | Self::DeleteToken { name, .. } => {
                 Permission::OwnerByPassword(name)
@@ -243,6 +249,7 @@ impl Operation {
                 | Self::PutPolicy { .. }
                 | Self::DeletePolicy { .. }
                 | Self::ListQuotas
+                | Self::Upkeep(UpkeepOperation::Retentions { .. } | UpkeepOperation::Webhooks { .. })
                 | Self::Audit(_)
                 | Self::Explain { .. }
         )
@@ -272,6 +279,7 @@ impl Operation {
             | Self::DeletePerson { subject: name }
             | Self::DeleteQuota { name } => Some(name),
             Self::Images(operation) => operation.subject(),
+            Self::Upkeep(operation) => operation.subject(),
             Self::Describe
             | Self::WhoAmI
             | Self::OfferFirst
@@ -335,6 +343,7 @@ impl Operation {
             Self::DeletePerson { .. } => "api_delete_person",
             Self::Explain { .. } => "api_explain",
             Self::Images(operation) => operation.name(),
+            Self::Upkeep(operation) => operation.name(),
         }
     }
 }

@@ -1,11 +1,13 @@
-//! `roadstead tag`, `promote`, `undo` and `image`: move, delete and restore tags and images of a running registry.
+//! `roadstead tag`, `promote`, `release`, `undo` and `image`: move, delete and restore tags and images of a running registry.
 
 use std::io::IsTerminal;
+use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
+use super::api::files::read_document;
 use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
 use super::image_argument::ImageArgument;
 use super::terminal::{confirm, escape_invisible, print_line};
@@ -14,6 +16,7 @@ use roadstead_protocol::admin_api::browse::ImageBody;
 use roadstead_protocol::admin_api::images::{
     Changes, DeletedManifestBody, PastTag, TagChangeBody, TagMoveBody, TagMoves, UndoBody,
 };
+use roadstead_protocol::admin_api::releases::ReleaseBody;
 use roadstead_protocol::admin_api::status::{BackupBody, StatusBody};
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH};
@@ -117,6 +120,15 @@ pub(super) struct PromoteArgs {
     /// The name of the release, for the history and events.
     #[arg(long, value_name = "NAME")]
     release: Option<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReleaseArgs {
+    /// The release, in YAML or JSON: a name, and moves with from, to and expect. `-` reads stdin.
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -354,6 +366,19 @@ pub(super) fn run_promote(arguments: PromoteArgs) -> Result<(), Failure> {
         let moves: Vec<_> = names.chunks_exact(2).map(a_move).collect();
         let targets = moves.iter().map(|tag_move| tag_move.tag.as_str()).collect::<Vec<_>>().join(", ");
         print_changes(api.json, &format!("promoted to {targets}"), &send_moves(&client, moves, release).await?)
+    })
+}
+
+pub(super) fn run_release(ReleaseArgs { file, api }: &ReleaseArgs) -> Result<(), Failure> {
+    let release: ReleaseBody = read_document(file, "roadstead tag delete")?;
+    api.run(|client| async move {
+        let changes: Changes = serde_json::from_value(client.send("POST", "releases", &release).await?)?;
+        let name = escape_invisible(&release.name);
+        if changes.positions.is_empty() && !api.json {
+            print_line(&format!("release {name} is in place already"));
+            return Ok(());
+        }
+        print_changes(api.json, &format!("released {name}"), &changes)
     })
 }
 

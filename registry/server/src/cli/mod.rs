@@ -21,12 +21,14 @@ mod index;
 mod issuer;
 mod login;
 mod mirror;
+mod note;
 mod open;
 mod peers;
 mod people;
 mod policy;
 mod quota;
 mod restore;
+mod retention;
 mod scrub;
 mod serve;
 mod sessions;
@@ -34,6 +36,7 @@ mod status;
 mod table;
 mod terminal;
 mod uses;
+mod webhook;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -111,6 +114,12 @@ enum CliCommand {
     /// Manage mirrors: pull-through caches of Docker Hub and other registries.
     #[command(subcommand)]
     Mirror(mirror::MirrorCommand),
+    /// Delete old tags and untagged images by rules, and report what the rules would delete.
+    #[command(subcommand)]
+    Retention(retention::RetentionCommand),
+    /// Send pushes and deletions to other programs.
+    #[command(subcommand)]
+    Webhook(webhook::WebhookCommand),
     /// List the repositories.
     #[command(subcommand)]
     Repository(browse::RepositoryCommand),
@@ -124,6 +133,10 @@ enum CliCommand {
     Search(browse::SearchArgs),
     /// Point tags at images of other repositories, all in one step. No content is copied.
     Promote(images::PromoteArgs),
+    /// Point the tags that a file lists at their images, all in one step or none.
+    Release(images::ReleaseArgs),
+    /// Describe a repository, deprecate tags, or show these notes and when retention deletes a tag.
+    Note(note::NoteArgs),
     /// Revert changes of tags and deletions of images.
     Undo(images::UndoArgs),
     /// Show what changed: pushed and deleted images, and moved tags.
@@ -227,6 +240,10 @@ pub fn run() -> ExitCode {
         CliCommand::Tag(verb) => images::run_tag(verb),
         CliCommand::Image(verb) => images::run_image(verb),
         CliCommand::Promote(arguments) => images::run_promote(arguments),
+        CliCommand::Release(arguments) => images::run_release(&arguments),
+        CliCommand::Note(arguments) => note::run(arguments),
+        CliCommand::Retention(verb) => retention::run(verb),
+        CliCommand::Webhook(verb) => webhook::run(verb),
         CliCommand::Undo(arguments) => images::run_undo(arguments),
         CliCommand::Events(arguments) => events::run(arguments),
         CliCommand::Uses(arguments) => uses::run(arguments),

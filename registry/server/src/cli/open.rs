@@ -19,6 +19,7 @@ use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
 use crate::readiness::Readiness;
 use crate::reclaim::{ReclaimMetrics, Reclaimer, retention_settings};
+use crate::upkeep::{Upkeep, UpkeepMetrics};
 use roadstead_config::Config;
 use roadstead_index::Index;
 use roadstead_index::archive::{self, ArchiveMetrics, Archiver};
@@ -34,6 +35,7 @@ pub(super) struct OpenRegistry {
     pub app: Arc<App>,
     /// `None` if another process collects garbage.
     pub reclaimer: Option<Reclaimer>,
+    pub upkeep: Option<Upkeep>,
     /// `None` if the index is not archived, or another process archives it.
     pub archiver: Option<Archiver>,
     /// The socket for administrators on this host.
@@ -47,6 +49,7 @@ pub(super) struct StoreParts {
     pub store: Arc<dyn Store>,
     pub reclaim_metrics: ReclaimMetrics,
     pub archive_metrics: ArchiveMetrics,
+    pub upkeep_metrics: UpkeepMetrics,
 }
 
 impl StoreParts {
@@ -56,8 +59,9 @@ impl StoreParts {
             ReclaimMetrics::register(registry).context("could not set up the metrics of the garbage collector")?;
         let archive_metrics =
             ArchiveMetrics::register(registry).context("could not set up the metrics of the archive")?;
+        let upkeep_metrics = UpkeepMetrics::register(registry).context("could not set up the metrics of retention")?;
         let store = roadstead_store::open::open(config, store_metrics).await.context("could not open the store")?;
-        Ok(Self { store, reclaim_metrics, archive_metrics })
+        Ok(Self { store, reclaim_metrics, archive_metrics, upkeep_metrics })
     }
 
     /// The archiver of the index, if the configuration enables archiving.
@@ -90,7 +94,8 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     index.log_available_level().await.context("could not read the feature level")?;
     let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
     let archiver = parts.archiver(&config, &index);
-    let StoreParts { store, reclaim_metrics, .. } = parts;
+    let StoreParts { store, reclaim_metrics, upkeep_metrics, .. } = parts;
+    let upkeep = Some(Upkeep { index: index.clone(), metrics: upkeep_metrics });
     let reclaimer = Some(Reclaimer {
         index: index.clone(),
         store: Arc::clone(&store),
@@ -100,7 +105,7 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     let auth = Authenticator::new(&config.access).context("could not set up authentication")?;
     let audit = audit(&config)?;
     let app = Arc::new(App { config, index, auth, audit, store, metrics, pulls: PullRecorder::default(), drain });
-    Ok(OpenRegistry { app, reclaimer, archiver, socket, _claim: Some(claim) })
+    Ok(OpenRegistry { app, reclaimer, upkeep, archiver, socket, _claim: Some(claim) })
 }
 
 /// Opens a registry whose index is in other processes, and waits until an index node answers.
@@ -127,7 +132,7 @@ pub(super) async fn open_remote(
     let auth = Authenticator::new(&config.access).context("could not set up authentication")?;
     let audit = audit(&config)?;
     let app = Arc::new(App { config, index, auth, audit, store, metrics, pulls: PullRecorder::default(), drain });
-    Ok(OpenRegistry { app, reclaimer: None, archiver: None, socket: None, _claim: None })
+    Ok(OpenRegistry { app, reclaimer: None, upkeep: None, archiver: None, socket: None, _claim: None })
 }
 
 /// The audit log file, if one is configured.

@@ -138,6 +138,8 @@ impl From<Refusal> for ApiError {
             | Refusal::IssuerUnknown { .. }
             | Refusal::NothingToUndo { .. }
             | Refusal::MirrorUnknown { .. }
+            | Refusal::RetentionUnknown { .. }
+            | Refusal::WebhookUnknown { .. }
             | Refusal::ClusterUnknown { .. } => new(missing, Code::NameUnknown, &refusal),
             Refusal::ChangeFailed { skipped } => {
                 new(StatusCode::CONFLICT, Code::Denied, &refusal).detail(json!({ "image": skipped.name() }))
@@ -166,6 +168,7 @@ impl From<Refusal> for ApiError {
             | Refusal::MirrorManaged { .. }
             | Refusal::MirrorAddressTaken { .. }
             | Refusal::MirrorHasPushed { .. }
+            | Refusal::RunningUnknown
             | Refusal::NotFetched { .. } => new(StatusCode::CONFLICT, Code::Denied, &refusal),
             Refusal::AccessInvalid { .. } | Refusal::TooManyChanges { .. } => new(bad, Code::Unsupported, &refusal),
             Refusal::Outdated

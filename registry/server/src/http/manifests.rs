@@ -75,7 +75,10 @@ pub async fn respond(
     if manifest.fetched.is_some() && !is_stale {
         Box::pin(call.mirrors.record_use(repository, &manifest)).await;
     }
-    let builder = builder
+    let builder = manifest
+        .warnings
+        .iter()
+        .fold(builder, |builder, text| response::warn(builder, text))
         .header(ETAG, conditions::etag(&manifest.digest))
         .header(DOCKER_CONTENT_DIGEST, manifest.digest.to_string());
     if conditions::not_modified(&call.headers, &manifest.digest) {
@@ -85,7 +88,7 @@ pub async fn respond(
     match manifest.bytes {
         _ if head => response::empty(builder),
         Some(bytes) if bytes.len() as u64 == manifest.size => {
-            call.context.app.pulls.record(repository, &manifest.digest);
+            call.context.app.pulls.record(repository, &manifest.digest, call.context.subject());
             response::send(builder, Body::full(bytes))
         }
         _ => Err(internal_error().cause(anyhow::anyhow!("the content of manifest {} is incomplete", manifest.digest))),

@@ -116,7 +116,16 @@ async fn manifest(
             let (media_type, size) = (downloaded.parsed.media_type.to_owned(), downloaded.bytes.len() as u64);
             let (digest, bytes, time) =
                 (downloaded.digest, Some(downloaded.bytes.clone()), call.context.app.index.time());
-            found = Some(Manifest { digest, media_type, size, subject: None, time, bytes, fetched: None });
+            found = Some(Manifest {
+                digest,
+                media_type,
+                size,
+                subject: None,
+                time,
+                bytes,
+                fetched: None,
+                warnings: Vec::new(),
+            });
             Served::Passed
         }
         Resolved::Fetched(fetched) => {

@@ -34,6 +34,12 @@ pub fn mark_stale(builder: Builder, stale: bool) -> Builder {
     if stale { builder.header(WARNING, STALE_READ_WARNING) } else { builder }
 }
 
+/// Adds a warning that clients show (OCI distribution specification, "Warnings"). The text may come from a user.
+pub fn warn(builder: Builder, text: &str) -> Builder {
+    let quoted = text.replace(char::is_control, " ").replace('\\', "\\\\").replace('"', "\\\"");
+    builder.header(WARNING, format!("299 - \"{quoted}\"").into_bytes())
+}
+
 /// A response without a body.
 pub fn empty(builder: Builder) -> HandlerResult {
     send(builder, Body::empty())

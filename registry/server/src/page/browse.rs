@@ -8,6 +8,7 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use super::frame::{Frame, Moment, address, query as query_of, repository_address, short};
+use super::notes::ShownNotes;
 use super::pull_command::pull_command;
 use super::texts::{Texts, fill};
 use super::{PageResult, Visit, Visitor, deleted, not_found, page};
@@ -137,6 +138,8 @@ struct RepositoryPage {
     may_administer: bool,
     /// Says that the repository belongs to a mirror.
     mirror_note: Option<String>,
+    notes: ShownNotes,
+    may_describe: bool,
 }
 
 struct TagRow {
@@ -215,6 +218,8 @@ async fn repository(visit: &Visit, image: &ImageName, query: &ListParameters) ->
         may_delete: may_delete(visit, image).await?,
         may_administer: visit.manager.area.contains(&Pattern::exactly(&image.repository)),
         mirror_note: visit.api().mirror_of(&image.repository).await.map(|mirror| fill(t.mirror_note, &mirror)),
+        notes: ShownNotes::of(visit, image).await,
+        may_describe: visit.api().rights(&image.repository).await?.has(Verb::Overwrite),
         by_name: query.order() == ListOrder::Name,
         other_order: query.other_order(),
         filter: query.q.clone(),
@@ -245,6 +250,7 @@ struct ImagePage {
     platform: Option<String>,
     pulled: Option<Moment>,
     uses: Vec<String>,
+    notes: ShownNotes,
     platforms: Vec<PlatformChoice>,
     layers: Vec<LayerRow>,
     labels: Vec<Label>,
@@ -333,6 +339,7 @@ pub async fn image(
         platform: is_single.then(|| platforms_text(t, &image.summary)),
         pulled: found.pulled.clone().map(Moment::from),
         uses: use_lines(&found),
+        notes: ShownNotes::of(&visit, &name).await,
         may_push: rights.has(Verb::Push),
         title: name.to_string(),
         tag: name.tag.as_ref().map(ToString::to_string),

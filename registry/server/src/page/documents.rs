@@ -57,14 +57,6 @@ impl Kind {
         }
     }
 
-    const fn title(self, t: &Texts) -> &'static str {
-        match self {
-            Self::Policy => t.policies,
-            Self::Issuer => t.issuers,
-            Self::Mirror => t.mirrors,
-        }
-    }
-
     /// The beginning of a new document.
     const fn example(self) -> &'static str {
         match self {
@@ -120,14 +112,8 @@ impl MirrorsPage {
     }
 }
 
-fn list_page(visit: &Visit, kind: Kind, rows: Vec<(String, String)>) -> PageResult {
-    let frame = Frame::new(visit);
-    let t = frame.language.texts();
-    page(&DocumentsPage { title: kind.title(t), path: kind.path(), rows, example: kind.example(), t, frame })
-}
-
 fn document_page(visit: &Visit, kind: Kind, name: String, document: &impl Serialize) -> PageResult {
-    let text = serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?;
+    let text = yaml(document)?;
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let delete_address = format!("/-/{}/delete", kind.path());
@@ -144,7 +130,23 @@ fn document_page(visit: &Visit, kind: Kind, name: String, document: &impl Serial
     })
 }
 
-fn fingerprint(document: &impl Serialize) -> String {
+pub fn yaml(document: &impl Serialize) -> Result<String, PageError> {
+    Ok(serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?)
+}
+
+/// A list of documents, each with a description, and the form for a new one.
+pub fn documents_page(
+    visit: &Visit,
+    (title, path): (fn(&Texts) -> &'static str, &'static str),
+    example: &'static str,
+    rows: Vec<(String, String)>,
+) -> PageResult {
+    let frame = Frame::new(visit);
+    let t = frame.language.texts();
+    page(&DocumentsPage { title: title(t), path, rows, example, t, frame })
+}
+
+pub fn fingerprint(document: &impl Serialize) -> String {
     Digest::of(&serde_json::to_vec(document).unwrap_or_default()).to_string()
 }
 
@@ -159,14 +161,19 @@ async fn policies(Extension(visit): Visitor) -> PageResult {
         let text = if policy.description.is_empty() { subjects(&policy) } else { policy.description };
         (name, text)
     };
-    list_page(&visit, Kind::Policy, all.into_iter().map(row).collect())
+    documents_page(
+        &visit,
+        (|t| t.policies, Kind::Policy.path()),
+        Kind::Policy.example(),
+        all.into_iter().map(row).collect(),
+    )
 }
 
 async fn issuers(Extension(visit): Visitor) -> PageResult {
     let mut found: Value = visit.run(&Operation::ListIssuers, &()).await?;
     let all: Vec<NamedIssuer> = serde_json::from_value(found["issuers"].take()).unwrap_or_default();
     let rows = all.into_iter().map(|NamedIssuer { name, issuer }| (name, issuer.issuer)).collect();
-    list_page(&visit, Kind::Issuer, rows)
+    documents_page(&visit, (|t| t.issuers, Kind::Issuer.path()), Kind::Issuer.example(), rows)
 }
 
 async fn mirrors(Extension(visit): Visitor) -> PageResult {
@@ -192,22 +199,22 @@ async fn issuer(Extension(visit): Visitor, Path(name): Path<String>) -> PageResu
 }
 
 #[derive(Deserialize)]
-struct DocumentForm {
-    name: String,
+pub struct DocumentForm {
+    pub name: String,
     #[serde(default)]
-    text: String,
+    pub text: String,
     /// The fingerprint of the document that the page showed. Empty for a new one.
     #[serde(default)]
-    shown: String,
+    pub shown: String,
 }
 
 impl DocumentForm {
-    fn read<T: DeserializeOwned>(&self) -> Result<T, PageError> {
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, PageError> {
         document::read(&self.text).map_err(|error| invalid_field(error.to_string()))
     }
 
     /// Refuses to replace a document that the reader has not seen.
-    fn check(&self, current: Option<&impl Serialize>) -> Result<(), ApiError> {
+    pub fn check(&self, current: Option<&impl Serialize>) -> Result<(), ApiError> {
         if current.map(fingerprint).unwrap_or_default() == self.shown {
             return Ok(());
         }
@@ -224,7 +231,7 @@ impl DocumentForm {
 }
 
 /// The answer of an operation that returns one document. `None` if there is no such document.
-async fn current<T: DeserializeOwned>(visit: &Visit, operation: &Operation) -> Result<Option<T>, PageError> {
+pub async fn current<T: DeserializeOwned>(visit: &Visit, operation: &Operation) -> Result<Option<T>, PageError> {
     match visit.run(operation, &()).await {
         Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => Ok(None),
         found => found.map(Some),

@@ -1,5 +1,5 @@
-//! Decides to which addresses the registry connects for an upstream. An upstream chooses its redirects and its token service, so without
-//! this filter it could make the registry read from the private network. Pure, except for the resolver.
+//! Decides to which addresses the registry connects for an upstream or a webhook. Others choose these URLs, so without
+//! this filter they could make the registry read from the private network. Pure, except for the resolver.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, LazyLock};
@@ -21,9 +21,11 @@ static PRIVATE_NETWORKS: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 const PRIVATE_DOMAINS: [&str; 10] =
     ["localhost", "localdomain", "local", "internal", "svc", "lan", "home", "corp", "intranet", "arpa"];
 
-/// The exceptions in `mirrors.private`.
+/// The exceptions in `mirrors.private` or `webhooks.private`.
 #[derive(Debug, Default)]
 pub struct AddressFilter {
+    /// The section of the configuration.
+    section: &'static str,
     /// `name` or `name:port`, in lower case.
     hosts: Vec<String>,
     networks: Vec<IpNet>,
@@ -32,7 +34,7 @@ pub struct AddressFilter {
 /// How to connect to a URL that has passed the filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// It is an exception, and may have any address.
+    /// It is an exception, and may have any address that is not link-local.
     Listed,
     /// Its name must resolve to a public address.
     Public,
@@ -55,13 +57,17 @@ pub fn authority(url: &Url) -> String {
     url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"))
 }
 
-fn refusal(host: &str, what: &str) -> String {
-    format!("{host} {what}; to allow that, add it to mirrors.private")
+/// Clouds serve the credentials of a machine at such addresses, so no exception allows them.
+fn is_link_local(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(four) => four.is_link_local(),
+        IpAddr::V6(six) => six.is_unicast_link_local(),
+    }
 }
 
 impl AddressFilter {
-    pub fn new(entries: &[String]) -> Self {
-        let mut filter = Self::default();
+    pub fn new(section: &'static str, entries: &[String]) -> Self {
+        let mut filter = Self { section, ..Self::default() };
         for entry in entries {
             match entry.parse().or_else(|_| entry.parse::<IpAddr>().map(IpNet::from)) {
                 Ok(network) => filter.networks.push(network),
@@ -69,6 +75,10 @@ impl AddressFilter {
             }
         }
         filter
+    }
+
+    fn refusal(&self, host: &str, what: &str) -> String {
+        format!("{host} {what}; to allow that, add it to {}.private", self.section)
     }
 
     fn is_listed(&self, address: IpAddr) -> bool {
@@ -84,6 +94,9 @@ impl AddressFilter {
         if !matches!(url.scheme(), "http" | "https") || !url.username().is_empty() || url.password().is_some() {
             return Err("it has named a URL that is not plain HTTP or HTTPS".into());
         }
+        if address.is_some_and(is_link_local) {
+            return Err(format!("{} is a link-local address, which is never allowed", authority(url)));
+        }
         if self.hosts.iter().any(|host| host == name || *host == with_port)
             || address.is_some_and(|ip| self.is_listed(ip))
         {
@@ -91,31 +104,36 @@ impl AddressFilter {
         }
         let is_private_name = || name.rsplit_once('.').is_none_or(|(_, last)| PRIVATE_DOMAINS.contains(&last));
         match address {
-            Some(address) if is_private(address) => Err(refusal(&authority(url), "is a private address")),
-            None if is_proxied && is_private_name() => Err(refusal(&authority(url), "is a private name")),
-            _ if url.scheme() == "http" => Err(refusal(&authority(url), "does not use HTTPS")),
+            Some(address) if is_private(address) => Err(self.refusal(&authority(url), "is a private address")),
+            None if is_proxied && is_private_name() => Err(self.refusal(&authority(url), "is a private name")),
+            _ if url.scheme() == "http" => Err(self.refusal(&authority(url), "does not use HTTPS")),
             _ => Ok(Trust::Public),
         }
     }
 
     /// The addresses of a name that may be used.
-    fn allowed(&self, name: &str, found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
-        let is_allowed = |address: &SocketAddr| !is_private(address.ip()) || self.is_listed(address.ip());
+    fn allowed(&self, name: &str, trust: Trust, mut found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+        found.retain(|address| !is_link_local(address.ip()));
+        if found.is_empty() {
+            return Err(format!("{name} has a link-local address, which is never allowed"));
+        }
+        let is_allowed =
+            |address: &SocketAddr| trust == Trust::Listed || !is_private(address.ip()) || self.is_listed(address.ip());
         let allowed: Vec<_> = found.into_iter().filter(is_allowed).collect();
-        if allowed.is_empty() { Err(refusal(name, "has a private address")) } else { Ok(allowed) }
+        if allowed.is_empty() { Err(self.refusal(name, "has a private address")) } else { Ok(allowed) }
     }
 }
 
 /// Resolves a name for a connection. The connection uses the addresses that were checked, so DNS cannot change them in between.
 #[derive(Debug)]
-pub struct FilteringResolver(pub Arc<AddressFilter>);
+pub struct FilteringResolver(pub Arc<AddressFilter>, pub Trust);
 
 impl Resolve for FilteringResolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let filter = Arc::clone(&self.0);
+        let (filter, trust) = (Arc::clone(&self.0), self.1);
         Box::pin(async move {
             let found = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
-            Ok(Box::new(filter.allowed(name.as_str(), found)?.into_iter()) as Addrs)
+            Ok(Box::new(filter.allowed(name.as_str(), trust, found)?.into_iter()) as Addrs)
         })
     }
 }
@@ -126,19 +144,30 @@ mod tests {
     use super::*;
 
     fn filter() -> AddressFilter {
-        AddressFilter::new(&["Registry.corp:5000", "cache", "10.1.0.0/16"].map(String::from))
+        AddressFilter::new("mirrors", &["Registry.corp:5000", "cache", "10.1.0.0/16"].map(String::from))
     }
 
     #[test]
     fn a_private_address_is_refused_in_every_spelling() {
-        let hosts = "127.0.0.1 0x7f.1 2130706433 0.0.0.0 10.2.0.1 172.16.0.1 192.168.1.1 169.254.1.1 100.64.0.1 224.0.0.1 [::1] [::] \
-                     [fe80::1] [fd00::1] [::ffff:10.2.0.1] [64:ff9b::a02:1] [2002:a02:1::] [::10.2.0.1]";
+        let hosts = "127.0.0.1 0x7f.1 2130706433 0.0.0.0 10.2.0.1 172.16.0.1 192.168.1.1 100.64.0.1 224.0.0.1 [::1] [::] \
+                     [fd00::1] [::ffff:10.2.0.1] [64:ff9b::a02:1] [2002:a02:1::] [::10.2.0.1]";
         for host in hosts.split(' ') {
             for is_proxied in [false, true] {
                 let why = filter().check(&format!("https://{host}/").parse().unwrap(), is_proxied).unwrap_err();
                 assert!(why.contains("private address") && why.contains("mirrors.private"), "{host}: {why}");
             }
         }
+    }
+
+    #[test]
+    fn no_exception_allows_a_link_local_address() {
+        let filter = AddressFilter::new("webhooks", &["0.0.0.0/0", "::/0", "169.254.1.1", "hook"].map(String::from));
+        for host in ["169.254.1.1", "0xa9fe0101", "[fe80::1]", "[::ffff:169.254.1.1]"] {
+            let why = filter.check(&format!("https://{host}/").parse().unwrap(), false).unwrap_err();
+            assert!(why.contains("link-local"), "{host}: {why}");
+        }
+        let why = filter.allowed("hook", Trust::Listed, vec!["169.254.1.1:0".parse().unwrap()]).unwrap_err();
+        assert!(why.contains("link-local"), "{why}");
     }
 
     #[test]
@@ -167,7 +196,9 @@ mod tests {
     #[test]
     fn a_name_keeps_only_its_allowed_addresses() {
         let [public, listed, private] = ["8.8.8.8:0", "10.1.0.1:0", "10.2.0.1:0"].map(|text| text.parse().unwrap());
-        assert_eq!(filter().allowed("a", vec![private, public, listed]).unwrap(), [public, listed]);
-        assert!(filter().allowed("a", vec![private]).unwrap_err().starts_with("a has a private address"));
+        assert_eq!(filter().allowed("a", Trust::Public, vec![private, public, listed]).unwrap(), [public, listed]);
+        assert!(
+            filter().allowed("a", Trust::Public, vec![private]).unwrap_err().starts_with("a has a private address")
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Sends single HTTP requests to upstreams: directly or through a proxy, and only to allowed addresses.
+//! Sends single HTTP requests to upstreams and to the receivers of webhooks: directly or through a proxy, and only to allowed addresses.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,13 +20,14 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an upstream may be silent. A whole download has no limit.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How this process reaches other registries.
+/// How this process reaches other hosts.
 pub struct Network {
     filter: Arc<AddressFilter>,
     /// Decides which URLs go through a proxy.
     proxies: Matcher,
     /// `None` means the proxies of the environment.
     proxy: Option<String>,
+    silence_timeout: Duration,
     pub(super) credentials: CredentialFiles,
 }
 
@@ -39,12 +40,39 @@ impl fmt::Debug for Network {
 
 impl Network {
     pub fn new(config: &roadstead_config::Mirrors) -> Self {
-        let proxies = match &config.proxy {
-            Some(proxy) => Matcher::builder().all(proxy.clone()).no(config.no_proxy.join(",")).build(),
+        let network =
+            Self::with(AddressFilter::new("mirrors", &config.private), config.proxy.as_ref(), &config.no_proxy);
+        Self { credentials: CredentialFiles::new(&config.credentials), ..network }
+    }
+
+    pub fn for_webhooks(config: &roadstead_config::Webhooks) -> Self {
+        let network =
+            Self::with(AddressFilter::new("webhooks", &config.private), config.proxy.as_ref(), &config.no_proxy);
+        Self { silence_timeout: Duration::from_secs(config.timeout_seconds), ..network }
+    }
+
+    fn with(filter: AddressFilter, proxy: Option<&String>, no_proxy: &[String]) -> Self {
+        let proxies = match proxy {
+            Some(proxy) => Matcher::builder().all(proxy.clone()).no(no_proxy.join(",")).build(),
             None => Matcher::from_env(),
         };
-        let (filter, credentials) = (AddressFilter::new(&config.private), CredentialFiles::new(&config.credentials));
-        Self { filter: Arc::new(filter), proxies, proxy: config.proxy.clone(), credentials }
+        let credentials = CredentialFiles::new(&[]);
+        Self { filter: Arc::new(filter), proxies, proxy: proxy.cloned(), silence_timeout: SILENCE_TIMEOUT, credentials }
+    }
+
+    /// Checks a URL, as far as that is possible before its name is resolved.
+    pub fn check(&self, url: &Url) -> Result<(), String> {
+        self.route(url).map(drop)
+    }
+
+    fn route(&self, url: &Url) -> Result<Route, String> {
+        let uri = url.as_str().parse().map_err(|_| "it has named an invalid URL")?;
+        let is_proxied = self.proxies.intercept(&uri).is_some();
+        Ok(match self.filter.check(url, is_proxied)? {
+            _ if is_proxied => Route::Proxied,
+            Trust::Listed => Route::Listed,
+            Trust::Public => Route::Public,
+        })
     }
 }
 
@@ -81,11 +109,12 @@ impl Transport {
             .http1_only()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(SILENCE_TIMEOUT)
+            .read_timeout(self.network.silence_timeout)
             .user_agent(concat!("roadstead/", env!("CARGO_PKG_VERSION")));
+        let resolver = |trust| FilteringResolver(Arc::clone(&self.network.filter), trust);
         builder = match (route, &self.network.proxy) {
-            (Route::Public, _) => builder.no_proxy().dns_resolver(FilteringResolver(Arc::clone(&self.network.filter))),
-            (Route::Listed, _) => builder.no_proxy(),
+            (Route::Public, _) => builder.no_proxy().dns_resolver(resolver(Trust::Public)),
+            (Route::Listed, _) => builder.no_proxy().dns_resolver(resolver(Trust::Listed)),
             (Route::Proxied, Some(proxy)) => builder.proxy(Proxy::all(proxy).map_err(request_error)?),
             (Route::Proxied, None) => builder,
         };
@@ -109,13 +138,8 @@ impl Transport {
         if let Some(response) = super::simulated::answer(&method, &url, &headers) {
             return Ok(response.await);
         }
-        let invalid = |_| UpstreamError::Invalid("it has named an invalid URL".into());
-        let is_proxied = self.network.proxies.intercept(&url.as_str().parse().map_err(invalid)?).is_some();
-        let route = match self.network.filter.check(&url, is_proxied).map_err(UpstreamError::Invalid)? {
-            _ if is_proxied => Route::Proxied,
-            Trust::Listed => Route::Listed,
-            Trust::Public => Route::Public,
-        };
+        let route = self.network.route(&url).map_err(UpstreamError::Invalid)?;
+        let is_proxied = matches!(route, Route::Proxied);
         let client = self.clients[route as usize].get_or_try_init(|| self.build_client(route)).await?;
         // Some registries compress responses otherwise, and then the length is not that of the content.
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));

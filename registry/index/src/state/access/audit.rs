@@ -11,6 +11,7 @@ use roadstead_protocol::access::messages::{AccessChange, AuditEntry};
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_protocol::mirror::MirrorCommand;
+use roadstead_protocol::upkeep::UpkeepCommand;
 use roadstead_types::time::Time;
 
 /// How long records are kept, in milliseconds, and how many expired ones are removed with each new one.
@@ -44,10 +45,13 @@ pub fn record_command(
         command => (command, None),
     };
     let Some(mut audited) = audited(command, caller) else { return Ok(()) };
-    // An undo names only a position. Its events say what it changed.
-    if matches!(command, Command::Undo(_)) {
+    // These commands do not say what they change, but their events do.
+    if matches!(command, Command::Undo(_) | Command::Upkeep(_)) {
         for event in events::of_entry(transaction, &settings::clock(transaction)?, entry.position)? {
             audited.add_change(&event.repository, event.change.tag());
+        }
+        if matches!(command, Command::Upkeep(_)) && audited.repository.is_none() {
+            return Ok(());
         }
     }
     // Members of an older version do not store this field, and all states must be equal.
@@ -135,6 +139,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.tags = fetched.tag.iter().map(|asked| asked.tag.clone()).collect();
             audited.digest = Some(fetched.manifest.digest);
         }
+        Command::Upkeep(command) if matches!(**command, UpkeepCommand::ApplyRetention(_)) => {}
         Command::Access(change) => {
             match &**change {
                 AccessChange::NoteUse { .. } | AccessChange::PutKey { .. } | AccessChange::DeleteSession { .. } => {
@@ -148,6 +153,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             match &**change {
                 AccessChange::TakeFirst { from, .. } => audited.from = *from,
                 AccessChange::PutSession(put) => audited.from = put.from,
+                AccessChange::Upkeep(change) => audited.repository = change.repository().cloned(),
                 _ => {}
             }
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::super::manifests::MAX_TAGS_PER_DELETION;
 use super::super::records::{Records, RecordsError};
 use super::super::uses::{self, ClusterRecord};
-use super::super::{images, mirrors, settings, tags, undo};
+use super::super::{images, mirrors, settings, tags, undo, upkeep};
 use super::policies::PoliciesInForce;
 use super::{accounts, issuers, managed, people, policies, sessions, tokens};
 use roadstead_protocol::access::authorize::{Decision, DecisionReason, Principal, Rules, denial_for};
@@ -442,6 +442,7 @@ fn may_change(
         | AccessChange::DeleteMirror { .. }
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
+        AccessChange::Upkeep(change) => return upkeep::authorize(records, resolved, change),
         // Only processes submit these, without a caller.
         AccessChange::NoteUse { .. }
         | AccessChange::PutKey { .. }

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::records::{Records, RecordsError, Table, Transaction, load};
-use super::{Entry, mirrors};
+use super::{Entry, mirrors, upkeep};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -77,7 +77,7 @@ const MAX_LOOKUP_NAME_BYTES: usize = 1024;
 ///
 /// The reply with its text is part of the state (see [`super::dedup`]), whose checksum members compare. So members of different
 /// versions must write the same text: changing it needs a new feature level.
-fn invalid(reason: impl Into<String>) -> Reply {
+pub fn invalid(reason: impl Into<String>) -> Reply {
     Err(Refusal::AccessInvalid { reason: reason.into() })
 }
 
@@ -119,6 +119,7 @@ pub fn change(
             mirrors::definitions::put(transaction, name, mirror, keeper)
         }
         AccessChange::DeleteMirror { name, keeper } => mirrors::definitions::delete(transaction, name, keeper),
+        AccessChange::Upkeep(change) => upkeep::change(transaction, entry, change),
         AccessChange::DeletePerson { subject } => {
             sessions::end_all(transaction, subject, entry.time)?;
             people::delete(transaction, subject)
@@ -150,6 +151,7 @@ fn names(change: &AccessChange) -> Vec<&String> {
         AccessChange::PutSession(put) => vec![&put.identity.subject, &put.id],
         AccessChange::DeleteSession { id } => vec![id],
         AccessChange::SuspendPerson { subject } | AccessChange::DeletePerson { subject } => vec![subject],
+        AccessChange::Upkeep(change) => change.subject().into_iter().collect(),
         AccessChange::OfferFirst { .. } => Vec::new(),
     }
 }

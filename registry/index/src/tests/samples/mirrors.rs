@@ -23,8 +23,8 @@ use roadstead_types::segment::{Segment, SegmentLocation};
 
 const URL: &str = "https://registry-1.docker.io";
 
-/// The entries of all levels.
-pub fn all_entries() -> Vec<(String, StoredEntry)> {
+/// The entries up to this level.
+pub fn mirror_entries() -> Vec<(String, StoredEntry)> {
     followed(people_entries(), mirror_commands())
 }
 
@@ -108,7 +108,7 @@ pub fn mirror_commands() -> Vec<Command> {
 
 #[test]
 fn snapshots_with_mirrors_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-mirrors", &header(180, 9), all_entries()) {
+    for (name, records) in snapshots("snapshot-mirrors", &header(180, 9), mirror_entries()) {
         let [status] = &ListMirrors { now: TIME }.answer(&records).unwrap()[..] else { panic!("{name}") };
         let usage = status.usage;
         assert_eq!((usage.bytes, usage.reserved_bytes, usage.traffic.misses), (18, 2, 2), "{name}");

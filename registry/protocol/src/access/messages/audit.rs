@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::AccessChange;
 use crate::access::caller::Denial;
 use crate::access::secret::PasswordHash;
+use crate::upkeep::UpkeepChange;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -122,6 +123,7 @@ impl AccessChange {
             Self::DeletePerson { .. } => "delete_person",
             Self::PutMirror { .. } => "put_mirror",
             Self::DeleteMirror { .. } => "delete_mirror",
+            Self::Upkeep(change) => change.name(),
         }
     }
 
@@ -142,6 +144,11 @@ impl AccessChange {
             Self::PutSession(put) => {
                 put.hash.clear();
                 put.refresh = None;
+            }
+            Self::Upkeep(change) => {
+                if let UpkeepChange::PutWebhook { webhook, .. } = &mut **change {
+                    webhook.secrets.bytes.clear();
+                }
             }
             // IDs of tokens are no secrets, nor is the client secret of an issuer: `/api/v1/login` returns it.
             Self::DeleteAccount { .. }

@@ -112,10 +112,11 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     });
 
     let stop_background = CancellationToken::new();
-    let mut background = match opened.reclaimer {
-        Some(reclaimer) => reclaimer.start(&app.config, &stop_background),
-        None => Vec::new(),
-    };
+    let mut background = Vec::new();
+    if let Some((reclaimer, upkeep)) = opened.reclaimer.zip(opened.upkeep) {
+        background = reclaimer.start(&app.config, &stop_background);
+        background.push(upkeep.start(&app.config, &stop_background));
+    }
     background.extend(opened.archiver.map(|archiver| archiver.start(&stop_background)));
     let everyone = app.config.access.anonymous_access();
     if let Some(socket) = opened.socket {
@@ -123,7 +124,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: app.index.clone(),
             everyone,
-            server: app.config.server.clone(),
+            config: app.config.clone(),
             backups: BackupRpcHandler(backups),
         }));
         background.push(tokio::spawn(socket.serve(stop_background.clone())));

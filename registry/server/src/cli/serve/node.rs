@@ -14,6 +14,7 @@ use crate::cli::open::store_owner::ensure_store_owner;
 use crate::cli::{data_dir, open, peers};
 use crate::readiness::{Dependencies, IndexDependency, Readiness};
 use crate::reclaim::{Reclaimer, retention_settings};
+use crate::upkeep::Upkeep;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_config::{AnonymousAccess, Config};
 use roadstead_index::archive::Archiver;
@@ -203,7 +204,7 @@ async fn lead(
         answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: index.clone(),
             everyone,
-            server: config.server.clone(),
+            config: config.clone(),
             backups: BackupRpcHandler(backups),
         }));
         let archiver = parts.archiver(&config, &index);
@@ -215,7 +216,8 @@ async fn lead(
             metrics: parts.reclaim_metrics,
             archived,
         };
-        let tasks = reclaimer.start(&config, &stop);
+        let mut tasks = reclaimer.start(&config, &stop);
+        tasks.push(Upkeep { index: index.clone(), metrics: parts.upkeep_metrics }.start(&config, &stop));
         let (mut prepared, mut failed, mut log) = (None, None, LogDedup::new());
         loop {
             let term = index.health().map(|health| health.term);
@@ -248,7 +250,7 @@ async fn lead(
                 }
             }
             if tasks.iter().any(JoinHandle::is_finished) {
-                bail!("the garbage collector has stopped");
+                bail!("the background work has stopped");
             }
             tokio::time::sleep(NODE_POLL_INTERVAL).await;
         }

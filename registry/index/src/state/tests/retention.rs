@@ -1,0 +1,123 @@
+//! Retention. [`stories`] has a test for each way in which other registries have deleted what was needed, [`races`] what the entry
+//! leaves alone, and [`limits`] the brake, the holds and who may manage it.
+
+mod limits;
+mod races;
+mod stories;
+
+use super::changes::{changed, has_manifest, undo};
+use super::*;
+use roadstead_config::input::document;
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::admin_api::retention::RetentionBody;
+use roadstead_protocol::command::RaiseLevel;
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::query::ListRepositories;
+use roadstead_protocol::retention::{ApplyRetention, DAY_MS as DAY, Retention, Survey, SurveyCursor, SurveyPage};
+use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
+use roadstead_protocol::uses::{ImageUse, ListClusters, ListUsedImages, RecordPulls, ReportUses, UsedImage};
+
+fn world() -> World {
+    let mut world = World::new();
+    world.ok(Command::RaiseLevel(RaiseLevel { level: UPKEEP_LEVEL }));
+    world.ok(Command::SetPolicy(RetentionSettings { undo: 3 * DAY, ..RetentionSettings::default() }));
+    world
+}
+
+/// A retention of all repositories that deletes at once and without a brake, unless the YAML says otherwise.
+fn retention(yaml: &str) -> Retention {
+    let defaults = [("repositories", "['**']"), ("mode", "Remove"), ("warnFor", "0s"), ("brake", "false")];
+    let missing = defaults.iter().filter(|(key, _)| !yaml.contains(key)).map(|(key, value)| format!("{key}: {value}"));
+    let text = format!("{{{}}}", missing.chain([yaml.to_owned()]).collect::<Vec<_>>().join(", "));
+    document::read::<RetentionBody>(&text).unwrap().parse(false).unwrap()
+}
+
+fn change(change: UpkeepChange) -> Command {
+    Command::Access(Box::new(AccessChange::Upkeep(Box::new(change))))
+}
+
+fn put_retention(name: &str, retention: Retention) -> Command {
+    change(UpkeepChange::PutRetention { name: name.into(), retention })
+}
+
+fn upkeep(command: UpkeepCommand) -> Command {
+    Command::Upkeep(Box::new(command))
+}
+
+impl World {
+    fn retain(&mut self, yaml: &str) {
+        self.ok(put_retention("team", retention(yaml)));
+    }
+
+    /// All pages of the survey of a repository as one.
+    fn survey(&self, repository: &str, only_actions: bool) -> SurveyPage {
+        let ask = |basis, from| {
+            self.ask(Survey { repository: name(repository), now: self.now, proposed: None, basis, from, only_actions })
+        };
+        let mut all = ask(None, SurveyCursor::Tags(None));
+        while let Some(next) = all.next.take() {
+            let page = ask(Some(all.basis.clone()), next);
+            all.items.extend(page.items);
+            all.next = page.next;
+        }
+        all
+    }
+
+    /// What the leader would propose now.
+    fn proposed(&self, repository: &str) -> Command {
+        let SurveyPage { basis, items, .. } = self.survey(repository, true);
+        let targets = items.into_iter().map(|judged| judged.target).collect();
+        upkeep(UpkeepCommand::ApplyRetention(ApplyRetention { repository: name(repository), basis, targets }))
+    }
+
+    /// Does all that is due. Returns the positions of the deletions.
+    fn pass(&mut self) -> Vec<u64> {
+        let mut positions = Vec::new();
+        for repository in self.ask(ListRepositories { last: None, limit: 100 }).items {
+            for _ in 0..4 {
+                let done = changed(self.ok(self.proposed(repository.as_str())));
+                positions.extend((done.tags + done.manifests > 0).then_some(done.position));
+            }
+        }
+        positions
+    }
+
+    fn tags(&self, repository: &str) -> Vec<String> {
+        crate::state::tags::all(&self.records, &name(repository), 1000)
+            .unwrap()
+            .iter()
+            .map(ToString::to_string)
+            .collect()
+    }
+
+    /// Pushes an image of its own under each tag, in this order.
+    fn push_tags(&mut self, repository: &str, tags: &str) -> Vec<Digest> {
+        tags.split(' ').map(|tag| self.push_image(repository, tag.as_bytes(), &[tag])).collect()
+    }
+
+    /// Pushes an image index with one platform. Returns both.
+    fn push_index(&mut self, repository: &str, tag: &str) -> (Digest, Digest) {
+        let platform = self.push_image(repository, tag.as_bytes(), &[]);
+        let size = crate::state::manifests::get(&self.records, &name(repository), &platform).unwrap().unwrap().size;
+        let index = manifest(repository, b"index", &[], &[(platform, size as usize)], &[tag]);
+        let digest = index.digest;
+        self.ok(put(index));
+        (digest, platform)
+    }
+
+    fn record_pull(&mut self, repository: &str, digest: Digest) {
+        self.ok(Command::RecordPulls(RecordPulls { manifests: vec![(name(repository), digest)] }));
+    }
+
+    /// Replaces the list of the cluster `prod`, as the operator.
+    fn report(&mut self, images: &[UsedImage]) {
+        let revision = self.ask(ListClusters).first().map_or(0, |cluster| cluster.revision);
+        let listed = self.ask(ListUsedImages { cluster: "prod".into(), last: None, limit: 100 }).items;
+        let remove = listed.into_iter().map(|used| used.image).filter(|image| !images.contains(image)).collect();
+        let put =
+            images.iter().map(|image| ImageUse { image: image.clone(), workloads: Vec::new(), more: 0 }).collect();
+        let report =
+            Command::ReportUses(ReportUses { cluster: "prod".into(), revision, put, remove, is_complete: true });
+        self.apply(&Proposal { who: Some("machine".into()), ..self.proposal(report) }).unwrap();
+    }
+}

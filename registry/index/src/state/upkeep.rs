@@ -1,0 +1,116 @@
+//! Retentions, webhooks and notes in the state of the index.
+
+mod deletions;
+mod judgement;
+pub mod notes;
+mod queries;
+mod replay;
+pub mod retention;
+pub mod usage;
+mod webhooks;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Entry;
+use super::access::guard::ResolvedCaller;
+use super::access::invalid;
+use super::records::{Records, RecordsError, Table, Transaction, encode, load};
+use roadstead_protocol::access::caller::Denial;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::access::unknown_names::is_account_name;
+use roadstead_protocol::command::Reply;
+use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
+
+const SUMMARY_KEY: &[u8] = b"upkeep";
+
+/// The most bytes of one retention or webhook.
+const MAX_DEFINITION_BYTES: usize = 32 << 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Summary {
+    /// The log positions of the last changes by users. A confirmation is a change.
+    retentions: u64,
+    webhooks: u64,
+    /// A hash of all changes of retentions.
+    retention_sum: Bytes,
+}
+
+impl Summary {
+    fn load(records: &dyn Records) -> Result<Self, RecordsError> {
+        Ok(load(records, Table::Settings, SUMMARY_KEY)?.unwrap_or_default())
+    }
+
+    fn update(transaction: &mut Transaction<'_>, change: impl FnOnce(&mut Self)) -> Result<(), RecordsError> {
+        let mut summary = Self::load(transaction)?;
+        change(&mut summary);
+        transaction.save(Table::Settings, SUMMARY_KEY, &summary);
+        Ok(())
+    }
+}
+
+pub fn change(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    change: &UpkeepChange,
+) -> Result<Reply, RecordsError> {
+    let is_put = matches!(change, UpkeepChange::PutRetention { .. } | UpkeepChange::PutWebhook { .. });
+    if is_put && !change.subject().is_some_and(|name| is_account_name(name)) {
+        return Ok(invalid("this cannot be the name of a retention or a webhook"));
+    }
+    if encode(change).len() > MAX_DEFINITION_BYTES {
+        return Ok(invalid(format!("a definition can have at most {MAX_DEFINITION_BYTES} bytes")));
+    }
+    match change {
+        UpkeepChange::PutRetention { name, retention } => retention::put(transaction, entry, name, retention),
+        UpkeepChange::DeleteRetention { name } => retention::delete(transaction, entry, name),
+        UpkeepChange::ConfirmRetention { name, repository } => {
+            retention::confirm(transaction, entry, name, repository.as_ref())
+        }
+        UpkeepChange::PutWebhook { name, webhook } => webhooks::put(transaction, entry, name, webhook),
+        UpkeepChange::DeleteWebhook { name } => webhooks::delete(transaction, entry, name),
+        UpkeepChange::ResendWebhook { name, resend } => webhooks::resend(transaction, entry, name, *resend),
+        UpkeepChange::Describe { repository, text } => notes::describe(transaction, repository, text),
+        UpkeepChange::Deprecate { repository, tags, text } => notes::deprecate(transaction, repository, tags, text),
+    }
+}
+
+pub fn apply(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    command: &UpkeepCommand,
+) -> Result<Reply, RecordsError> {
+    match command {
+        UpkeepCommand::ApplyRetention(apply) => deletions::apply(transaction, entry, apply),
+        UpkeepCommand::SetBrake { repository, revision, brake } => {
+            retention::set_brake(transaction, repository, *revision, brake.as_ref())
+        }
+        UpkeepCommand::ResumeUses => usage::resume(transaction, entry.time),
+        UpkeepCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
+    }
+}
+
+/// Authorizes a change. A manager needs `admin` on all repositories of a retention or a webhook, before the change and after it.
+pub fn authorize(
+    records: &dyn Records,
+    caller: &ResolvedCaller,
+    change: &UpkeepChange,
+) -> Result<Result<(), Denial>, RecordsError> {
+    let of_retention = |name| retention::get(records, name).map(|found| found.map(|found| found.repositories));
+    let of_webhook = |name| webhooks::get(records, name).map(|found| found.map(|found| found.webhook.repositories));
+    let (before, after): (_, &[Pattern]) = match change {
+        UpkeepChange::Describe { repository, .. } | UpkeepChange::Deprecate { repository, .. } => {
+            return Ok(caller.check(Verb::Push, repository).and_then(|()| caller.check(Verb::Overwrite, repository)));
+        }
+        UpkeepChange::PutRetention { name, retention } => (of_retention(name)?, &retention.repositories),
+        UpkeepChange::DeleteRetention { name } | UpkeepChange::ConfirmRetention { name, .. } => {
+            (of_retention(name)?, &[])
+        }
+        UpkeepChange::PutWebhook { name, webhook } => (of_webhook(name)?, &webhook.repositories),
+        UpkeepChange::DeleteWebhook { name } | UpkeepChange::ResendWebhook { name, .. } => (of_webhook(name)?, &[]),
+    };
+    let area = caller.managed_area();
+    let is_managed = !area.is_empty() && before.iter().flatten().chain(after).all(|pattern| area.contains(pattern));
+    Ok(if is_managed { Ok(()) } else { caller.check_administrator() })
+}

@@ -1,0 +1,120 @@
+//! Applies retention to tags and untagged images. The leader only names them: the entry judges each one again, so that what was pushed,
+//! pulled or started meanwhile stays.
+
+use std::collections::BTreeMap;
+
+use super::super::records::{RecordsError, Table, Transaction};
+use super::super::tags::TagRecord;
+use super::super::{Entry, images, keys, manifests, tag_moves, tags};
+use super::Summary;
+use super::judgement::Judge;
+use super::retention::{self, CAUSE_PREFIX, RepositoryState};
+use roadstead_protocol::changes::{Changed, MoveTags, TagMove};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::retention::{Action, ApplyRetention, MAX_RETENTION_BATCH, Target, Verdict};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
+
+/// After this many changed records, an entry deletes no further image, so that pushes do not wait long.
+const MAX_RETENTION_CHANGES: usize = 5000;
+
+struct Application<'a> {
+    judge: Judge<'a>,
+    command: &'a ApplyRetention,
+    entry: &'a Entry<'a>,
+    state: RepositoryState,
+    /// A hold or the brake is on, so only notices are withdrawn.
+    is_stopped: bool,
+    /// The tags to delete, by the name of the retention.
+    moves: BTreeMap<String, Vec<TagMove>>,
+    changed: Changed,
+}
+
+pub fn apply(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    command: &ApplyRetention,
+) -> Result<Reply, RecordsError> {
+    let ApplyRetention { repository: name, basis, targets } = command;
+    if targets.len() > MAX_RETENTION_BATCH {
+        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_RETENTION_BATCH as u64 }));
+    }
+    let all = retention::all(transaction)?;
+    let judge = Judge::new(transaction, (&all, None), name, entry.time)?;
+    let (state, _) = judge.state(transaction)?;
+    if basis.revision != Summary::load(transaction)?.retentions || basis.deletions != state.deletions {
+        return Ok(Err(Refusal::Outdated));
+    }
+    let is_stopped = judge.hold(transaction)?.is_some() || retention::brake(transaction, name)?.is_some();
+    let changed = Changed { position: entry.position, ..Changed::default() };
+    let mut application = Application { judge, command, entry, state, is_stopped, moves: BTreeMap::new(), changed };
+    for target in targets {
+        match target {
+            Target::Tag(tag, position) => application.tag(transaction, tag, *position)?,
+            Target::Untagged(digest) => {
+                if let Err(refusal) = application.untagged(transaction, digest)? {
+                    return Ok(Err(refusal));
+                }
+            }
+        }
+    }
+    let Application { moves, mut changed, .. } = application;
+    for (by, moves) in moves {
+        let moves = MoveTags { moves, partial: true, cause: Some(format!("{CAUSE_PREFIX}{by}")) };
+        match tag_moves::apply(transaction, entry, &moves)? {
+            Ok(Outcome::Changed(moved)) => changed.tags += moved.tags,
+            refused => return Ok(refused),
+        }
+    }
+    Ok(Ok(Outcome::Changed(changed)))
+}
+
+impl Application<'_> {
+    fn tag(&mut self, transaction: &mut Transaction<'_>, tag: &Tag, position: u64) -> Result<(), RecordsError> {
+        let name = &self.command.repository;
+        let Some(record) = tags::get(transaction, name, tag)?.filter(|record| record.position == position) else {
+            return Ok(());
+        };
+        let notice = match self.judge.tag(transaction, &self.command.basis.newest, tag, &record)? {
+            (_, Action::Withdraw) => None,
+            _ if self.is_stopped => return Ok(()),
+            (Verdict::Goes(removal), Action::Announce) if !removal.counts_for_brake || self.state.allowance.take() => {
+                retention::save_state(transaction, name, self.state);
+                Some(removal.notice(self.entry.time))
+            }
+            (Verdict::Goes(removal), Action::Delete) => {
+                let (repository, tag) = (name.clone(), tag.clone());
+                let deletion = TagMove { repository, tag, to: None, condition: None, unchanged_since: Some(position) };
+                self.moves.entry(removal.by).or_default().push(deletion);
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        transaction.save(Table::Tags, &keys::tag(name, tag), &TagRecord { notice, ..record });
+        Ok(())
+    }
+
+    fn untagged(
+        &mut self,
+        transaction: &mut Transaction<'_>,
+        digest: &Digest,
+    ) -> Result<Result<(), Refusal>, RecordsError> {
+        let name = &self.command.repository;
+        let Some(record) = manifests::get(transaction, name, digest)?.filter(|_| !self.is_stopped) else {
+            return Ok(Ok(()));
+        };
+        match self.judge.untagged(transaction, digest, &record)? {
+            Some((_, Action::Announce)) => retention::record_untagged(transaction, name, digest, self.entry.time),
+            Some((_, Action::Delete)) if transaction.changes_since_savepoint() > MAX_RETENTION_CHANGES => {
+                self.changed.more = true;
+            }
+            Some((Verdict::Goes(removal), Action::Delete)) => {
+                let cause = format!("{CAUSE_PREFIX}{}", removal.by);
+                let entry = Entry { cause: Some(&cause), ..*self.entry };
+                return images::delete_image(transaction, |_| entry, name, digest, &mut self.changed);
+            }
+            _ => {}
+        }
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,126 @@
+//! Notes: descriptions of repositories and deprecations of tags. They belong to names, so they outlast a deletion and its undo.
+
+use super::super::access::invalid;
+use super::super::query::{Query, RepositoryQuery};
+use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use super::super::{keys, repositories, tags};
+use super::judgement::Judge;
+use super::retention;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::retention::{Newest, Notice};
+use roadstead_protocol::upkeep::{Deprecation, GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, Notes};
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+
+const DESCRIPTION_KIND: u8 = b'd';
+const DEPRECATIONS_KIND: u8 = b'w';
+
+/// Each pull of a manifest reads all deprecations of its repository.
+const MAX_DEPRECATIONS: usize = 50;
+
+fn key(kind: u8, name: &RepositoryName) -> Vec<u8> {
+    keys::count(kind, name.as_str().as_bytes())
+}
+
+fn deprecations(records: &dyn Records, name: &RepositoryName) -> Result<Vec<Deprecation>, RecordsError> {
+    Ok(load(records, Table::Notes, &key(DEPRECATIONS_KIND, name))?.unwrap_or_default())
+}
+
+/// Refuses a note that is too long, or new for a repository that does not exist.
+fn refusal(
+    records: &dyn Records,
+    name: &RepositoryName,
+    text: &str,
+    most: usize,
+) -> Result<Option<Reply>, RecordsError> {
+    if text.len() > most {
+        return Ok(Some(invalid(format!("this note can have at most {most} bytes"))));
+    }
+    Ok((!text.is_empty() && !repositories::exists(records, name)?).then_some(Err(Refusal::RepositoryUnknown)))
+}
+
+pub fn describe(transaction: &mut Transaction<'_>, name: &RepositoryName, text: &str) -> Result<Reply, RecordsError> {
+    if let Some(refused) = refusal(transaction, name, text, MAX_DESCRIPTION_BYTES)? {
+        return Ok(refused);
+    }
+    if text.is_empty() {
+        transaction.remove_existing(Table::Notes, &key(DESCRIPTION_KIND, name))?;
+    } else {
+        transaction.save(Table::Notes, &key(DESCRIPTION_KIND, name), &text);
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn deprecate(
+    transaction: &mut Transaction<'_>,
+    name: &RepositoryName,
+    tags: &str,
+    text: &str,
+) -> Result<Reply, RecordsError> {
+    if let Some(refused) = refusal(transaction, name, text, MAX_DEPRECATION_BYTES)? {
+        return Ok(refused);
+    }
+    let mut all = deprecations(transaction, name)?;
+    all.retain(|known| known.tags != tags);
+    all.extend((!text.is_empty()).then(|| Deprecation { tags: tags.to_owned(), text: text.to_owned() }));
+    if all.len() > MAX_DEPRECATIONS {
+        return Ok(invalid(format!(
+            "a repository can have at most {MAX_DEPRECATIONS} deprecations; use a pattern such as 1.*"
+        )));
+    }
+    if all.is_empty() {
+        transaction.remove_existing(Table::Notes, &key(DEPRECATIONS_KIND, name))?;
+    } else {
+        transaction.save(Table::Notes, &key(DEPRECATIONS_KIND, name), &all);
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+/// What a client is told with a manifest. `tag` is absent for a pull by digest.
+pub fn warnings(
+    records: &dyn Records,
+    name: &RepositoryName,
+    tag: Option<(&Tag, Option<Notice>)>,
+) -> Result<Vec<String>, RecordsError> {
+    let (tag, notice) = tag.map_or((None, None), |(tag, notice)| (Some(tag.as_str()), notice));
+    let all = deprecations(records, name)?;
+    let deprecated = Deprecation::find(&all, tag).map(|found| match tag {
+        Some(tag) if found.tags != "*" => format!("{name}:{tag} is deprecated: {}", found.text),
+        _ => format!("{name} is deprecated: {}", found.text),
+    });
+    let deleted = tag.zip(notice).map(|(tag, notice)| format!("{name}:{tag}: {}", notice.text()));
+    Ok(deprecated.into_iter().chain(deleted).collect())
+}
+
+impl Query for GetNotes {
+    type Answer = Notes;
+    const NAME: &'static str = "get_notes";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let (all, name) = (retention::all(records)?, &self.repository);
+        let description = load(records, Table::Notes, &key(DESCRIPTION_KIND, name))?.unwrap_or_default();
+        let mut notes = Notes { description, deprecations: deprecations(records, name)?, ..Notes::default() };
+        let Some(tag) = &self.tag else { return Ok(notes) };
+        let judge = Judge::new(records, (&all, None), name, self.now)?;
+        if let Some(record) = tags::get(records, name, tag)?.filter(|_| !judge.rules.is_empty()) {
+            let newest =
+                if judge.rules.stay_by_name(tag).is_some() { Newest::default() } else { judge.newest(records)? };
+            notes.verdict = Some(judge.tag(records, &newest, tag, &record)?.0);
+            (notes.hold, notes.is_braked) = (judge.hold(records)?, retention::brake(records, name)?.is_some());
+        }
+        Ok(notes)
+    }
+}
+
+impl RepositoryQuery for GetNotes {
+    const AUTHORIZED_NAME: &'static str = "asked_get_notes";
+
+    fn required_permission(&self) -> (Verb, &RepositoryName) {
+        (Verb::Pull, &self.repository)
+    }
+}

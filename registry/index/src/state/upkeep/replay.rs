@@ -1,0 +1,58 @@
+//! Reads the history of a repository for the replay of a retention.
+
+use super::super::queries::parse_key_text;
+use super::super::query::Query;
+use super::super::records::{Records, RecordsError, Table, scan_prefix_decoded};
+use super::super::tag_history::Change;
+use super::super::{keys, tags, undo};
+use super::judgement::Judge;
+use super::retention;
+use roadstead_protocol::retention::{ReplayRetention, Replayed, TagLife, replay};
+use roadstead_types::reference::Tag;
+
+/// The most changes in the history of a repository that are replayed.
+const MAX_REPLAYED_CHANGES: usize = 20_000;
+
+impl Query for ReplayRetention {
+    type Answer = Option<Vec<Replayed>>;
+    const NAME: &'static str = "replay_retention";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let (all, name, prefix) = (retention::all(records)?, &self.repository, keys::repository(&self.repository));
+        let judge = Judge::new(records, (&all, Some(&self.proposed)), name, self.now)?;
+        let changes = scan_prefix_decoded::<Change>(records, Table::History, &prefix, MAX_REPLAYED_CHANGES + 1)?;
+        if changes.len() > MAX_REPLAYED_CHANGES {
+            return Ok(None);
+        }
+        let mut lives: Vec<TagLife> = Vec::new();
+        // A key ends with the tag, a zero byte and the log position.
+        let tag_of = |key: &[u8]| key[prefix.len()..key.len().saturating_sub(9)].to_vec();
+        for history in changes.chunk_by(|(one, _), (other, _)| tag_of(one) == tag_of(other)) {
+            let tag: Tag = parse_key_text(Table::History, &tag_of(&history[0].0))?;
+            if judge.rules.stay_by_name(&tag).is_some() {
+                continue;
+            }
+            let push = |(key, change): &(Vec<u8>, Change)| {
+                let position = key.last_chunk().map_or(0, |position| u64::from_be_bytes(*position));
+                (position, change.time, change.digest, change.cause.as_deref().is_some_and(undo::is_cause))
+            };
+            let mut pushes: Vec<_> = history.iter().map(push).collect();
+            // A push of the same image again is not in the history.
+            let last = pushes.last().map_or(0, |(position, ..)| *position);
+            let again = tags::get(records, name, &tag)?.filter(|record| record.position > last);
+            pushes.extend(again.map(|record| (record.position, record.time, Some(record.digest), record.is_restored)));
+            for (number, &(position, pushed, digest, is_restored)) in pushes.iter().enumerate() {
+                let Some(digest) = digest else { continue };
+                let until = pushes.get(number + 1).map(|(_, time, ..)| *time);
+                let usage = judge.usage.read(records, name, &digest, Some(&tag))?;
+                let is_write_once = judge.is_write_once(&tag);
+                lives.push(TagLife { tag: tag.clone(), position, pushed, until, is_write_once, is_restored, usage });
+            }
+        }
+        Ok(Some(replay(&judge.rules, &lives, self.since, self.now)))
+    }
+}

@@ -1,0 +1,206 @@
+//! The table of retentions, and what retention remembers about each repository. The first byte of a key is its kind.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::super::access::content_hash::{ContentHash, HashCache};
+use super::super::access::invalid;
+use super::super::queries::parse_key_text;
+use super::super::records::{
+    Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded,
+};
+use super::super::{Entry, keys, repositories};
+use super::{Summary, usage};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::retention::{Allowance, Brake, Retention};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// Followed by a name.
+const DEFINITION_KIND: u8 = b'd';
+/// Followed by a repository.
+const STATE_KIND: u8 = b'r';
+const BRAKE_KIND: u8 = b'b';
+/// Followed by a repository and a digest: since when the image has been without a tag, at least.
+const UNTAGGED_KIND: u8 = b'u';
+/// Followed by a digest: when a cluster last stopped using the image.
+pub const RAN_KIND: u8 = b's';
+
+const MAX_RETENTIONS: usize = 500;
+
+/// The start of the cause of a change by retention.
+pub const CAUSE_PREFIX: &str = "retention:";
+
+pub type Retentions = BTreeMap<String, Retention>;
+
+static RETENTIONS_CACHE: HashCache<Retentions> = HashCache::new();
+
+/// Exists from the first announcement in a repository on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepositoryState {
+    pub allowance: Allowance,
+    /// See [`roadstead_protocol::retention::SurveyBasis::deletions`].
+    pub deletions: u64,
+}
+
+fn key(kind: u8, text: &str) -> Vec<u8> {
+    keys::count(kind, text.as_bytes())
+}
+
+fn untagged_key(name: &RepositoryName, digest: &Digest) -> Vec<u8> {
+    keys::count(UNTAGGED_KIND, &keys::in_repository(name, digest))
+}
+
+pub fn get(records: &dyn Records, name: &str) -> Result<Option<Retention>, RecordsError> {
+    load(records, Table::Retention, &key(DEFINITION_KIND, name))
+}
+
+pub fn all(records: &dyn Records) -> Result<Arc<Retentions>, RecordsError> {
+    RETENTIONS_CACHE.get_or_insert(&Summary::load(records)?.retention_sum, || {
+        let found = scan_prefix_decoded(records, Table::Retention, &[DEFINITION_KIND], usize::MAX)?;
+        Ok(found.into_iter().map(|(key, found)| (String::from_utf8_lossy(&key[1..]).into_owned(), found)).collect())
+    })
+}
+
+fn record_change(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    value: &[u8],
+) -> Result<Reply, RecordsError> {
+    Summary::update(transaction, |summary| {
+        let mut sum = ContentHash::default();
+        for part in [&summary.retention_sum, name.as_bytes(), value] {
+            sum.add(part);
+        }
+        (summary.retentions, summary.retention_sum) = (entry.position, Bytes::copy_from_slice(&sum.finish()));
+    })?;
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn put(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    retention: &Retention,
+) -> Result<Reply, RecordsError> {
+    if retention.needs_report() && !usage::has_own_report(transaction, entry.time)? {
+        return Ok(Err(Refusal::RunningUnknown));
+    }
+    let is_new = get(transaction, name)?.is_none();
+    if is_new && scan_prefix(transaction, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.len() >= MAX_RETENTIONS {
+        return Ok(invalid(format!("there can be at most {MAX_RETENTIONS} retentions")));
+    }
+    let value = encode(retention);
+    transaction.put(Table::Retention, &key(DEFINITION_KIND, name), value.clone());
+    record_change(transaction, entry, name, &value)
+}
+
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
+    if get(transaction, name)?.is_none() {
+        return Ok(Err(Refusal::RetentionUnknown { name: name.to_owned() }));
+    }
+    transaction.remove(Table::Retention, &key(DEFINITION_KIND, name));
+    record_change(transaction, entry, name, &[])
+}
+
+pub fn brake(records: &dyn Records, name: &RepositoryName) -> Result<Option<Brake>, RecordsError> {
+    load(records, Table::Retention, &key(BRAKE_KIND, name.as_str()))
+}
+
+pub fn brakes(records: &dyn Records) -> Result<Vec<(RepositoryName, Brake)>, RecordsError> {
+    let found = scan_prefix_decoded(records, Table::Retention, &[BRAKE_KIND], usize::MAX)?;
+    found.into_iter().map(|(key, brake)| Ok((parse_key_text(Table::Retention, &key[1..])?, brake))).collect()
+}
+
+pub fn set_brake(
+    transaction: &mut Transaction<'_>,
+    name: &RepositoryName,
+    revision: u64,
+    brake: Option<&Brake>,
+) -> Result<Reply, RecordsError> {
+    if Summary::load(transaction)?.retentions != revision || !repositories::exists(transaction, name)? {
+        return Ok(Err(Refusal::Outdated));
+    }
+    match brake {
+        Some(brake) => transaction.save(Table::Retention, &key(BRAKE_KIND, name.as_str()), brake),
+        None => transaction.remove_existing(Table::Retention, &key(BRAKE_KIND, name.as_str()))?,
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn confirm(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    only: Option<&RepositoryName>,
+) -> Result<Reply, RecordsError> {
+    if get(transaction, name)?.is_none() {
+        return Ok(Err(Refusal::RetentionUnknown { name: name.to_owned() }));
+    }
+    for (repository, brake) in brakes(transaction)? {
+        if brake.by == name && only.is_none_or(|only| *only == repository) {
+            let before = state(transaction, &repository)?.unwrap_or_default();
+            save_state(
+                transaction,
+                &repository,
+                RepositoryState { allowance: Allowance::confirmed(&brake, entry.time), ..before },
+            );
+            transaction.remove(Table::Retention, &key(BRAKE_KIND, repository.as_str()));
+        }
+    }
+    Summary::update(transaction, |summary| summary.retentions = entry.position)?;
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn state(records: &dyn Records, name: &RepositoryName) -> Result<Option<RepositoryState>, RecordsError> {
+    load(records, Table::Retention, &key(STATE_KIND, name.as_str()))
+}
+
+pub fn save_state(transaction: &mut Transaction<'_>, name: &RepositoryName, state: RepositoryState) {
+    transaction.save(Table::Retention, &key(STATE_KIND, name.as_str()), &state);
+}
+
+/// Records that a tag no longer counts among the newest. Retention itself deletes none of those.
+pub fn count_deletion(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+) -> Result<(), RecordsError> {
+    if !entry.cause.is_some_and(|cause| cause.starts_with(CAUSE_PREFIX))
+        && let Some(before) = state(transaction, name)?
+    {
+        save_state(transaction, name, RepositoryState { deletions: before.deletions + 1, ..before });
+    }
+    Ok(())
+}
+
+pub fn forget_repository(transaction: &mut Transaction<'_>, name: &RepositoryName) -> Result<(), RecordsError> {
+    transaction.remove_existing(Table::Retention, &key(STATE_KIND, name.as_str()))?;
+    transaction.remove_existing(Table::Retention, &key(BRAKE_KIND, name.as_str()))
+}
+
+pub fn untagged_since(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<Option<Time>, RecordsError> {
+    load(records, Table::Retention, &untagged_key(name, digest))
+}
+
+pub fn record_untagged(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest, now: Time) {
+    transaction.save(Table::Retention, &untagged_key(name, digest), &now);
+}
+
+/// Called whenever a manifest is pushed, restored or deleted, or loses a tag or a parent.
+pub fn forget_untagged(
+    transaction: &mut Transaction<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    transaction.remove_existing(Table::Retention, &untagged_key(name, digest))
+}

@@ -1,0 +1,154 @@
+//! Samples of the entries that came with [`UPKEEP_LEVEL`].
+
+use bytes::Bytes;
+
+use super::mirrors::mirror_entries;
+use super::{TIME, followed, header, snapshots};
+use crate::raft::types::StoredEntry;
+use crate::state::query::Query;
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::changes::{Event, EventChange, EventCursor};
+use roadstead_protocol::command::{Command, PutManifest, RaiseLevel};
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::query::GetManifest;
+use roadstead_protocol::retention::{
+    ApplyRetention, Brake, ListRetentions, Mode, RemoveRule, Retention, Rules, SurveyBasis, Target,
+};
+use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
+use roadstead_protocol::webhook::{
+    DeliveryState, EventType, Failure, Format, ListFailures, ListWebhooks, Progress, RecordDeliveries, Resend,
+    StoredSecrets, Webhook,
+};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The entries of all levels.
+pub fn all_entries() -> Vec<(String, StoredEntry)> {
+    let before = mirror_entries();
+    let first = before.last().map_or(0, |(_, entry)| entry.position.index + 1);
+    followed(before, upkeep_commands(first))
+}
+
+fn repository() -> RepositoryName {
+    "kept/app".parse().unwrap()
+}
+
+fn push(tag: &'static str) -> Command {
+    Command::PutManifest(Box::new(PutManifest {
+        repository: repository(),
+        digest: Digest::of(tag.as_bytes()),
+        media_type: "application/vnd.oci.image.manifest.v1+json".into(),
+        bytes: Bytes::from_static(tag.as_bytes()),
+        artifact_type: None,
+        subject: None,
+        annotations: std::collections::BTreeMap::new(),
+        blobs: Vec::new(),
+        foreign: Vec::new(),
+        children: Vec::new(),
+        tags: vec![tag.parse().unwrap()],
+        condition: None,
+        sparse: false,
+    }))
+}
+
+fn retention() -> Retention {
+    Retention {
+        repositories: vec!["kept/**".parse().unwrap()],
+        keep: vec!["v*".into()],
+        remove: vec![RemoveRule {
+            tags: vec!["*".into()],
+            idle_for: Some(1000),
+            beyond_newest: Some(1),
+            write_once: true,
+        }],
+        untagged_for: Some(2000),
+        warn_for: 86_400_000,
+        readers: vec!["robot:scanner".into()],
+        mode: Mode::Remove,
+        has_brake: true,
+        ignore_running: true,
+        is_in_kubernetes: true,
+    }
+}
+
+fn webhook() -> Webhook {
+    Webhook {
+        receiver: "https://hook".into(),
+        secrets: StoredSecrets { bytes: Bytes::from_static(b"sealed"), encrypted_with: Some("key".into()) },
+        ca: Some("PEM".into()),
+        repositories: vec!["kept/**".parse().unwrap()],
+        tags: vec!["v*".into()],
+        events: vec![EventType::TagSet, EventType::TagDeleted, EventType::ManifestPushed, EventType::ManifestDeleted],
+        format: Format::Harbor,
+        registry_url: "https://registry".into(),
+    }
+}
+
+fn deliveries(revision: u64) -> RecordDeliveries {
+    let cursor = EventCursor { epoch: 1, position: 2, number: 3 };
+    let change = EventChange::TagSet { tag: "v1".parse().unwrap(), digest: Digest::of(b""), before: None };
+    let event = Event { cursor, time: TIME, who: Some("me".into()), repository: repository(), change, cause: None };
+    let state = DeliveryState {
+        progress: Progress { read: cursor, waiting: [(repository(), cursor.predecessor())].into() },
+        delivered: 4,
+        pending: 5,
+        error: Some("error".into()),
+        disabled: Some("disabled".into()),
+        lost_events: Some(TIME),
+        resend: Some(Resend::One(cursor)),
+    };
+    let failed = vec![Failure { event, error: "failed".into() }];
+    RecordDeliveries { name: "hook".into(), revision, state, failed, resent: vec![cursor.predecessor()] }
+}
+
+/// One command of each kind, the first at the log position `first`.
+pub fn upkeep_commands(first: u64) -> Vec<Command> {
+    let change = |change| Command::Access(Box::new(AccessChange::Upkeep(Box::new(change))));
+    let upkeep = |command| Command::Upkeep(Box::new(command));
+    let (team, all) = (|| "team".to_owned(), [("team".to_owned(), retention())]);
+    let rules = Rules::of(all.iter().map(|(name, retention)| (name, retention)), "kept/app");
+    let mut ranking = rules.ranking();
+    ranking.add(&"new".parse().unwrap(), first + 2);
+    let basis = SurveyBasis { revision: first + 6, deletions: 0, newest: ranking.finish() };
+    let targets = vec![Target::Tag("old".parse().unwrap(), first + 1), Target::Untagged(Digest::of(b"new"))];
+    vec![
+        Command::RaiseLevel(RaiseLevel { level: UPKEEP_LEVEL }),
+        push("old"),
+        push("new"),
+        change(UpkeepChange::PutRetention { name: team(), retention: retention() }),
+        change(UpkeepChange::PutRetention { name: "gone".into(), retention: retention() }),
+        change(UpkeepChange::DeleteRetention { name: "gone".into() }),
+        change(UpkeepChange::ConfirmRetention { name: team(), repository: Some(repository()) }),
+        upkeep(UpkeepCommand::ApplyRetention(ApplyRetention { repository: repository(), basis, targets })),
+        upkeep(UpkeepCommand::SetBrake {
+            repository: repository(),
+            revision: first + 6,
+            brake: Some(Brake { by: team(), tags: 11, of: 12 }),
+        }),
+        upkeep(UpkeepCommand::ResumeUses),
+        change(UpkeepChange::PutWebhook { name: "hook".into(), webhook: webhook() }),
+        change(UpkeepChange::ResendWebhook { name: "hook".into(), resend: Resend::All }),
+        upkeep(UpkeepCommand::RecordDeliveries(deliveries(first + 11))),
+        change(UpkeepChange::PutWebhook { name: "gone".into(), webhook: webhook() }),
+        change(UpkeepChange::DeleteWebhook { name: "gone".into() }),
+        change(UpkeepChange::Describe { repository: repository(), text: "an app".into() }),
+        change(UpkeepChange::Deprecate { repository: repository(), tags: "o*".into(), text: "use new".into() }),
+    ]
+}
+
+#[test]
+fn snapshots_with_retentions_webhooks_and_notes_of_all_released_versions_can_be_read_and_queried() {
+    for (name, records) in snapshots("snapshot-upkeep", &header(200, 10), all_entries()) {
+        let [view] = &ListRetentions { now: TIME }.answer(&records).unwrap()[..] else { panic!("{name}") };
+        assert_eq!((&view.retention, view.braked), (&retention(), 1), "{name}");
+        let [(_, hook)] = &ListWebhooks.answer(&records).unwrap()[..] else { panic!("{name}") };
+        assert_eq!((&hook.webhook, &hook.state), (&webhook(), &deliveries(0).state), "{name}");
+        let failures = ListFailures { name: "hook".into(), after: None, limit: 9 }.answer(&records).unwrap();
+        assert_eq!(failures.items, deliveries(0).failed, "{name}");
+        let reference = Reference::Tag("old".parse().unwrap());
+        let pull =
+            GetManifest { repository: repository(), reference, bytes: false, cached_digest: None, allow_stale: false };
+        assert_eq!(pull.answer(&records).unwrap().into_option().unwrap().warnings.len(), 2, "{name}");
+    }
+}

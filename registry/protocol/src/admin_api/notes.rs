@@ -1,0 +1,39 @@
+//! The JSON documents about the notes of repositories and tags.
+
+use serde::{Deserialize, Serialize};
+
+use super::retention::FateBody;
+use crate::upkeep::{Deprecation, Notes};
+
+/// Changes notes. An absent field stays as it is, and an empty text removes the note.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct NoteChange {
+    /// What the repository is for, as plain text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// What clients are told when they pull.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deprecated: Option<String>,
+    /// The tags that `deprecated` is about; `*` matches any characters. The default is the whole repository.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tags: Option<String>,
+}
+
+/// The notes of a repository.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NotesBody {
+    pub description: String,
+    pub deprecations: Vec<Deprecation>,
+    /// What retention does with the requested tag. Absent if the repository has no retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<FateBody>,
+}
+
+impl From<Notes> for NotesBody {
+    fn from(notes: Notes) -> Self {
+        let retention = notes.verdict.map(|verdict| FateBody::of(&verdict).held(notes.hold.as_ref(), notes.is_braked));
+        Self { description: notes.description, deprecations: notes.deprecations, retention }
+    }
+}

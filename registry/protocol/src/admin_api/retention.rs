@@ -1,0 +1,184 @@
+//! Retentions as users write them in files, custom resources and requests. Pure.
+
+mod report;
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::pattern::Pattern;
+use crate::retention::{DAY_MS, Mode, RemoveRule, Retention};
+pub use report::{BrakeBody, FateBody, NamedRetention, ReportItem, RetentionReport};
+use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
+use roadstead_types::reference::Tag;
+
+const MAX_LIST_ITEMS: usize = 50;
+const MAX_NEWEST: u32 = 10_000;
+
+/// Which tags and untagged images of some repositories may be deleted. Durations are written as `12h`, `14d` or `8w`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RetentionBody {
+    /// Patterns of repositories, such as `team/**`.
+    pub repositories: Vec<String>,
+    /// Tags that are never deleted, by any retention. `*` matches any characters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep: Vec<String>,
+    /// Tags that may be deleted. A tag that no rule names stays, and all rules that name a tag must agree.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove: Vec<RemoveBody>,
+    /// How long an image stays without a tag and without use. Without it, no space is freed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub untagged_for: Option<String>,
+    /// How long clients are warned before a tag is deleted. The default is `1d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warn_for: Option<String>,
+    /// Robots whose pulls are no use, such as `robot:scanner`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub readers: Vec<String>,
+    #[serde(default)]
+    pub mode: Mode,
+    /// `false` deletes any number of tags without a confirmation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brake: Option<bool>,
+    /// Deletes in Kubernetes even without a report of what runs. Reported images still stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_running: bool,
+}
+
+/// Tags that may be deleted when all conditions hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RemoveBody {
+    /// `*` matches any characters.
+    pub tags: Vec<String>,
+    /// For how long the tag was neither pushed, pulled nor running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_for: Option<String>,
+    /// How many of the most recently pushed tags stay, for each pattern.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beyond_newest: Option<u32>,
+    /// Also deletes tags that a policy makes write-once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub write_once: bool,
+}
+
+fn check_length<T>(field: &str, list: &[T], least: usize) -> Result<(), String> {
+    if (least..=MAX_LIST_ITEMS).contains(&list.len()) {
+        return Ok(());
+    }
+    Err(format!("{field} needs {least} to {MAX_LIST_ITEMS} items"))
+}
+
+/// Parses patterns of repositories that are the same for all callers.
+pub(super) fn repository_patterns(texts: &[String]) -> Result<Vec<Pattern>, String> {
+    check_length("repositories", texts, 1)?;
+    let parse = |text: &String| match text.parse() {
+        Ok(_) if text.contains('{') => {
+            Err(format!("repositories: {text:?} has a variable, which only policies know; use *"))
+        }
+        parsed => parsed.map_err(|error| format!("repositories: {text:?}: {error}")),
+    };
+    texts.iter().map(parse).collect()
+}
+
+/// Checks a pattern of tags.
+pub fn check_tag_pattern(text: &str) -> Result<(), String> {
+    // As a regular expression it would match everything. Here it would match nothing.
+    if text.starts_with(".*") || text.replace('*', "x").parse::<Tag>().is_err() {
+        return Err(format!(
+            "{text:?} is not a pattern of tags; write a tag with * for any characters, and no regular expression"
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn tag_patterns(field: &str, texts: &[String], least: usize) -> Result<Vec<String>, String> {
+    check_length(field, texts, least)?;
+    texts.iter().try_for_each(|text| check_tag_pattern(text)).map_err(|why| format!("{field}: {why}"))?;
+    Ok(texts.to_vec())
+}
+
+fn duration(field: &str, text: Option<&String>, least: u64) -> Result<Option<u64>, String> {
+    let parse = |text: &String| {
+        let parsed = parse_milliseconds(text).filter(|parsed| (least..=36_500 * DAY_MS).contains(parsed));
+        parsed.ok_or_else(|| format!("{field}: {text:?} is not a valid duration; write it as 12h, 14d or 8w"))
+    };
+    text.map(parse).transpose()
+}
+
+impl RemoveBody {
+    fn parse(&self) -> Result<RemoveRule, String> {
+        if self.idle_for.is_none() && self.beyond_newest.is_none() {
+            return Err("a rule needs idleFor, beyondNewest or both".into());
+        }
+        if self.beyond_newest.is_some_and(|count| !(1..=MAX_NEWEST).contains(&count)) {
+            return Err(format!("beyondNewest must be 1 to {MAX_NEWEST}"));
+        }
+        let (tags, idle_for) =
+            (tag_patterns("tags", &self.tags, 1)?, duration("idleFor", self.idle_for.as_ref(), 1000)?);
+        Ok(RemoveRule { tags, idle_for, beyond_newest: self.beyond_newest, write_once: self.write_once })
+    }
+}
+
+impl RetentionBody {
+    pub fn parse(&self, is_in_kubernetes: bool) -> Result<Retention, String> {
+        check_length("remove", &self.remove, 0)?;
+        check_length("readers", &self.readers, 0)?;
+        if self.keep.is_empty() && self.remove.is_empty() && self.untagged_for.is_none() {
+            return Err("a retention needs keep, remove or untaggedFor".into());
+        }
+        if let Some(reader) = self.readers.iter().find(|reader| !reader.contains(':') || reader.contains('*')) {
+            return Err(format!("readers: {reader:?} is not one subject; write it as robot:scanner"));
+        }
+        let rule =
+            |(number, rule): (usize, &RemoveBody)| rule.parse().map_err(|why| format!("remove[{number}]: {why}"));
+        Ok(Retention {
+            repositories: repository_patterns(&self.repositories)?,
+            keep: tag_patterns("keep", &self.keep, 0)?,
+            remove: self.remove.iter().enumerate().map(rule).collect::<Result<_, _>>()?,
+            untagged_for: duration("untaggedFor", self.untagged_for.as_ref(), 1000)?,
+            warn_for: duration("warnFor", self.warn_for.as_ref(), 0)?.unwrap_or(DAY_MS),
+            readers: self.readers.clone(),
+            mode: self.mode,
+            has_brake: self.brake.unwrap_or(true),
+            ignore_running: self.ignore_running,
+            is_in_kubernetes,
+        })
+    }
+
+    pub fn of(retention: &Retention) -> Self {
+        let rule = |rule: &RemoveRule| RemoveBody {
+            tags: rule.tags.clone(),
+            idle_for: rule.idle_for.map(format_milliseconds),
+            beyond_newest: rule.beyond_newest,
+            write_once: rule.write_once,
+        };
+        Self {
+            repositories: retention.repositories.iter().map(ToString::to_string).collect(),
+            keep: retention.keep.clone(),
+            remove: retention.remove.iter().map(rule).collect(),
+            untagged_for: retention.untagged_for.map(format_milliseconds),
+            warn_for: Some(format_milliseconds(retention.warn_for)),
+            readers: retention.readers.clone(),
+            mode: retention.mode,
+            brake: (!retention.has_brake).then_some(false),
+            ignore_running: retention.ignore_running,
+        }
+    }
+}
+
+/// What is valid in a retention, but probably not meant.
+pub fn doubts(retention: &Retention) -> Vec<String> {
+    let idle = retention.remove.iter().filter_map(|rule| rule.idle_for);
+    let short = idle.chain(retention.untagged_for).filter(|age| *age < DAY_MS);
+    let mut doubts: Vec<_> =
+        short.map(|age| format!("{} is less than a day; m means minutes", format_milliseconds(age))).collect();
+    let looks_regular =
+        |pattern: &&String| pattern.strip_suffix(".*").is_some_and(|start| start.ends_with(char::is_alphabetic));
+    for pattern in retention.keep.iter().filter(looks_regular) {
+        doubts.push(format!("keep: {pattern} is no regular expression, and matches only tags with that dot"));
+    }
+    if !retention.remove.is_empty() && retention.untagged_for.is_none() {
+        doubts.push("without untaggedFor, images stay when their tags are deleted, and no space is freed".into());
+    }
+    doubts
+}

@@ -1,0 +1,144 @@
+//! Webhooks as users write them in files, custom resources and requests, and as the API returns them. Pure.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::images::EventBody;
+use super::retention::{repository_patterns, tag_patterns};
+use crate::webhook::{EventType, Failure, Format, StoredSecrets, Webhook, WebhookRecord};
+use roadstead_config::input::pem;
+use roadstead_types::time::rfc3339;
+
+/// The definition of a webhook. The API never returns `url`, `secret` and `authorization`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct WebhookBody {
+    /// The URL of the receiver. Without it, an existing webhook keeps its URL, its secret and its authorization.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Signs the messages. The default is a random secret, which stays as long as the URL does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// The value of the header `Authorization`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<String>,
+    /// Patterns of repositories, such as `team/**`.
+    pub repositories: Vec<String>,
+    /// Only events of these tags; `*` matches any characters. The default is all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    /// The default is `tag.set`, since some receivers reject all others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<EventType>,
+    #[serde(default)]
+    pub format: Format,
+    /// The URL of the registry in the messages. The default is the first of `server.public_url`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registry_url: Option<String>,
+    /// CA certificates to trust for the receiver, in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+}
+
+/// Omits the secrets.
+impl fmt::Debug for WebhookBody {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WebhookBody").field("repositories", &self.repositories).finish_non_exhaustive()
+    }
+}
+
+impl WebhookBody {
+    /// Parses all but the secrets and the URLs, which the caller has checked.
+    pub fn parse(&self, receiver: String, secrets: StoredSecrets, registry_url: String) -> Result<Webhook, String> {
+        // A private key in the same file must not be stored.
+        let ca = self.ca.as_ref().map(|ca| pem::clean_certificates(ca.as_bytes()).map_err(|why| format!("ca: {why}")));
+        let events = if self.events.is_empty() { vec![EventType::TagSet] } else { self.events.clone() };
+        Ok(Webhook {
+            receiver,
+            secrets,
+            ca: ca.transpose()?,
+            repositories: repository_patterns(&self.repositories)?,
+            tags: tag_patterns("tags", &self.tags, 0)?,
+            events,
+            format: self.format,
+            registry_url,
+        })
+    }
+
+    pub fn of(webhook: &Webhook) -> Self {
+        Self {
+            repositories: webhook.repositories.iter().map(ToString::to_string).collect(),
+            tags: webhook.tags.clone(),
+            events: webhook.events.clone(),
+            format: webhook.format,
+            registry_url: Some(webhook.registry_url.clone()),
+            ca: webhook.ca.clone(),
+            ..Self::default()
+        }
+    }
+}
+
+/// A webhook with its state, which is a few seconds old.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedWebhook {
+    pub name: String,
+    /// The scheme and the host of its URL.
+    pub receiver: String,
+    pub definition: WebhookBody,
+    pub delivered: u64,
+    /// Events that wait for their delivery. At most 10,000 are counted.
+    pub pending: u64,
+    /// Events that were given up, and can be sent again.
+    pub failures: u64,
+    /// Why the oldest pending event could not be delivered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Why nothing is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled: Option<String>,
+    /// When events were last found to have expired before they were sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_events: Option<String>,
+    /// A secret that the registry has just generated. It is returned only once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generated_secret: Option<String>,
+}
+
+impl NamedWebhook {
+    pub fn of(name: String, record: WebhookRecord) -> Self {
+        Self {
+            name,
+            definition: WebhookBody::of(&record.webhook),
+            receiver: record.webhook.receiver,
+            delivered: record.state.delivered,
+            pending: record.state.pending,
+            failures: record.failures,
+            error: record.state.error,
+            disabled: record.state.disabled,
+            lost_events: record.state.lost_events.map(rfc3339),
+            generated_secret: None,
+        }
+    }
+
+    /// What is wrong with its deliveries, for people.
+    pub fn problem(&self) -> Option<String> {
+        let lost =
+            || self.lost_events.as_ref().map(|time| format!("events before {time} expired before they were sent"));
+        self.disabled.as_ref().map(|why| format!("disabled: {why}")).or_else(|| self.error.clone()).or_else(lost)
+    }
+}
+
+/// An event whose delivery was given up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct FailureBody {
+    pub event: EventBody,
+    pub error: String,
+}
+
+impl From<Failure> for FailureBody {
+    fn from(failure: Failure) -> Self {
+        Self { event: failure.event.into(), error: failure.error }
+    }
+}

@@ -1,0 +1,103 @@
+//! Retention: rules that say which tags and untagged images may be deleted, and the facts by which they are judged.
+//!
+//! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
+//! [`crate::feature_level::UPKEEP_LEVEL`]. Durations are in milliseconds.
+
+mod brake;
+mod judge;
+mod replay;
+mod survey;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::pattern::{Pattern, PatternVariables};
+pub use brake::{Allowance, Brake};
+pub use judge::{Action, Newest, Ranking, Removal, Rules, Stay, TagFacts, Usage, Verdict};
+pub use replay::{Replayed, TagLife, replay};
+use roadstead_types::time::{self, Time};
+pub use survey::{
+    ApplyRetention, Hold, Judged, ListRetentions, MAX_RETENTION_BATCH, ReplayRetention, RetentionView, Survey,
+    SurveyBasis, SurveyCursor, SurveyPage, Target,
+};
+
+pub const DAY_MS: u64 = 24 * 3_600_000;
+
+/// How long the report of a cluster counts as fresh. Reporters repeat it every 15 minutes.
+pub const FRESH_REPORT_MS: u64 = 3_600_000;
+
+/// The retention of some repositories.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Retention {
+    pub repositories: Vec<Pattern>,
+    /// Patterns of tags that stay, whatever any retention says.
+    pub keep: Vec<String>,
+    pub remove: Vec<RemoveRule>,
+    /// How long an image stays without a tag and without use. `None` means forever.
+    pub untagged_for: Option<u64>,
+    /// How long clients are warned before a tag is deleted.
+    pub warn_for: u64,
+    /// Subjects whose pulls are no use.
+    pub readers: Vec<String>,
+    pub mode: Mode,
+    pub has_brake: bool,
+    pub ignore_running: bool,
+    /// Whether the registry ran in Kubernetes when this was applied.
+    pub is_in_kubernetes: bool,
+}
+
+/// Names tags that may be deleted when all of its conditions hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveRule {
+    pub tags: Vec<String>,
+    /// For how long the tag was neither pushed, pulled nor running.
+    pub idle_for: Option<u64>,
+    /// How many tags of each pattern were pushed after it.
+    pub beyond_newest: Option<u32>,
+    /// Whether write-once tags may be deleted, too.
+    pub write_once: bool,
+}
+
+/// `Report` only shows what would be deleted. `Remove` deletes it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub enum Mode {
+    #[default]
+    #[serde(alias = "report")]
+    Report,
+    #[serde(alias = "remove")]
+    Remove,
+}
+
+/// Whether one of some patterns without variables matches a repository.
+pub fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
+    let no_names = PatternVariables { user: None, groups: &BTreeSet::new() };
+    patterns.iter().any(|pattern| pattern.matches(repository, no_names))
+}
+
+impl Retention {
+    /// Whether it deletes only while the operator reports what runs.
+    pub fn needs_report(&self) -> bool {
+        self.mode == Mode::Remove && self.is_in_kubernetes && !self.ignore_running
+    }
+}
+
+/// The announcement that retention will delete a tag. Every deletion is announced first, and a push of the tag ends it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    /// The name of the retention.
+    pub by: String,
+    pub since: Time,
+    pub at: Time,
+    /// Whether a use of the tag would keep it.
+    pub is_for_idleness: bool,
+}
+
+impl Notice {
+    /// The warning for clients.
+    pub fn text(&self) -> String {
+        let unless =
+            if self.is_for_idleness { "it is pulled, run or pushed again" } else { "it runs or is pushed again" };
+        format!("retention {} deletes this tag after {}, unless {unless}", self.by, time::rfc3339(self.at))
+    }
+}

@@ -1,0 +1,167 @@
+//! Webhooks: where events are sent, how far that has come, and what was given up.
+//!
+//! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
+//! [`crate::feature_level::UPKEEP_LEVEL`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::access::pattern::{Pattern, matches_glob};
+use crate::changes::{Event, EventChange, EventCursor};
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// The most failures that are stored for a webhook. Beyond it, the oldest are removed.
+pub const MAX_FAILURES: u64 = 10_000;
+/// The most failures that one entry adds or removes.
+pub const MAX_RECORDED_FAILURES: usize = 200;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Webhook {
+    /// The scheme and the host of the receiver. The rest of its URL may be secret.
+    pub receiver: String,
+    pub secrets: StoredSecrets,
+    /// CA certificates to trust, in PEM.
+    pub ca: Option<String>,
+    pub repositories: Vec<Pattern>,
+    /// Patterns of tags. Empty means all.
+    pub tags: Vec<String>,
+    pub events: Vec<EventType>,
+    pub format: Format,
+    /// The URL of the registry in the messages.
+    pub registry_url: String,
+}
+
+/// The URL, the signing secret and the `Authorization` header of a webhook, as JSON.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredSecrets {
+    pub bytes: Bytes,
+    /// The ID of the key that decrypts the bytes. `None` means that they are not encrypted.
+    pub encrypted_with: Option<String>,
+}
+
+impl fmt::Debug for StoredSecrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredSecrets").field("encrypted_with", &self.encrypted_with).finish_non_exhaustive()
+    }
+}
+
+/// The form of the messages: CloudEvents, or that of another program.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    #[default]
+    Standard,
+    Distribution,
+    Harbor,
+    Slack,
+}
+
+/// The type of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub enum EventType {
+    #[serde(rename = "tag.set")]
+    TagSet,
+    #[serde(rename = "tag.deleted")]
+    TagDeleted,
+    #[serde(rename = "manifest.pushed")]
+    ManifestPushed,
+    #[serde(rename = "manifest.deleted")]
+    ManifestDeleted,
+}
+
+impl Webhook {
+    /// Whether an event in one of its repositories is sent.
+    pub fn wants(&self, change: &EventChange) -> bool {
+        let is_wanted =
+            |tag: &Tag| self.tags.is_empty() || self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str()));
+        let (kind, tag) = match change {
+            EventChange::TagSet { tag, .. } => (EventType::TagSet, Some(tag)),
+            EventChange::TagDeleted { tag, .. } => (EventType::TagDeleted, Some(tag)),
+            EventChange::ManifestPushed { .. } => (EventType::ManifestPushed, None),
+            EventChange::ManifestDeleted { .. } => (EventType::ManifestDeleted, None),
+        };
+        self.events.contains(&kind) && tag.is_none_or(is_wanted)
+    }
+}
+
+/// Which events are done: all up to `read`, except in the `waiting` repositories, where they are done up to the cursor of each.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    pub read: EventCursor,
+    pub waiting: BTreeMap<RepositoryName, EventCursor>,
+}
+
+/// What the sender reports about a webhook.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeliveryState {
+    pub progress: Progress,
+    pub delivered: u64,
+    /// Events that wait for their delivery, as far as the sender has read them.
+    pub pending: u64,
+    /// Why the oldest of them could not be delivered.
+    pub error: Option<String>,
+    /// Why nothing is sent until the webhook is applied or resent.
+    pub disabled: Option<String>,
+    /// When the sender last found that events had expired before it read them.
+    pub lost_events: Option<Time>,
+    /// A request to send failures again.
+    pub resend: Option<Resend>,
+}
+
+impl DeliveryState {
+    pub const fn new(progress: Progress) -> Self {
+        Self { progress, delivered: 0, pending: 0, error: None, disabled: None, lost_events: None, resend: None }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Resend {
+    All,
+    One(EventCursor),
+}
+
+/// A webhook with its state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebhookRecord {
+    pub webhook: Webhook,
+    /// The log position of the last change by an administrator.
+    pub revision: u64,
+    pub state: DeliveryState,
+    /// The number of stored failures.
+    pub failures: u64,
+}
+
+/// An event whose delivery was given up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    pub event: Event,
+    pub error: String,
+}
+
+/// Records the work of the sender. Refused if the webhook has another revision.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordDeliveries {
+    pub name: String,
+    pub revision: u64,
+    pub state: DeliveryState,
+    /// At most [`MAX_RECORDED_FAILURES`] each.
+    pub failed: Vec<Failure>,
+    pub resent: Vec<EventCursor>,
+}
+
+/// Lists the webhooks, sorted by name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListWebhooks;
+
+/// Lists the failures of a webhook after an event, the oldest first.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListFailures {
+    pub name: String,
+    pub after: Option<EventCursor>,
+    pub limit: usize,
+}

@@ -1,0 +1,110 @@
+//! API operations on retentions.
+
+mod report;
+
+use http::StatusCode;
+use serde_json::json;
+
+use super::{ApiContext, ApiResult, RequestOrigin, check_name, done, json as reply, outside_of};
+use crate::api_error::{ApiError, bad_request};
+use report::Reporter;
+use roadstead_protocol::admin_api::retention::{NamedRetention, RetentionBody, RetentionReport, doubts};
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
+use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// How far back a replay can begin.
+const MAX_REPLAY_DAYS: u64 = 366;
+
+/// The retentions that the caller manages.
+async fn all(context: ApiContext<'_>) -> Result<Vec<RetentionView>, ApiError> {
+    context.check_level(UPKEEP_LEVEL).await?;
+    let mut views = context.index.query(ListRetentions { now: context.index.time() }).await?;
+    views.retain(|view| view.retention.repositories.iter().all(|pattern| context.shows(pattern)));
+    Ok(views)
+}
+
+async fn find(context: ApiContext<'_>, name: &str) -> Result<RetentionView, ApiError> {
+    let found = all(context).await?.into_iter().find(|view| view.name == name);
+    Ok(found.ok_or_else(|| Refusal::RetentionUnknown { name: name.to_owned() })?)
+}
+
+fn parse(context: ApiContext<'_>, name: &str, body: &RetentionBody) -> Result<Retention, ApiError> {
+    check_name("retention", name)?;
+    let retention = body.parse(context.config.retention.is_in_kubernetes()).map_err(bad_request)?;
+    match context.area {
+        Some(area) if !retention.repositories.iter().all(|pattern| area.contains(pattern)) => Err(outside_of(area)),
+        _ => Ok(retention),
+    }
+}
+
+/// Lists the retentions with their state.
+#[utoipa::path(get, path = "/api/v1/retentions", responses((status = 200, description = "All retentions sorted by name")))]
+pub async fn list(context: ApiContext<'_>) -> ApiResult {
+    let retentions: Vec<_> = all(context).await?.into_iter().map(NamedRetention::from).collect();
+    reply(StatusCode::OK, &json!({ "retentions": retentions }))
+}
+
+/// Returns a retention with its state.
+#[utoipa::path(get, path = "/api/v1/retentions/{name}", responses((status = 200, body = NamedRetention)))]
+pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
+    reply(StatusCode::OK, &NamedRetention::from(find(context, name).await?))
+}
+
+/// Creates or replaces a retention.
+#[utoipa::path(put, path = "/api/v1/retentions/{name}", request_body = RetentionBody, responses((status = 200, body = NamedRetention), (status = 409, description = "The mode is Remove, and nothing reports what runs in Kubernetes")))]
+pub async fn put(context: ApiContext<'_>, name: &str, body: RetentionBody) -> ApiResult {
+    let retention = parse(context, name, &body)?;
+    if retention.mode == Mode::Remove && matches!(context.by, RequestOrigin::Client(_)) {
+        context.check_deletion()?;
+    }
+    context.change_upkeep(UpkeepChange::PutRetention { name: name.to_owned(), retention }).await?;
+    get(context, name).await
+}
+
+/// Deletes a retention. The deletions that it has announced do not happen, and its `keep` no longer protects.
+#[utoipa::path(delete, path = "/api/v1/retentions/{name}", responses((status = 204, description = "The retention no longer applies")))]
+pub async fn delete(context: ApiContext<'_>, name: &str) -> ApiResult {
+    context.change_upkeep(UpkeepChange::DeleteRetention { name: name.to_owned() }).await?;
+    done()
+}
+
+/// Releases the brake of a retention, for as many tags as it has shown.
+#[utoipa::path(post, path = "/api/v1/retentions/{name}/confirm", params(("repository" = Option<String>, Query, description = "Only in this repository")), responses((status = 204, description = "The deletions are announced")))]
+pub async fn confirm(context: ApiContext<'_>, name: &str, repository: Option<RepositoryName>) -> ApiResult {
+    context.change_upkeep(UpkeepChange::ConfirmRetention { name: name.to_owned(), repository }).await?;
+    done()
+}
+
+/// Reports what goes when, and what stays, of all that a retention names. Changes nothing.
+#[utoipa::path(get, path = "/api/v1/retentions/{name}/report", params(("last" = Option<String>, Query, description = "`next` of the page before")), responses((status = 200, body = RetentionReport)))]
+pub async fn report(context: ApiContext<'_>, name: &str, last: Option<&str>) -> ApiResult {
+    let proposed = (name.to_owned(), find(context, name).await?.retention);
+    reply(StatusCode::OK, &Reporter::new(context.index, proposed, None).page(last).await?)
+}
+
+/// Reports on a retention as if it was applied under this name, or replays it over the history. Changes nothing.
+#[utoipa::path(post, path = "/api/v1/retentions/{name}/try", request_body = RetentionBody, params(("since" = Option<String>, Query, description = "Replay it from this time on"), ("last" = Option<String>, Query, description = "`next` of the page before")), responses((status = 200, body = RetentionReport)))]
+pub async fn try_out(
+    context: ApiContext<'_>,
+    name: &str,
+    body: RetentionBody,
+    last: Option<&str>,
+    since: Option<Time>,
+) -> ApiResult {
+    context.check_level(UPKEEP_LEVEL).await?;
+    let mut retention = parse(context, name, &body)?;
+    if let Some(since) = since {
+        if since.after((MAX_REPLAY_DAYS + 1) * DAY_MS) < context.index.time() {
+            return Err(bad_request(format!("a replay can begin at most {MAX_REPLAY_DAYS} days ago")));
+        }
+        retention.mode = Mode::Remove;
+    }
+    let mut warnings = if last.is_none() { doubts(&retention) } else { Vec::new() };
+    let page = Reporter::new(context.index, (name.to_owned(), retention), since).page(last).await?;
+    warnings.extend(page.warnings);
+    reply(StatusCode::OK, &RetentionReport { warnings, ..page })
+}

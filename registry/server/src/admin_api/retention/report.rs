@@ -1,0 +1,135 @@
+//! Builds one page of the report or the replay of a retention.
+
+use crate::api_error::{ApiError, bad_request};
+use roadstead_index::Index;
+use roadstead_protocol::access::pattern::matches_glob;
+use roadstead_protocol::admin_api::retention::{FateBody, ReportItem, RetentionReport};
+use roadstead_protocol::query::ListRepositories;
+use roadstead_protocol::retention::{ReplayRetention, Retention, Survey, SurveyCursor, Target, Verdict, matches_any};
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::{Time, rfc3339};
+
+/// A page ends when it has so many items, or has taken so many queries.
+const REPORT_PAGE_ITEMS: usize = 1000;
+const MAX_QUERIES_PER_PAGE: usize = 200;
+const LISTED_REPOSITORIES: usize = 5000;
+
+pub struct Reporter<'r> {
+    index: &'r Index,
+    proposed: (String, Retention),
+    /// `None` means a report, not a replay.
+    since: Option<Time>,
+    report: RetentionReport,
+    queries: usize,
+}
+
+/// Reads `last`: a repository that is done, or `repository:tag`, `repository@` or `repository@digest` for one that is not.
+fn parse_cursor(text: &str) -> Option<(RepositoryName, Option<SurveyCursor>)> {
+    let (name, cursor) = match (text.split_once('@'), text.split_once(':')) {
+        (Some((name, "")), _) => (name, Some(SurveyCursor::Untagged(None))),
+        (Some((name, digest)), _) => (name, Some(SurveyCursor::Untagged(Some(digest.parse().ok()?)))),
+        (None, Some((name, tag))) => (name, Some(SurveyCursor::Tags(Some(tag.parse().ok()?)))),
+        (None, None) => (text, None),
+    };
+    Some((name.parse().ok()?, cursor))
+}
+
+fn cursor_text(name: &RepositoryName, cursor: Option<&SurveyCursor>) -> String {
+    match cursor {
+        Some(SurveyCursor::Tags(Some(tag))) => format!("{name}:{tag}"),
+        Some(SurveyCursor::Untagged(digest)) => {
+            format!("{name}@{}", digest.map(|digest| digest.to_string()).unwrap_or_default())
+        }
+        Some(SurveyCursor::Tags(None)) | None => name.to_string(),
+    }
+}
+
+impl<'r> Reporter<'r> {
+    pub fn new(index: &'r Index, proposed: (String, Retention), since: Option<Time>) -> Self {
+        Self { index, proposed, since, report: RetentionReport::default(), queries: 0 }
+    }
+
+    const fn is_full(&self) -> bool {
+        self.report.items.len() >= REPORT_PAGE_ITEMS || self.queries >= MAX_QUERIES_PER_PAGE
+    }
+
+    pub async fn page(mut self, last: Option<&str>) -> Result<RetentionReport, ApiError> {
+        let cursor = last
+            .map(|last| parse_cursor(last).ok_or_else(|| bad_request("last is not the next of a report")))
+            .transpose()?;
+        let last = cursor.as_ref().map(|(name, _)| name.to_string());
+        let listed = self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?;
+        let unfinished = cursor.and_then(|(name, from)| Some((name, from?)));
+        let end = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
+        for (name, from) in
+            unfinished.into_iter().chain(listed.items.into_iter().map(|name| (name, SurveyCursor::Tags(None))))
+        {
+            // This also keeps a manager from reading other repositories with a forged cursor.
+            if !matches_any(&self.proposed.1.repositories, name.as_str()) {
+                continue;
+            }
+            let rest = match self.since {
+                Some(since) => self.replay(&name, since).await.map(|()| None)?,
+                None => self.survey(&name, from).await?,
+            };
+            if self.is_full() {
+                return Ok(RetentionReport { next: Some(cursor_text(&name, rest.as_ref())), ..self.report });
+            }
+        }
+        Ok(RetentionReport { next: end, ..self.report })
+    }
+
+    /// Adds a repository until the page is full. Returns where its rest begins.
+    async fn survey(
+        &mut self,
+        name: &RepositoryName,
+        mut from: SurveyCursor,
+    ) -> Result<Option<SurveyCursor>, ApiError> {
+        let mut basis = None;
+        loop {
+            let (repository, proposed) = (name.clone(), Some(self.proposed.clone()));
+            let page = self
+                .index
+                .query(Survey { repository, now: self.index.time(), proposed, basis, from, only_actions: false })
+                .await?;
+            self.queries += 1;
+            let retention = &self.proposed.1;
+            let patterns = || retention.remove.iter().flat_map(|rule| &rule.tags).chain(&retention.keep);
+            for judged in page.items {
+                let image = match judged.target {
+                    Target::Tag(tag, _) if patterns().any(|pattern| matches_glob(pattern, tag.as_str())) => {
+                        format!("{name}:{tag}")
+                    }
+                    Target::Untagged(digest) if retention.untagged_for.is_some() => format!("{name}@{digest}"),
+                    _ => continue,
+                };
+                let fate = FateBody::of(&judged.verdict).held(page.hold.as_ref(), page.brake.is_some());
+                self.report.items.push(ReportItem { image, fate, used_later: None });
+            }
+            match page.next {
+                Some(next) if !self.is_full() => (from, basis) = (next, Some(page.basis)),
+                rest => return Ok(rest),
+            }
+        }
+    }
+
+    async fn replay(&mut self, name: &RepositoryName, since: Time) -> Result<(), ApiError> {
+        let query = ReplayRetention {
+            repository: name.clone(),
+            proposed: self.proposed.clone(),
+            since,
+            now: self.index.time(),
+        };
+        self.queries += 1;
+        let Some(gone) = self.index.query(query).await? else {
+            self.report.warnings.push(format!("{name} is left out: its history is too long to replay"));
+            return Ok(());
+        };
+        self.report.items.extend(gone.into_iter().map(|replayed| ReportItem {
+            image: format!("{name}:{}", replayed.tag),
+            fate: FateBody::of(&Verdict::Goes(replayed.removal)),
+            used_later: replayed.used_later.map(rfc3339),
+        }));
+        Ok(())
+    }
+}

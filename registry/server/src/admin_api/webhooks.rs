@@ -1,0 +1,151 @@
+//! API operations on webhooks.
+
+use http::{HeaderValue, StatusCode};
+use reqwest::Url;
+use serde_json::json;
+
+use super::{ApiContext, ApiResult, check_name, done, json as reply};
+use crate::api_error::{ApiError, bad_request, internal_error};
+use crate::login::secret_encryption::SecretCipher;
+use crate::origin::Origin;
+use crate::upkeep::webhooks::secrets::{Secrets, generate_secret};
+use crate::upstream::transport::Network;
+use roadstead_config::Config;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::admin_api::webhooks::{FailureBody, NamedWebhook, WebhookBody};
+use roadstead_protocol::changes::EventCursor;
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::webhook::{ListFailures, ListWebhooks, Resend, WebhookRecord};
+
+const FAILURES_PER_PAGE: usize = 1000;
+
+/// The webhooks that the caller manages.
+async fn all(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
+    context.check_level(UPKEEP_LEVEL).await?;
+    let mut webhooks = context.index.query(ListWebhooks).await?;
+    webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
+    Ok(webhooks)
+}
+
+async fn find(context: ApiContext<'_>, name: &str) -> Result<NamedWebhook, ApiError> {
+    let found = all(context).await?.into_iter().find(|(known, _)| known == name);
+    let (name, record) = found.ok_or_else(|| Refusal::WebhookUnknown { name: name.to_owned() })?;
+    Ok(NamedWebhook::of(name, record))
+}
+
+/// Lists the webhooks with their state.
+#[utoipa::path(get, path = "/api/v1/webhooks", responses((status = 200, description = "All webhooks sorted by name")))]
+pub async fn list(context: ApiContext<'_>) -> ApiResult {
+    let webhooks: Vec<_> =
+        all(context).await?.into_iter().map(|(name, record)| NamedWebhook::of(name, record)).collect();
+    reply(StatusCode::OK, &json!({ "webhooks": webhooks }))
+}
+
+/// Returns a webhook with its state, and without its secrets.
+#[utoipa::path(get, path = "/api/v1/webhooks/{name}", responses((status = 200, body = NamedWebhook)))]
+pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
+    reply(StatusCode::OK, &find(context, name).await?)
+}
+
+/// The secrets of a definition, and whether the signing secret is new. Stored secrets never go to another URL.
+fn merge_secrets(body: &WebhookBody, stored: Option<Result<Secrets, String>>) -> Result<(Secrets, bool), ApiError> {
+    let trimmed = |text: &Option<String>| text.as_deref().map(|text| text.trim().to_owned());
+    let (url, secret, authorization) = match (trimmed(&body.url), stored) {
+        (None, None) => return Err(bad_request("a new webhook needs url")),
+        (None, Some(stored)) => {
+            stored.map(|stored| (stored.url, Some(stored.secret), stored.authorization)).map_err(bad_request)?
+        }
+        (Some(url), Some(Ok(stored))) if stored.url == url => (url, Some(stored.secret), None),
+        (Some(url), _) => (url, None, None),
+    };
+    let (secret, is_generated) = match trimmed(&body.secret).or(secret) {
+        Some(secret) => (secret, false),
+        None => (generate_secret().map_err(|error| internal_error().cause(error))?, true),
+    };
+    let secrets = Secrets { url, secret, authorization: trimmed(&body.authorization).or(authorization) };
+    if secrets.signing_key().is_none_or(|key| key.is_empty()) {
+        return Err(bad_request("secret is empty, or begins with whsec_ and does not go on in base64"));
+    }
+    if secrets.authorization.as_ref().is_some_and(|value| HeaderValue::from_str(value).is_err()) {
+        return Err(bad_request("authorization must be one line"));
+    }
+    Ok((secrets, is_generated))
+}
+
+/// The scheme and the host of a receiver. The errors do not repeat the URL, which may have a token.
+fn check_receiver(config: &Config, url: &str) -> Result<String, ApiError> {
+    let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or_else(|| bad_request("url is invalid; write it as https://host/path"))?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(bad_request("url has a user name or a password; set authorization instead"));
+    }
+    Network::for_webhooks(&config.webhooks).check(&url).map_err(|why| bad_request(format!("url: {why}")))?;
+    Ok(url.origin().ascii_serialization())
+}
+
+fn registry_url(config: &Config, given: Option<&String>) -> Result<String, ApiError> {
+    let server = &config.server;
+    let scheme = if config.tls.certificate.is_some() { "https" } else { "http" };
+    let is_local = server.role == roadstead_config::Role::All && server.listen.ip().is_loopback();
+    let url = given
+        .or(server.public_url.first())
+        .cloned()
+        .or_else(|| is_local.then(|| format!("{scheme}://{}", server.listen)));
+    let url = url.ok_or_else(|| {
+        bad_request("messages name the registry; set registryUrl, such as https://registry.example.com")
+    })?;
+    let origin = Origin::parse(&url)
+        .ok_or_else(|| bad_request("registryUrl is invalid; write it as https://registry.example.com"))?;
+    Ok(origin.to_string())
+}
+
+/// Creates a webhook, which gets the events from now on, or changes and enables it.
+#[utoipa::path(put, path = "/api/v1/webhooks/{name}", request_body = WebhookBody, responses((status = 200, body = NamedWebhook)))]
+pub async fn put(context: ApiContext<'_>, name: &str, body: WebhookBody) -> ApiResult {
+    check_name("webhook", name)?;
+    let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
+    let before = all(context).await?.into_iter().find(|(known, _)| known == name);
+    let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
+    let (secrets, is_generated) = merge_secrets(&body, stored)?;
+    let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
+    let (receiver, registry_url) =
+        (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
+    let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
+    context.change_upkeep(UpkeepChange::PutWebhook { name: name.to_owned(), webhook }).await?;
+    reply(
+        StatusCode::OK,
+        &NamedWebhook { generated_secret: is_generated.then_some(secrets.secret), ..find(context, name).await? },
+    )
+}
+
+/// Deletes a webhook with its pending events and its failures.
+#[utoipa::path(delete, path = "/api/v1/webhooks/{name}", responses((status = 204, description = "Nothing is sent any more")))]
+pub async fn delete(context: ApiContext<'_>, name: &str) -> ApiResult {
+    context.change_upkeep(UpkeepChange::DeleteWebhook { name: name.to_owned() }).await?;
+    done()
+}
+
+/// Lists the events whose delivery was given up, the oldest first.
+#[utoipa::path(get, path = "/api/v1/webhooks/{name}/failures", params(("last" = Option<String>, Query, description = "Only events after this one")), responses((status = 200, description = "Failures, and in `next` the event after which the next page starts")))]
+pub async fn failures(context: ApiContext<'_>, name: &str, after: Option<EventCursor>) -> ApiResult {
+    find(context, name).await?;
+    let page = context.index.query(ListFailures { name: name.to_owned(), after, limit: FAILURES_PER_PAGE }).await?;
+    let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
+    // An administrator may have narrowed the webhook to the repositories of this manager.
+    let shown = page.items.into_iter().filter(|failure| context.shows(&Pattern::exactly(&failure.event.repository)));
+    reply(StatusCode::OK, &json!({ "failures": shown.map(FailureBody::from).collect::<Vec<_>>(), "next": next }))
+}
+
+/// Enables a webhook, sends its failures again, and attempts its pending events at once.
+#[utoipa::path(post, path = "/api/v1/webhooks/{name}/resend", params(("id" = Option<String>, Query, description = "Only this failure")), responses((status = 204, description = "The events will be sent")))]
+pub async fn resend(context: ApiContext<'_>, name: &str, id: Option<EventCursor>) -> ApiResult {
+    context
+        .change_upkeep(UpkeepChange::ResendWebhook {
+            name: name.to_owned(),
+            resend: id.map_or(Resend::All, Resend::One),
+        })
+        .await?;
+    done()
+}
