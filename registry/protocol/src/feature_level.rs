@@ -45,10 +45,10 @@ pub const MIRRORS_LEVEL: u32 = 9;
 pub const UPKEEP_LEVEL: u32 = 10;
 
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = MIRRORS_LEVEL;
+pub const INITIAL_LEVEL: u32 = UPKEEP_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { UPKEEP_LEVEL } else { MIRRORS_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { UPKEEP_LEVEL + 1 } else { UPKEEP_LEVEL };
 
 /// An entry or a snapshot needs a level that this version does not support. It is not damaged, and a newer version can read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

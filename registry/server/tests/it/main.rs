@@ -18,3 +18,4 @@ mod security;
 mod storage;
 mod support;
 mod tags;
+mod upkeep;

@@ -16,6 +16,7 @@ use roadstead::app::request_metrics::HttpMetrics;
 use roadstead::http::{ClientConnection, handle};
 use roadstead::mirror::configured::ConfiguredMirrors;
 use roadstead::reclaim::{self, ReclaimMetrics, Reclaimer};
+use roadstead::upkeep::{Upkeep, UpkeepMetrics};
 use roadstead_config::Config;
 use roadstead_index::clock::WallClock;
 use roadstead_index::free_space::FreeSpace;
@@ -63,6 +64,7 @@ fn node_config() -> Config {
     config.reclaim.reader_pause_seconds = 2;
     config.reclaim.interval_seconds = 1;
     config.blobs.scrub_days = 0;
+    config.retention.interval_seconds = 1;
     config
 }
 
@@ -72,7 +74,7 @@ pub async fn run_index_node(
     name: String,
     directory: PathBuf,
     store: SimulatedStore,
-    skew: i64,
+    (skew, has_upkeep): (i64, bool),
     seed: u64,
 ) -> HostResult {
     let metrics = prometheus::Registry::new();
@@ -117,6 +119,10 @@ pub async fn run_index_node(
     };
     let config = node_config();
     let _tasks = reclaimer.start(&config, &CancellationToken::new());
+    if has_upkeep {
+        Upkeep { index: index.clone(), metrics: UpkeepMetrics::register(&metrics)? }
+            .start(&config, &CancellationToken::new());
+    }
     let mut prepared = None;
     loop {
         let health = local.node().health();
@@ -137,14 +143,12 @@ pub async fn run_index_node(
     }
 }
 
-/// A registry process; it stores nothing itself.
-pub async fn run_registry_process(
+/// Connects to the index nodes, as a registry process does.
+pub async fn connect(
     number: usize,
     nodes: Vec<String>,
-    store: SimulatedStore,
-    mirror: Option<&str>,
-) -> HostResult {
-    let metrics = prometheus::Registry::new();
+    metrics: &prometheus::Registry,
+) -> Result<Index, prometheus::Error> {
     let options = RemoteOptions {
         index: nodes.clone(),
         addresses: nodes
@@ -155,7 +159,19 @@ pub async fn run_registry_process(
         manifest_cache_bytes: 0, // the content of the cache would depend on threads that are not simulated
         first_node: number,
     };
-    let (remote, cluster) = RemoteIndex::connect(options, IndexMetrics::register(&metrics)?).await;
+    let (remote, cluster) = RemoteIndex::connect(options, IndexMetrics::register(metrics)?).await;
+    Ok(Index::with_remote(remote, cluster))
+}
+
+/// A registry process; it stores nothing itself.
+pub async fn run_registry_process(
+    number: usize,
+    nodes: Vec<String>,
+    store: SimulatedStore,
+    mirror: Option<&str>,
+) -> HostResult {
+    let metrics = prometheus::Registry::new();
+    let index = connect(number, nodes, &metrics).await?;
     let mut config = Config::default();
     config.access.anonymous = Some(roadstead_config::AnonymousAccess::Delete);
     config.blobs.inline_limit = 0;
@@ -168,7 +184,7 @@ pub async fn run_registry_process(
         config,
         audit: roadstead::app::audit_log::AuditLog::disabled(),
         auth,
-        index: Index::with_remote(remote, cluster),
+        index,
         store: Arc::new(store),
         metrics: HttpMetrics::register(&metrics)?,
         pulls: roadstead::app::pull_recorder::PullRecorder::default(),

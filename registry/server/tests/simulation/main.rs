@@ -13,6 +13,7 @@ mod mirrors;
 mod network;
 mod store;
 mod undo;
+mod upkeep;
 mod upstream;
 mod world;
 
@@ -92,4 +93,20 @@ fn a_mirror_stores_and_serves_only_right_blobs_when_leases_run_out() {
         (resumed, late) = (resumed + counts.resumed, late + counts.late);
     }
     assert!(resumed > 1 && late > 0, "INVALID: {resumed} downloads were taken over, {late} from a late writer");
+}
+
+#[test]
+fn retention_spares_what_is_pushed_or_used_meanwhile_and_webhooks_miss_nothing_under_faults() {
+    let (mut deleted, mut spared, mut repeated) = (0, 0, 0);
+    let is_chosen = ["SEED", "TORTURE"].iter().any(|name| std::env::var_os(name).is_some());
+    for seed in if is_chosen { seeds() } else { vec![1, 2] } {
+        let counts = upkeep::run(seed);
+        println!("upkeep, seed {seed}: {counts:?}");
+        (deleted, spared, repeated) =
+            (deleted + counts.deleted_tags, spared + counts.spared, repeated + counts.repeated);
+    }
+    assert!(
+        deleted > 10 && spared > 3 && repeated > 0,
+        "INVALID: {deleted} deleted, {spared} spared, {repeated} repeated"
+    );
 }

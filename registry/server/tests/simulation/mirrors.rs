@@ -7,12 +7,11 @@ use futures::future::join_all;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use roadstead_types::digest::Digest;
-use turmoil::Sim;
 
 use super::client::send;
 use super::hosts::{HostResult, LEASE_SECONDS};
 use super::upstream::{Counts, Upstream};
-use super::world::{Cluster, cluster};
+use super::world::{Cluster, Extra, cluster, step_until};
 
 const MIRROR: &str = "upstream.example.com";
 const IMAGE_COUNT: usize = 12;
@@ -61,18 +60,8 @@ async fn clients(upstream: Upstream, registries: Vec<String>) -> HostResult {
     Ok(())
 }
 
-/// Steps until a time. Returns whether the clients are done.
-fn step_until(sim: &mut Sim<'_>, time: Duration, seed: u64) -> bool {
-    while sim.elapsed() < time {
-        if sim.step().unwrap_or_else(|error| panic!("mirror, seed {seed} at {:?}: {error}", sim.elapsed())) {
-            return true;
-        }
-    }
-    false
-}
-
 pub fn run(seed: u64) -> Counts {
-    let Cluster { mut sim, index, registries, directory: _directory, .. } = cluster(seed, Some(MIRROR));
+    let Cluster { mut sim, index, registries, directory: _directory, .. } = cluster(seed, Extra::Mirror(MIRROR));
     let (upstream, mut random) = (Upstream::start(seed, IMAGE_COUNT), SmallRng::seed_from_u64(seed));
     sim.client("clients", clients(upstream.clone(), registries.clone()));
     // The first segments are recorded by then.

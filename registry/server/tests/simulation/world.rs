@@ -95,8 +95,18 @@ pub struct Cluster {
     pub directory: tempfile::TempDir,
 }
 
-/// `mirror` is the name of a mirror that the registry processes define.
-pub fn cluster(seed: u64, mirror: Option<&'static str>) -> Cluster {
+/// What a cluster does besides pushes and pulls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Extra {
+    Nothing,
+    /// The registry processes define a mirror of this name.
+    Mirror(&'static str),
+    /// The leader runs retention and webhooks.
+    Upkeep,
+}
+
+pub fn cluster(seed: u64, extra: Extra) -> Cluster {
+    let mirror = if let Extra::Mirror(name) = extra { Some(name) } else { None };
     roadstead_types::random::seed(seed);
     let directory = tempfile::tempdir().unwrap();
     let mut random = SmallRng::seed_from_u64(seed);
@@ -120,7 +130,14 @@ pub fn cluster(seed: u64, mirror: Option<&'static str>) -> Cluster {
         sim.host(name.clone(), move || {
             *starts.borrow_mut() += 1;
             let seed = seed.wrapping_mul(1000) + id * 100 + *starts.borrow();
-            hosts::run_index_node(id, name.clone(), directory.clone(), store.clone(), skew, seed)
+            hosts::run_index_node(
+                id,
+                name.clone(),
+                directory.clone(),
+                store.clone(),
+                (skew, extra == Extra::Upkeep),
+                seed,
+            )
         });
     }
     let addresses: Vec<String> = index.iter().map(|name| address(name)).collect();
@@ -132,10 +149,20 @@ pub fn cluster(seed: u64, mirror: Option<&'static str>) -> Cluster {
     Cluster { sim, store, index, registries, directory }
 }
 
+/// Steps until a time. Returns whether the clients are done.
+pub fn step_until(sim: &mut turmoil::Sim<'_>, time: Duration, seed: u64) -> bool {
+    while sim.elapsed() < time {
+        if sim.step().unwrap_or_else(|error| panic!("seed {seed} at {:?}: {error}", sim.elapsed())) {
+            return true;
+        }
+    }
+    false
+}
+
 /// Runs one seed and checks the result.
 pub fn run(seed: u64) -> Report {
     let began = Instant::now();
-    let Cluster { mut sim, store, index, registries, directory: _directory } = cluster(seed, None);
+    let Cluster { mut sim, store, index, registries, directory: _directory } = cluster(seed, Extra::Nothing);
     let notes: SharedClientLog = Rc::new(RefCell::new(ClientLog::default()));
     for number in 0..CLIENT_COUNT {
         let client = Client {

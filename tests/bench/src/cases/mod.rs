@@ -1,4 +1,4 @@
-//! The benchmark cases P1 to P29: what each does, its figures and its targets.
+//! The benchmark cases P1 to P31: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
@@ -16,6 +16,7 @@ mod neighbors;
 mod pages;
 mod pushes;
 mod restart;
+mod retention;
 mod rights;
 mod scale;
 mod tags;
@@ -144,6 +145,7 @@ pub fn all() -> Vec<Case> {
         layers::LAYERS,
         deletions::DELETIONS,
         leaving::LEAVING,
+        retention::RETENTION,
     ]
 }
 

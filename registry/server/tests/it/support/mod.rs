@@ -10,6 +10,7 @@ pub mod issuer;
 pub mod kubernetes_api;
 pub mod memory;
 pub mod raw;
+pub mod receiver;
 pub mod s3;
 pub mod server;
 pub mod upstream;

@@ -1,0 +1,50 @@
+//! Retention, webhooks, releases and notes, with the real program and its command line.
+
+mod deliveries;
+mod formats;
+mod notes;
+mod releases;
+mod retention;
+
+use serde_json::Value;
+
+use crate::support::cli::admin;
+use crate::support::receiver::Receiver;
+use crate::support::server::{Options, Server};
+
+async fn start(more: &[&str]) -> Server {
+    let settings =
+        ["webhooks.private=127.0.0.1", "retention.in_kubernetes=false", "server.public_url=https://registry.test"];
+    Server::with(Options::set(&[&settings, more].concat())).await
+}
+
+/// Runs a command as an administrator of the host. `Err` has the output of one that failed.
+fn cli(server: &Server, command: &str, stdin: &str) -> Result<String, String> {
+    let output = admin(server, &command.split(' ').collect::<Vec<_>>(), stdin.as_bytes());
+    if output.code == Some(0) { Ok(output.text) } else { Err(output.text) }
+}
+
+fn json(server: &Server, command: &str) -> Value {
+    serde_json::from_str(&cli(server, &format!("{command} --json"), "").unwrap()).unwrap()
+}
+
+/// Pushes an image of its own for each `repository:tag`.
+async fn push(server: &Server, images: &str) {
+    for image in images.split(' ') {
+        let (repository, tag) = image.split_once(':').unwrap();
+        server.client().push_image(repository, tag, image).await;
+    }
+}
+
+/// Creates a webhook of all repositories, with more lines of its definition.
+fn hook(server: &Server, name: &str, receiver: &Receiver, more: &str) -> String {
+    let definition = format!("url: {}/{name}?token=hidden\nrepositories: ['**']\n{more}", receiver.url);
+    cli(server, &format!("webhook apply {name} -"), &definition).unwrap()
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in:\n{text}");
+    }
+}
