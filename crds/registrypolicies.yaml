@@ -170,9 +170,7 @@ spec:
                 description: The policy in the registry that belongs to this object.
                 properties:
                   name:
-                    description: >-
-                      Name of the account or policy. It is recorded before the account or policy is
-                      created.
+                    description: Its name in the registry, which is recorded before it is created.
                     type: string
                   sum:
                     description: >-

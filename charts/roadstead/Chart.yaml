@@ -15,7 +15,7 @@ annotations:
   artifacthub.io/operator: "true"
   artifacthub.io/changes: |
     - kind: added
-      description: The operator, the custom resources Registry, RegistryBackup, RegistryUser, RegistryRobot and RegistryPolicy, alerts with runbooks, and a dashboard
+      description: The operator, its custom resources, alerts with runbooks, and a dashboard
   # The test of the chart compares this with `image` in values.yaml.
   artifacthub.io/images: |
     - name: roadstead
@@ -46,6 +46,31 @@ annotations:
       name: registrypolicies.roadstead.dev
       displayName: Registry policy
       description: An access policy of a registry
+    - kind: RegistryQuota
+      version: v1alpha1
+      name: registryquotas.roadstead.dev
+      displayName: Registry quota
+      description: Limits how much some repositories can store
+    - kind: RegistryIssuer
+      version: v1alpha1
+      name: registryissuers.roadstead.dev
+      displayName: Registry issuer
+      description: An issuer of tokens that a registry trusts
+    - kind: RegistryRetention
+      version: v1alpha1
+      name: registryretentions.roadstead.dev
+      displayName: Registry retention
+      description: Rules that delete old tags and untagged images
+    - kind: RegistryWebhook
+      version: v1alpha1
+      name: registrywebhooks.roadstead.dev
+      displayName: Registry webhook
+      description: Sends pushes and deletions to a receiver
+    - kind: RegistryRelease
+      version: v1alpha1
+      name: registryreleases.roadstead.dev
+      displayName: Registry release
+      description: Points tags at images in one step
   artifacthub.io/crdsExamples: |
     - apiVersion: roadstead.dev/v1alpha1
       kind: Registry

@@ -33,7 +33,7 @@ replicas: 2
 # Log filter, such as `info,roadstead_operator=debug`.
 logFilter: info
 
-# The custom resource definitions Registry, RegistryBackup, RegistryUser, RegistryRobot and RegistryPolicy.
+# The custom resource definitions: Registry, and those that describe its backups and its content.
 crds:
   # Installs and upgrades them with the chart. They remain after an uninstall, since deleting them would delete all Registries.
   enabled: true

@@ -64,12 +64,13 @@ var permissionRules = []rule{
 			}
 		}
 	}},
-	{"the operator writes only the status of Registries and RegistryBackups, and finalizers of users, robots and policies", func(c *chart, r *report) {
+	{"the operator writes only the status of Registries and RegistryBackups, and finalizers of the other custom resources", func(c *chart, r *report) {
 		allowed := []string{"roadstead.dev/registries/finalizers update"}
-		for _, plural := range []string{"registries", "registrybackups", "registryusers", "registryrobots", "registrypolicies"} {
+		contents := []string{"registryusers", "registryrobots", "registrypolicies", "registryquotas", "registryissuers", "registryretentions", "registrywebhooks", "registryreleases"}
+		for _, plural := range append([]string{"registries", "registrybackups"}, contents...) {
 			allowed = append(allowed, "roadstead.dev/"+plural+"/status patch")
 		}
-		for _, plural := range []string{"registryusers", "registryrobots", "registrypolicies"} {
+		for _, plural := range contents {
 			allowed = append(allowed, "roadstead.dev/"+plural+" patch")
 		}
 		for _, permission := range permissions(operatorRole(c, "default", "")) {

@@ -19,7 +19,10 @@ rules:
     resources: [registryusers, registryusers/status, registryrobots, registryrobots/status, registrypolicies, registrypolicies/status]
     verbs: [get]
   - apiGroups: [roadstead.dev]
-    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies]
+    resources: [registryquotas, registryquotas/status, registryissuers, registryissuers/status, registryretentions, registryretentions/status, registrywebhooks, registrywebhooks/status, registryreleases, registryreleases/status]
+    verbs: [get]
+  - apiGroups: [roadstead.dev]
+    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases]
     verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -32,7 +35,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [roadstead.dev]
-    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies]
+    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases]
     verbs: [create, update, patch, delete]
   - apiGroups: [roadstead.dev]
     resources: [registries/scale]

@@ -1,16 +1,24 @@
-//! Reconciles RegistryUsers, RegistryRobots and RegistryPolicies with the accounts and policies of their registries.
+//! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retentions,
+//! webhooks and releases.
 //! There is one controller for each custom resource. The differences are in one file for each, behind the trait
 //! [`AccessResource`].
 
+mod document;
 pub mod index_client;
+mod issuer;
 pub mod leader_lookup;
 pub mod policy;
 pub mod pull_secret;
+mod quota;
 pub mod reconcile;
+mod release;
+mod retention;
 pub mod robot;
 pub mod token_rotation;
 pub mod user;
+mod webhook;
 
+use std::convert::identity;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +36,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::crd::access::Applied;
-use crate::crd::{RegistryPolicy, RegistryRobot, RegistryUser};
+use crate::crd::{
+    RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryRetention, RegistryRobot, RegistryUser,
+    RegistryWebhook,
+};
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::{ACCESS_FINALIZER, ROBOT_LABEL};
 use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
@@ -109,7 +120,12 @@ macro_rules! access_status {
         }
     )*};
 }
-access_status!(crate::crd::RegistryUserStatus, crate::crd::RegistryRobotStatus, crate::crd::RegistryPolicyStatus);
+access_status!(
+    crate::crd::RegistryUserStatus,
+    crate::crd::RegistryRobotStatus,
+    crate::crd::RegistryPolicyStatus,
+    crate::crd::access::DocumentStatus
+);
 
 /// The result of a successful reconciliation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -193,6 +209,11 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
             )
         }),
         run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryPolicy>>| controller),
+        Box::pin(run_controller::<RegistryQuota>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<RegistryIssuer>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<RegistryWebhook>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<RegistryRelease>(&context, namespace.as_ref(), identity)),
     );
 }
 

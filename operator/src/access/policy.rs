@@ -2,13 +2,13 @@
 
 use kube::ResourceExt;
 use kube::runtime::events::EventType;
-use roadstead_config::input::document;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
 use roadstead_protocol::admin_api::{NamedIssuer, NamedPolicy};
 use serde::Deserialize;
 
+use super::document::read_spec;
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, AccessStatus, Ownership, ReconcileError, Reconciled};
@@ -102,11 +102,7 @@ async fn issuers(admin_client: &AdminClient) -> Result<Vec<Issuer>, ReconcileErr
 
 /// Converts the spec into a policy of the registry. Pure.
 fn read(spec: &RegistryPolicySpec) -> Result<Policy, String> {
-    let mut value = serde_json::to_value(spec).map_err(|error| error.to_string())?;
-    if let Some(fields) = value.as_object_mut() {
-        fields.remove("registry");
-    }
-    let policy: Policy = document::read(&value.to_string()).map_err(|error| error.to_string())?;
+    let policy: Policy = read_spec(spec, &[]).map_err(|error| error.message)?;
     let problems = policy.problems();
     if problems.is_empty() { Ok(policy) } else { Err(problems.join("; ")) }
 }

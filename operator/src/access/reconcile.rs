@@ -18,6 +18,11 @@ use crate::kubernetes::names::ACCESS_FINALIZER;
 use crate::registry::status::ConditionDraft;
 use crate::runtime::operator::{ControllerError, Operator};
 
+fn applied(name: &str, what: &impl Serialize) -> Applied {
+    let sum = sha256_hex(&serde_json::to_vec(what).unwrap_or_default()).chars().take(16).collect();
+    Applied { name: name.to_owned(), sum: Some(sum) }
+}
+
 /// The state of a reconciliation.
 #[allow(missing_debug_implementations, reason = "an operator has none")]
 pub struct Reconciliation<'a, K: AccessResource> {
@@ -124,11 +129,14 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
 
     /// Records that `what` was applied. Returns whether it differs from the previous record.
     pub fn record_applied(&mut self, name: &str, what: &impl Serialize) -> bool {
-        let sum: String = sha256_hex(&serde_json::to_vec(what).unwrap_or_default()).chars().take(16).collect();
-        let applied = Applied { name: name.to_owned(), sum: Some(sum) };
-        let is_other = self.status.applied() != Some(&applied);
-        self.status.set_applied(Some(applied));
+        let is_other = !self.is_applied(name, what);
+        self.status.set_applied(Some(applied(name, what)));
         is_other
+    }
+
+    /// Whether the last record is that of `what`.
+    pub fn is_applied(&self, name: &str, what: &impl Serialize) -> bool {
+        self.status.applied() == Some(&applied(name, what))
     }
 
     /// Records that an existing account or policy was updated to `what`, and publishes why: the object has changed, or

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod documents;
 mod world;
 
 use serde_json::{Value, json};

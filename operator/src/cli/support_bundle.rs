@@ -19,7 +19,10 @@ use serde_json::{Value, json};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use crate::crd::{Registry, RegistryBackup, RegistryPolicy, RegistryRobot, RegistryUser};
+use crate::crd::{
+    Registry, RegistryBackup, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryRetention, RegistryRobot,
+    RegistryUser,
+};
 use crate::kubernetes::names::{REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
 use crate::kubernetes::object::KINDS;
 use crate::kubernetes::redact::Redact;
@@ -122,6 +125,10 @@ async fn collect_all<W: Write + Seek>(
     report.list("users.json", &Api::<RegistryUser>::namespaced(client.clone(), namespace), &all).await?;
     report.list("robots.json", &Api::<RegistryRobot>::namespaced(client.clone(), namespace), &all).await?;
     report.list("policies.json", &Api::<RegistryPolicy>::namespaced(client.clone(), namespace), &all).await?;
+    // Not webhooks and issuers, which may have tokens in them.
+    report.list("quotas.json", &Api::<RegistryQuota>::namespaced(client.clone(), namespace), &all).await?;
+    report.list("retentions.json", &Api::<RegistryRetention>::namespaced(client.clone(), namespace), &all).await?;
+    report.list("releases.json", &Api::<RegistryRelease>::namespaced(client.clone(), namespace), &all).await?;
     report.list("nodes.json", &Api::<Node>::all(client.clone()), &all).await?;
     report.list("events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
     report.list("claims.json", &Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), &labeled).await?;

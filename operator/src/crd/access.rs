@@ -1,5 +1,8 @@
-//! Types that RegistryUser, RegistryRobot and RegistryPolicy share: roles, verbs and status.
+//! Types that the custom resources share which describe something in a registry: roles, verbs and status.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::KubeSchema;
+use kube::core::Rule;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,13 +28,41 @@ pub enum Verb {
     Admin,
 }
 
-/// The account or policy in the registry that belongs to an object.
+/// What belongs to an object in the registry.
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Applied {
-    /// Name of the account or policy. It is recorded before the account or policy is created.
+    /// Its name in the registry, which is recorded before it is created.
     pub name: String,
     /// Checksum of the applied settings. Absent until the registry has confirmed the creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sum: Option<String>,
+}
+
+pub fn same_registry() -> Rule {
+    Rule::new("self.registry == oldSelf.registry")
+        .message("the registry cannot be changed: create another object")
+        .field_path(".registry")
+}
+
+/// The observed state of the object.
+#[derive(KubeSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct DocumentStatus {
+    /// The generation of the spec that this status describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// Conditions of the object. The only type is `Ready`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
+    /// What belongs to this object in the registry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied: Option<Applied>,
+    /// Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
+    /// Of a release: the log position at which its tags moved, for `roadstead undo`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<i64>,
 }

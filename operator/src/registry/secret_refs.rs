@@ -97,9 +97,9 @@ pub fn checksums(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Cre
         }
         Some(sha256_hex(&content).chars().take(16).collect())
     };
-    let s3 = [Purpose::S3Credentials, Purpose::S3Ca];
-    let access = [Purpose::LdapPassword, Purpose::LdapCa, Purpose::EncryptionKeys];
-    CredentialChecksums { index: checksum(&s3), clients: checksum(&[s3.as_slice(), &access].concat()) }
+    let all = [Purpose::S3Credentials, Purpose::S3Ca, Purpose::EncryptionKeys];
+    let ldap = [Purpose::LdapPassword, Purpose::LdapCa];
+    CredentialChecksums { index: checksum(&all), clients: checksum(&[all.as_slice(), &ldap].concat()) }
 }
 
 #[cfg(test)]

@@ -166,8 +166,31 @@ k create -f - >/dev/null <<<"$base"
 kind=registrypolicy
 allows_change '{"description":"other"}'
 rejects_change '{"registry":"other"}' "the registry of a policy cannot be changed"
+object() { base=$(jq -c --arg kind "$1" '{apiVersion: "roadstead.dev/v1alpha1", kind: $kind, metadata: {name: "ab"}, spec: (. + {registry: "none"})}' <<<"$2"); }
+object RegistryQuota '{"repositories":"a/**","bytes":"1Gi"}'
+accepts "$(spec '{"bytes":1000}')"
+rejects "$(name_of 65)" "it is also the name of the quota"
+rejects "$(spec '{"bytes":null}')" "a quota needs bytes, tags or both"
+merged "$(name_of 1)" | k create -f - >/dev/null
+kind=registryquota
+allows_change '{"tags":1}'
+rejects_change '{"registry":"other"}' "the registry cannot be changed"
+object RegistryIssuer '{"issuer":"https://a","audiences":["a"],"rules":[{"claims":{}}]}'
+accepts '{}'
+rejects '{"metadata":{"name":"a-b"}}' "the name must be 2 to 32 lower-case letters"
+object RegistryRetention '{"repositories":["a"],"remove":[{"tags":["*"],"beyondNewest":1}]}'
+expect "the default mode" "$(k create --dry-run=server -f - -o 'jsonpath={.spec.mode}' <<<"$base")" Report
+rejects "$(name_of 65)" "it is also the name of the retention"
+rejects "$(spec '{"remove":[{"tags":["*"]}]}')" "a rule needs idleFor, beyondNewest or both"
+object RegistryWebhook '{"repositories":["a"],"url":"https://a"}'
+accepts "$(spec '{"url":null,"secretName":"a","events":["tag.deleted"]}')"
+rejects "$(name_of 65)" "it is also the name of the webhook"
+rejects "$(spec '{"url":null}')" "a webhook needs url"
+object RegistryRelease '{"moves":[{"from":"a:1","to":"b:1"}]}'
+accepts '{}'
+rejects "$(name_of 65)" "it is also the name of the release"
 # This test has seen every message of the schema.
-kubectl get crd {registries,registrybackups,registryusers,registryrobots,registrypolicies}.roadstead.dev -o json |
+kubectl get crd {registries,registrybackups,registryusers,registryrobots,registrypolicies,registryquotas,registryissuers,registryretentions,registrywebhooks,registryreleases}.roadstead.dev -o json |
     jq -r '.. | .["x-kubernetes-validations"]? // empty | .[].message' | sort -u >"$work/messages"
 while read -r message; do
     grep -qF -- "$message" "$work/rejections" || { echo "no object was rejected with: $message"; exit 1; }

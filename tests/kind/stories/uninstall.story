@@ -34,7 +34,7 @@ nothing_left() {
     left=$(kubectl --namespace "$system" get all,secrets,configmaps,serviceaccounts,roles,rolebindings,leases -o name |
         grep -v 'configmap/kube-root-ca.crt\|serviceaccount/default' || true)
     expect "remaining objects in the operator's namespace" "$left" ""
-    kubectl get crd {registries,registrybackups,registryusers,registryrobots,registrypolicies}.roadstead.dev >/dev/null
+    kubectl get crd {registries,registrybackups,registryusers,registryrobots,registrypolicies,registryquotas,registryissuers,registryretentions,registrywebhooks,registryreleases}.roadstead.dev >/dev/null
 }
 nothing_left
 # After a new installation, a Registry with the same name uses the remaining volumes.

@@ -288,6 +288,12 @@ impl State {
                 self.registry.insert(format!("{path}/{id}"), token.clone());
                 (201, token)
             }
+            ("GET", ["quotas"]) => {
+                let quotas =
+                    self.registry.iter().filter(|(path, _)| path.starts_with("quotas/")).map(|(_, quota)| quota);
+                (200, json!({ "quotas": quotas.collect::<Vec<_>>() }))
+            }
+            ("POST", ["releases"]) => (200, json!({ "positions": [81, 80], "tags": 1, "manifests": 1, "skipped": 0 })),
             ("GET", _) => found.map_or((404, error("there is none")), |found| (200, found)),
             ("DELETE", _) => {
                 self.registry.retain(|known, _| known != path && !known.starts_with(&format!("{path}/")));
@@ -312,6 +318,12 @@ impl State {
                 self.registry.insert(path.into(), policy.clone());
                 (200, policy)
             }
+            ("PUT", ["issuers" | "quotas" | "retentions" | "webhooks", name]) => {
+                let named = named_document(path, name, body);
+                self.registry.insert(path.into(), named.clone());
+                (200, named)
+            }
+            ("POST", [_, _, "confirm" | "resend"]) => (204, Value::Null),
             ("PATCH", _) => {
                 let account = self.registry.get_mut(path).unwrap();
                 merge(account, &body);
@@ -320,4 +332,22 @@ impl State {
             _ => (405, error("no such call")),
         }
     }
+}
+
+/// A document as the registry returns it, with what was sent in `sent`.
+fn named_document(path: &str, name: &str, mut body: Value) -> Value {
+    if path.starts_with("issuers/") || path.starts_with("quotas/") {
+        let state = if path.starts_with("quotas/") { json!({ "counted": true, "shares": [] }) } else { json!({}) };
+        merge(&mut body, &state);
+        body["name"] = json!(name);
+        return body;
+    }
+    let mut definition = body.clone();
+    if path.starts_with("webhooks/") {
+        merge(&mut definition, &json!({ "url": null, "secret": null, "authorization": null, "events": ["tag.set"] }));
+    }
+    json!({
+        "name": name, "definition": definition, "sent": body, "paused": [], "braked": 0, "brakes": [], "warnings": [],
+        "receiver": "https://hook", "delivered": 0, "pending": 0, "failures": 0,
+    })
 }

@@ -123,7 +123,8 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
     if let Some(password) = client_ldap.and_then(|ldap| ldap.bind_password.as_ref()) {
         from("access.ldap.bind_password", &password.secret_name, &password.key);
     }
-    if let Some(keys) = spec.access.encryption_keys.as_ref().filter(|_| component != Component::Index) {
+    // The leader needs them for the secrets of webhooks.
+    if let Some(keys) = &spec.access.encryption_keys {
         from("access.encryption_keys", &keys.secret_name, &keys.key);
     }
     variables

@@ -33,14 +33,21 @@ pub(super) fn validate_mirrors(registry: &Registry, problems: &mut Vec<Validatio
         }
     }
     // The server connects to no private address but these.
-    let keys = ["mirrors.private", "mirrors.proxy"];
+    let keys = ["mirrors.private", "mirrors.proxy", "webhooks.private", "webhooks.proxy"];
     let set = keys.iter().filter_map(|key| Some(format!("{key}={}", spec.settings.get(*key)?))).collect();
     let Ok(config) = load::load(&load::Sources { set, ..load::Sources::default() }) else { return };
-    let proxy = config.mirrors.proxy.iter().map(|url| url.rsplit('@').next().unwrap_or(url).trim_end_matches('/'));
-    if config.mirrors.private.iter().map(String::as_str).chain(proxy).any(is_forbidden) {
-        let message = "spec.settings: an address in mirrors.private or mirrors.proxy is ambiguous, or includes the Kubernetes node or the \
-                       cluster itself, which may expose credentials: use the host name or the network of the upstream";
-        problems.push(ValidationError { reason: "ForbiddenEndpoint", message: message.into() });
+    for (section, private, proxy) in [
+        ("mirrors", &config.mirrors.private, &config.mirrors.proxy),
+        ("webhooks", &config.webhooks.private, &config.webhooks.proxy),
+    ] {
+        let proxy = proxy.iter().map(|url| url.rsplit('@').next().unwrap_or(url).trim_end_matches('/'));
+        if private.iter().map(String::as_str).chain(proxy).any(is_forbidden) {
+            let message = format!(
+                "spec.settings: an address in {section}.private or {section}.proxy is ambiguous, or includes the Kubernetes node or the \
+                 cluster itself, which may expose credentials: use the host name or the network of the other side"
+            );
+            problems.push(ValidationError { reason: "ForbiddenEndpoint", message });
+        }
     }
 }
 

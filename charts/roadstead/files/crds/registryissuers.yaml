@@ -1,0 +1,218 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: registryissuers.roadstead.dev
+spec:
+  group: roadstead.dev
+  names:
+    categories:
+    - roadstead
+    kind: RegistryIssuer
+    plural: registryissuers
+    shortNames:
+    - rsdi
+    singular: registryissuer
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.registry
+      name: Registry
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: "An issuer of tokens that a registry trusts: an OpenID Connect provider, a CI system or a Kubernetes cluster."
+        properties:
+          spec:
+            description: "An issuer of tokens that a registry trusts: an OpenID Connect provider, a CI system or a Kubernetes cluster."
+            properties:
+              audiences:
+                description: The accepted values of `aud`.
+                items:
+                  type: string
+                minItems: 1
+                type: array
+              ca:
+                description: CA certificates to trust for the issuer, in PEM.
+                type: string
+              clientId:
+                description: The client with which users log in.
+                type: string
+              clientSecret:
+                description: "Not confidential: the registry returns it to everyone. Some providers require one even for public clients."
+                type: string
+              description:
+                description: Free text that describes the issuer.
+                maxLength: 1024
+                type: string
+              groupsClaim:
+                description: >-
+                  The claim with the groups of the caller. Policies refer to them as `group:<name
+                  of the issuer>:<group>`.
+                type: string
+              issuer:
+                description: >-
+                  The value of `iss` in its tokens. Unless `keys` is set, the keys are discovered
+                  from this address.
+                minLength: 1
+                type: string
+              keys:
+                description: >-
+                  The keys of an issuer that the registry cannot reach, as the text of a JSON Web
+                  Key Set.
+                type: string
+              nameClaim:
+                description: The claim with the name of the caller. The default is `sub`.
+                type: string
+              ownsNames:
+                description: >-
+                  Whether its names are also user names of the registry, so that `{user}` in
+                  patterns stands for them.
+                type: boolean
+              registry:
+                description: Name of the Registry, in the same namespace.
+                maxLength: 40
+                minLength: 1
+                type: string
+              rules:
+                description: Which tokens are accepted. A token that matches no rule is rejected.
+                items:
+                  description: The claims that a token must have, and what its holder gets then.
+                  properties:
+                    account:
+                      description: >-
+                        The account that the caller uses. `{claim}` in its name stands for the value of
+                        a claim.
+                      type: string
+                    claims:
+                      additionalProperties:
+                        type: string
+                      description: >-
+                        The required value of each claim, in which `*` matches any characters. With
+                        `{}` every token matches.
+                      type: object
+                    groups:
+                      description: The groups of the registry that the caller belongs to.
+                      items:
+                        type: string
+                      type: array
+                  required:
+                  - claims
+                  type: object
+                minItems: 1
+                type: array
+              scopes:
+                description: The scopes that a login requests.
+                items:
+                  type: string
+                type: array
+            required:
+            - audiences
+            - issuer
+            - registry
+            - rules
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .registry
+              message: "the registry cannot be changed: create another object"
+              rule: self.registry == oldSelf.registry
+          status:
+            description: The observed state of the object.
+            properties:
+              applied:
+                description: What belongs to this object in the registry.
+                properties:
+                  name:
+                    description: Its name in the registry, which is recorded before it is created.
+                    type: string
+                  sum:
+                    description: >-
+                      Checksum of the applied settings. Absent until the registry has confirmed the
+                      creation.
+                    type: string
+                required:
+                - name
+                type: object
+              conditions:
+                description: Conditions of the object. The only type is `Ready`.
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                type: integer
+              position:
+                description: "Of a release: the log position at which its tags moved, for `roadstead undo`."
+                format: int64
+                type: integer
+              request:
+                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                type: string
+            type: object
+        required:
+        - spec
+        title: RegistryIssuer
+        type: object
+        x-kubernetes-validations:
+        - message: "the name must be 2 to 32 lower-case letters: it is the prefix of subjects in policies"
+          rule: self.metadata.name.matches('^[a-z]{2,32}$')
+    served: true
+    storage: true
+    subresources:
+      status: {}

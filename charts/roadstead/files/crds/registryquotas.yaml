@@ -1,0 +1,158 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: registryquotas.roadstead.dev
+spec:
+  group: roadstead.dev
+  names:
+    categories:
+    - roadstead
+    kind: RegistryQuota
+    plural: registryquotas
+    shortNames:
+    - rsdq
+    singular: registryquota
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.registry
+      name: Registry
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Limits how much some repositories of a registry can store together.
+        properties:
+          spec:
+            description: Limits how much some repositories of a registry can store together.
+            properties:
+              bytes:
+                description: The most bytes of blobs and manifests, such as `50Gi`. Each digest counts once.
+                x-kubernetes-int-or-string: true
+              registry:
+                description: Name of the Registry, in the same namespace.
+                maxLength: 40
+                minLength: 1
+                type: string
+              repositories:
+                description: >-
+                  Repository names, such as `home/*/**`. Each way to fill in the `*` has a limit
+                  of its own, and `**` at the end is everything below.
+                maxLength: 255
+                minLength: 1
+                type: string
+              tags:
+                description: The most tags.
+                format: int64
+                minimum: 0
+                type: integer
+            required:
+            - registry
+            - repositories
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .registry
+              message: "the registry cannot be changed: create another object"
+              rule: self.registry == oldSelf.registry
+            - message: a quota needs bytes, tags or both
+              rule: has(self.bytes) || has(self.tags)
+          status:
+            description: The observed state of the object.
+            properties:
+              applied:
+                description: What belongs to this object in the registry.
+                properties:
+                  name:
+                    description: Its name in the registry, which is recorded before it is created.
+                    type: string
+                  sum:
+                    description: >-
+                      Checksum of the applied settings. Absent until the registry has confirmed the
+                      creation.
+                    type: string
+                required:
+                - name
+                type: object
+              conditions:
+                description: Conditions of the object. The only type is `Ready`.
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                type: integer
+              position:
+                description: "Of a release: the log position at which its tags moved, for `roadstead undo`."
+                format: int64
+                type: integer
+              request:
+                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                type: string
+            type: object
+        required:
+        - spec
+        title: RegistryQuota
+        type: object
+        x-kubernetes-validations:
+        - message: "the name may have at most 64 characters: it is also the name of the quota in the registry"
+          rule: size(self.metadata.name) <= 64
+    served: true
+    storage: true
+    subresources:
+      status: {}

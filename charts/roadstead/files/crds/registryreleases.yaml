@@ -1,0 +1,183 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: registryreleases.roadstead.dev
+spec:
+  group: roadstead.dev
+  names:
+    categories:
+    - roadstead
+    kind: RegistryRelease
+    plural: registryreleases
+    shortNames:
+    - rsdrel
+    singular: registryrelease
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.registry
+      name: Registry
+      type: string
+    - jsonPath: .status.position
+      name: Position
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=='Ready')].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Points tags at images, all in one step or none. It is made once for each change
+          of the spec, and its deletion moves no tag.
+        properties:
+          spec:
+            description: >-
+              Points tags at images, all in one step or none. It is made once for each change
+              of the spec, and its deletion moves no tag.
+            properties:
+              moves:
+                description: The images and their tags.
+                items:
+                  description: An image and the tag to point at it.
+                  properties:
+                    expect:
+                      description: The digest at which the tag must point now, or `none` if it must not exist.
+                      type: string
+                    from:
+                      description: The image, such as `build/api:7f3c` or `build/api@sha256:…`.
+                      type: string
+                    to:
+                      description: The tag, such as `prod/api:stable`.
+                      type: string
+                    unchangedSince:
+                      description: >-
+                        The log position after which the tag must not have been pushed, moved or
+                        deleted.
+                      format: int64
+                      minimum: 0
+                      type: integer
+                  required:
+                  - from
+                  - to
+                  type: object
+                maxItems: 1000
+                minItems: 1
+                type: array
+              name:
+                description: >-
+                  The name in events and in the history of the tags. The default is the name of
+                  this object.
+                maxLength: 100
+                minLength: 1
+                type: string
+              registry:
+                description: Name of the Registry, in the same namespace.
+                maxLength: 40
+                minLength: 1
+                type: string
+            required:
+            - moves
+            - registry
+            type: object
+            x-kubernetes-validations:
+            - fieldPath: .registry
+              message: "the registry cannot be changed: create another object"
+              rule: self.registry == oldSelf.registry
+          status:
+            description: The observed state of the object.
+            properties:
+              applied:
+                description: What belongs to this object in the registry.
+                properties:
+                  name:
+                    description: Its name in the registry, which is recorded before it is created.
+                    type: string
+                  sum:
+                    description: >-
+                      Checksum of the applied settings. Absent until the registry has confirmed the
+                      creation.
+                    type: string
+                required:
+                - name
+                type: object
+              conditions:
+                description: Conditions of the object. The only type is `Ready`.
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                description: The generation of the spec that this status describes.
+                format: int64
+                type: integer
+              position:
+                description: "Of a release: the log position at which its tags moved, for `roadstead undo`."
+                format: int64
+                type: integer
+              request:
+                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                type: string
+            type: object
+        required:
+        - spec
+        title: RegistryRelease
+        type: object
+        x-kubernetes-validations:
+        - message: "the name may have at most 64 characters: it is also the name of the release in the registry"
+          rule: size(self.metadata.name) <= 64
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,122 @@
+//! What quotas, issuers, retentions and webhooks have in common: each is one named document in the registry, which is put as a whole.
+
+use kube::ResourceExt;
+use roadstead_config::input::document;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{AccessResource, Ownership, ReconcileError};
+use crate::crd::access::{Applied, DocumentStatus};
+
+/// How the document in the registry compares with that of the object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Found {
+    Nothing,
+    Same,
+    Other,
+}
+
+impl Found {
+    pub fn compare<T: PartialEq>(found: Option<&T>, wanted: &T) -> Self {
+        found.map_or(Self::Nothing, |found| if found == wanted { Self::Same } else { Self::Other })
+    }
+}
+
+pub fn refused(why: impl Into<String>) -> ReconcileError {
+    ReconcileError::new("Refused", why)
+}
+
+/// Converts a spec into the document with the same fields, except those that only the object has. Pure.
+pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]) -> Result<T, ReconcileError> {
+    let mut value = serde_json::to_value(spec).map_err(|error| refused(error.to_string()))?;
+    if let Some(fields) = value.as_object_mut() {
+        fields.retain(|name, _| name != "registry" && !own_fields.contains(&name.as_str()));
+    }
+    document::read(&value.to_string()).map_err(|error| refused(error.to_string()))
+}
+
+/// Implements the methods of [`AccessResource`] that only return a field.
+macro_rules! document_fields {
+    ($watch:literal) => {
+        type Status = crate::crd::access::DocumentStatus;
+        const WATCH: &'static str = $watch;
+
+        fn registry(&self) -> &str {
+            &self.spec.registry
+        }
+
+        fn status(&self) -> Option<&Self::Status> {
+            self.status.as_ref()
+        }
+    };
+}
+pub(super) use document_fields;
+
+impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
+    /// The path of the document in the API.
+    pub(super) fn path(&self) -> String {
+        format!("{}/{}", K::WATCH, self.object.name_any())
+    }
+
+    /// Such as `quota`.
+    fn noun() -> &'static str {
+        K::WATCH.trim_end_matches('s')
+    }
+
+    /// Makes the registry have the document. `version` stands for its content in the status, so it must have no secret.
+    pub(super) async fn put_document(
+        &mut self,
+        admin_client: &AdminClient,
+        found: Found,
+        (wanted, version): (&(impl Serialize + Sync), &(impl Serialize + Sync)),
+    ) -> Result<(), ReconcileError> {
+        let (name, noun) = (self.object.name_any(), Self::noun());
+        if self.ownership(&name, found != Found::Nothing, found == Found::Same) == Ownership::Unmanaged {
+            return Err(self.already_exists(noun, &name));
+        }
+        self.record_name(&name).await?;
+        // The registry does not return secrets, so only the record tells whether they have changed.
+        if found != Found::Same || !self.is_applied(&name, version) {
+            admin_client.send("PUT", &self.path(), wanted).await?.check()?;
+            if found == Found::Nothing {
+                self.publish_change("Created", &format!("the {noun} {name} of {}", self.object.registry())).await;
+            } else {
+                self.record_updated(noun, &name, version).await;
+            }
+        }
+        self.record_applied(&name, version);
+        Ok(())
+    }
+
+    /// Deletes the document that this object has put.
+    pub(super) async fn delete_document(&self, admin_client: Option<&AdminClient>) -> Result<(), ReconcileError> {
+        // Without a checksum, the creation was never confirmed. If it was refused, a document of this name is not that of the object.
+        let is_refused =
+            self.status.conditions.iter().any(|ready| matches!(ready.reason.as_str(), "Refused" | "Exists"));
+        if let (Some(admin_client), Some(Applied { name, sum })) = (admin_client, &self.status.applied)
+            && (sum.is_some() || !is_refused)
+            && admin_client.delete(&self.path()).await?
+        {
+            self.publish_change("Deleted", &format!("the {} {name} of {}", Self::noun(), self.object.registry())).await;
+        }
+        Ok(())
+    }
+
+    /// Whether an annotation has a new value. It is recorded first, so that no request is acted on twice.
+    pub(super) async fn take_request(&mut self, annotation: &str) -> Result<bool, ReconcileError> {
+        let value = self.object.annotations().get(annotation);
+        if value.is_none() || value == self.status.request.as_ref() {
+            return Ok(false);
+        }
+        self.status.request = value.cloned();
+        self.save_status().await.map(|()| true)
+    }
+
+    /// The command that gives an annotation a new value.
+    pub(super) fn annotate_command(&self, annotation: &str) -> String {
+        let (namespace, kind, name) = (self.namespace(), K::kind(&()).to_lowercase(), self.object.name_any());
+        format!("kubectl -n {namespace} annotate --overwrite {kind} {name} {annotation}=$(date +%s)")
+    }
+}

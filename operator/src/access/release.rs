@@ -1,0 +1,38 @@
+//! Reconciles a RegistryRelease. It is made once for each spec, so the operator does not revert a later push or an undo.
+
+use kube::ResourceExt;
+use roadstead_protocol::admin_api::images::Changes;
+use roadstead_protocol::admin_api::releases::ReleaseBody;
+use serde_json::json;
+
+use super::document::{document_fields, read_spec};
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{AccessResource, ReconcileError, Reconciled};
+use crate::crd::RegistryRelease;
+
+impl AccessResource for RegistryRelease {
+    document_fields!("releases");
+
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        let spec = &reconciliation.object.spec;
+        let name = spec.name.clone().unwrap_or_else(|| reconciliation.object.name_any());
+        let release: ReleaseBody = read_spec(&json!({ "name": name, "moves": spec.moves }), &[])?;
+        if !reconciliation.is_applied(&name, &release) {
+            // If the reply is lost, the next attempt finds the release in place.
+            let changes: Changes = admin_client.send("POST", "releases", &release).await?.read()?;
+            reconciliation.status.position =
+                changes.positions.first().and_then(|position| i64::try_from(*position).ok());
+            reconciliation.record_applied(&name, &release);
+            reconciliation.publish_change("Released", &format!("the release {name} of {}", spec.registry)).await;
+        }
+        Ok(Reconciled::new(format!("the release {name} was made")))
+    }
+
+    async fn remove(_: &mut Reconciliation<'_, Self>, _: Option<&AdminClient>) -> Result<(), ReconcileError> {
+        Ok(())
+    }
+}

@@ -1,0 +1,57 @@
+//! Reconciles a RegistryRetention: a retention with the same name in the registry. Its condition tells when it has stopped.
+
+use kube::ResourceExt;
+use roadstead_protocol::admin_api::retention::{NamedRetention, RetentionBody};
+use roadstead_protocol::retention::Mode;
+
+use super::document::{Found, document_fields, read_spec, refused};
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{AccessResource, ReconcileError, Reconciled};
+use crate::crd::RegistryRetention;
+
+const CONFIRM_ANNOTATION: &str = "roadstead.dev/confirm";
+
+impl AccessResource for RegistryRetention {
+    document_fields!("retentions");
+
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        let (name, path) = (reconciliation.object.name_any(), reconciliation.path());
+        let body: RetentionBody = read_spec(&reconciliation.object.spec, &[])?;
+        // In the form that the registry returns.
+        let wanted = RetentionBody::of(&body.parse(true).map_err(refused)?);
+        let before = admin_client.get::<NamedRetention>(&path).await?;
+        let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
+        reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
+        let is_confirmed = reconciliation.take_request(CONFIRM_ANNOTATION).await?;
+        // A brake from before a change is about other rules.
+        let mut state = before.filter(|_| found == Found::Same);
+        if let Some(braked) = state.as_mut().filter(|state| is_confirmed && state.braked > 0) {
+            admin_client.send("POST", &format!("{path}/confirm"), &()).await?.check()?;
+            reconciliation.publish_change("Confirmed", &braked.brake_text().unwrap_or_default()).await;
+            braked.brakes.clear();
+        }
+        if let Some(why) = state.as_ref().and_then(NamedRetention::brake_text) {
+            let command = reconciliation.annotate_command(CONFIRM_ANNOTATION);
+            return Err(ReconcileError::new(
+                "Braked",
+                format!("{why}: check `roadstead retention report {name}`, then run {command}"),
+            ));
+        }
+        if let Some(why) = state.iter().flat_map(|state| &state.paused).next() {
+            return Err(ReconcileError::new("OnHold", why));
+        }
+        let what = if wanted.mode == Mode::Remove { "deletes" } else { "only reports" };
+        Ok(Reconciled::new(format!("the retention {name} {what}: see `roadstead retention report {name}`")))
+    }
+
+    async fn remove(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: Option<&AdminClient>,
+    ) -> Result<(), ReconcileError> {
+        reconciliation.delete_document(admin_client).await
+    }
+}

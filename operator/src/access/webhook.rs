@@ -1,0 +1,92 @@
+//! Reconciles a RegistryWebhook: a webhook with the same name in the registry. Its condition tells when deliveries fail.
+
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, ResourceExt};
+use roadstead_config::input::secret::strip_line_end;
+use roadstead_protocol::admin_api::webhooks::{NamedWebhook, WebhookBody};
+use roadstead_protocol::webhook::StoredSecrets;
+
+use super::document::{Found, document_fields, read_spec, refused};
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{AccessResource, ReconcileError, Reconciled};
+use crate::crd::RegistryWebhook;
+
+const RESEND_ANNOTATION: &str = "roadstead.dev/resend";
+/// Without it, the author of an object could send any Secret of the namespace to a receiver of their choice.
+const WEBHOOK_SECRET_LABEL: &str = "roadstead.dev/webhook";
+
+impl AccessResource for RegistryWebhook {
+    document_fields!("webhooks");
+
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        let (name, path, spec) = (reconciliation.object.name_any(), reconciliation.path(), &reconciliation.object.spec);
+        let mut wanted: WebhookBody = read_spec(spec, &["secretName"])?;
+        let own_url = || format!("https://{}", admin_client.hostname);
+        let registry_url = wanted.registry_url.get_or_insert_with(own_url).clone();
+        let secret_version = match &spec.secret_name {
+            Some(secret) => Some(add_secrets(reconciliation, secret, &mut wanted).await?),
+            None => None,
+        };
+        let shown =
+            WebhookBody::of(&wanted.parse(String::new(), StoredSecrets::default(), registry_url).map_err(refused)?);
+        let before = admin_client.get::<NamedWebhook>(&path).await?;
+        let found = Found::compare(before.as_ref().map(|before| &before.definition), &shown);
+        let version = (spec, &shown, secret_version);
+        let state = before.filter(|_| found == Found::Same && reconciliation.is_applied(&name, &version));
+        reconciliation.put_document(admin_client, found, (&wanted, &version)).await?;
+        if reconciliation.take_request(RESEND_ANNOTATION).await? {
+            admin_client.send("POST", &format!("{path}/resend"), &()).await?.check()?;
+        } else if let Some(state) = state {
+            let given_up = (state.failures > 0).then(|| format!("{} events were given up", state.failures));
+            if let Some(why) = state.problem().or(given_up) {
+                let command = reconciliation.annotate_command(RESEND_ANNOTATION);
+                return Err(ReconcileError::new(
+                    "DeliveryFailing",
+                    format!("{why}: fix the receiver, then run {command}"),
+                ));
+            }
+        }
+        Ok(Reconciled::new(format!("the webhook {name} is applied")))
+    }
+
+    async fn remove(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: Option<&AdminClient>,
+    ) -> Result<(), ReconcileError> {
+        reconciliation.delete_document(admin_client).await
+    }
+}
+
+/// Adds the keys of the Secret to a definition. Returns the version of the Secret, since a checksum of a secret must not be public.
+async fn add_secrets(
+    reconciliation: &Reconciliation<'_, RegistryWebhook>,
+    name: &str,
+    body: &mut WebhookBody,
+) -> Result<String, ReconcileError> {
+    let namespace = reconciliation.namespace();
+    let secret = Api::<Secret>::namespaced(reconciliation.operator.client.clone(), &namespace).get_opt(name).await;
+    let secret = secret.map_err(|error| ReconcileError::api(&format!("read the Secret {name}"), &error))?;
+    let missing = |what: String| ReconcileError::new("SecretMissing", format!("spec.secretName: {what}"));
+    let secret = secret.ok_or_else(|| missing(format!("there is no Secret {name} in this namespace")))?;
+    if secret.labels().get(WEBHOOK_SECRET_LABEL).is_none_or(|value| value != "true") {
+        let message = format!(
+            "spec.secretName: the Secret {name} is not marked for webhooks: run kubectl -n {namespace} label secret {name} {WEBHOOK_SECRET_LABEL}=true"
+        );
+        return Err(ReconcileError::new("ForeignSecret", message));
+    }
+    let read = |key: &str| {
+        let value = secret.data.as_ref().and_then(|data| data.get(key)).map(|bytes| strip_line_end(&bytes.0));
+        value.transpose().map_err(|error| missing(format!("{key} of the Secret {name}: {error}")))
+    };
+    let (url, signing, authorization) = (read("url")?, read("secret")?, read("authorization")?);
+    if url.is_none() && (body.url.is_none() || (signing.is_none() && authorization.is_none())) {
+        let keys = if body.url.is_none() { "url" } else { "url, secret or authorization" };
+        return Err(missing(format!("the Secret {name} has no key {keys}")));
+    }
+    (body.url, body.secret, body.authorization) = (url.or(body.url.take()), signing, authorization);
+    Ok(format!("{}/{}", secret.uid().unwrap_or_default(), secret.resource_version().unwrap_or_default()))
+}

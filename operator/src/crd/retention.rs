@@ -1,0 +1,93 @@
+//! `RegistryRetention`: rules that delete old tags and untagged images.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::access::{DocumentStatus, same_registry};
+
+/// Rules that delete old tags and untagged images of a registry. Durations are written as `12h`, `14d` or `8w`.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
+#[kube(
+    group = "roadstead.dev",
+    version = "v1alpha1",
+    kind = "RegistryRetention",
+    plural = "registryretentions",
+    namespaced,
+    status = "DocumentStatus",
+    derive = "PartialEq",
+    doc = "Rules that delete old tags and untagged images of a registry. Durations are written as `12h`, `14d` or `8w`.",
+    shortname = "rsdret",
+    category = "roadstead",
+    printcolumn(name = "Registry", type_ = "string", json_path = ".spec.registry"),
+    printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    validation = Rule::new("size(self.metadata.name) <= 64").message("the name may have at most 64 characters: it is also the name of the retention in the registry")
+)]
+#[x_kube(validation = same_registry())]
+#[serde(rename_all = "camelCase")]
+pub struct RegistryRetentionSpec {
+    /// Name of the Registry, in the same namespace.
+    #[schemars(length(min = 1, max = 40))]
+    pub registry: String,
+    /// Patterns for the names of repositories, such as `team/**`.
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 255)))]
+    pub repositories: Vec<String>,
+    /// Tags that are never deleted, by any retention. `*` matches any characters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50), inner(length(min = 1, max = 128)))]
+    pub keep: Vec<String>,
+    /// Tags that may be deleted. A tag that no rule names stays, and all rules that name a tag must agree.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
+    pub remove: Vec<RemoveRule>,
+    /// How long an image stays without a tag and without use. Without it, no space is freed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub untagged_for: Option<String>,
+    /// How long clients are warned before a tag is deleted. The default is `1d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warn_for: Option<String>,
+    /// Robots whose pulls are no use, such as `robot:scanner`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
+    pub readers: Vec<String>,
+    /// `Report` only shows what would be deleted. `Remove` deletes it, and needs `uses.enabled` in the chart or `ignoreRunning`.
+    #[serde(default)]
+    pub mode: Mode,
+    /// `false` deletes any number of tags. Otherwise more than a fifth of a repository in one day needs a confirmation: a new value of the
+    /// annotation `roadstead.dev/confirm`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brake: Option<bool>,
+    /// Deletes even without a report of what runs in this cluster. Reported images still stay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_running: bool,
+}
+
+#[derive(JsonSchema, Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+pub enum Mode {
+    #[default]
+    Report,
+    Remove,
+}
+
+/// Tags that may be deleted when all conditions hold.
+#[derive(KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+#[x_kube(validation = Rule::new("has(self.idleFor) || has(self.beyondNewest)").message("a rule needs idleFor, beyondNewest or both"))]
+#[serde(rename_all = "camelCase")]
+pub struct RemoveRule {
+    /// Patterns for tags, such as `pr-*`.
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 128)))]
+    pub tags: Vec<String>,
+    /// For how long the tag was neither pushed, pulled nor running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_for: Option<String>,
+    /// How many of the most recently pushed tags stay, for each pattern.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 10000))]
+    pub beyond_newest: Option<i32>,
+    /// Also deletes tags that a policy makes write-once.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub write_once: bool,
+}
