@@ -52,7 +52,7 @@ pub struct RegistryWebhookSpec {
     pub tags: Vec<String>,
     /// The types of events. The default is `tag.set`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 4))]
+    #[schemars(length(max = 5))]
     pub events: Vec<EventType>,
     /// The form of the messages. `standard` is a CloudEvent.
     #[serde(default)]
@@ -71,6 +71,8 @@ pub enum EventType {
     TagSet,
     #[serde(rename = "tag.deleted")]
     TagDeleted,
+    #[serde(rename = "tag.restored")]
+    TagRestored,
     #[serde(rename = "manifest.pushed")]
     ManifestPushed,
     #[serde(rename = "manifest.deleted")]

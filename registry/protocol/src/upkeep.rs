@@ -125,11 +125,13 @@ pub struct GetUpkeep;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpkeepRevisions {
+    pub level: u32,
     /// Log positions. 0 means never.
     pub retentions: u64,
     pub webhooks: u64,
-    /// Whether the index was restored, and needs [`UpkeepCommand::ResumeUses`].
-    pub is_restored: bool,
+    /// Since when uses are recorded without a gap. `None` below the feature level, and after a restore until
+    /// [`UpkeepCommand::ResumeUses`].
+    pub uses_known_since: Option<Time>,
 }
 
 /// Returns the notes of a repository, and what retention does with one of its tags.

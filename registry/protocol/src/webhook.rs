@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::pattern::{Pattern, matches_glob};
 use crate::changes::{Event, EventChange, EventCursor};
-use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -68,24 +67,38 @@ pub enum EventType {
     TagSet,
     #[serde(rename = "tag.deleted")]
     TagDeleted,
+    /// An undo has brought back a deleted tag. Receivers that deploy each `tag.set` must not get these.
+    #[serde(rename = "tag.restored")]
+    TagRestored,
     #[serde(rename = "manifest.pushed")]
     ManifestPushed,
     #[serde(rename = "manifest.deleted")]
     ManifestDeleted,
 }
 
+impl EventType {
+    pub fn of(event: &Event) -> Self {
+        let is_undo = event.cause.as_deref().is_some_and(|cause| cause.starts_with("undo:"));
+        match event.change {
+            EventChange::TagSet { before: None, .. } if is_undo => Self::TagRestored,
+            EventChange::TagSet { .. } => Self::TagSet,
+            EventChange::TagDeleted { .. } => Self::TagDeleted,
+            EventChange::ManifestPushed { .. } => Self::ManifestPushed,
+            EventChange::ManifestDeleted { .. } => Self::ManifestDeleted,
+        }
+    }
+}
+
 impl Webhook {
     /// Whether an event in one of its repositories is sent.
-    pub fn wants(&self, change: &EventChange) -> bool {
-        let is_wanted =
-            |tag: &Tag| self.tags.is_empty() || self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str()));
-        let (kind, tag) = match change {
-            EventChange::TagSet { tag, .. } => (EventType::TagSet, Some(tag)),
-            EventChange::TagDeleted { tag, .. } => (EventType::TagDeleted, Some(tag)),
-            EventChange::ManifestPushed { .. } => (EventType::ManifestPushed, None),
-            EventChange::ManifestDeleted { .. } => (EventType::ManifestDeleted, None),
+    pub fn wants(&self, event: &Event) -> bool {
+        let has_wanted_tag = match &event.change {
+            EventChange::TagSet { tag, .. } | EventChange::TagDeleted { tag, .. } => {
+                self.tags.is_empty() || self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str()))
+            }
+            EventChange::ManifestPushed { .. } | EventChange::ManifestDeleted { .. } => true,
         };
-        self.events.contains(&kind) && tag.is_none_or(is_wanted)
+        has_wanted_tag && self.events.contains(&EventType::of(event))
     }
 }
 

@@ -48,10 +48,11 @@ spec:
                   enum:
                   - tag.set
                   - tag.deleted
+                  - tag.restored
                   - manifest.pushed
                   - manifest.deleted
                   type: string
-                maxItems: 4
+                maxItems: 5
                 type: array
               format:
                 default: standard

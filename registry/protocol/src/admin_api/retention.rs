@@ -168,10 +168,13 @@ impl RetentionBody {
 
 /// What is valid in a retention, but probably not meant.
 pub fn doubts(retention: &Retention) -> Vec<String> {
-    let idle = retention.remove.iter().filter_map(|rule| rule.idle_for);
-    let short = idle.chain(retention.untagged_for).filter(|age| *age < DAY_MS);
-    let mut doubts: Vec<_> =
-        short.map(|age| format!("{} is less than a day; m means minutes", format_milliseconds(age))).collect();
+    let idle = retention.remove.iter().filter_map(|rule| Some(("idleFor", rule.idle_for?)));
+    let short = idle.chain(retention.untagged_for.map(|age| ("untaggedFor", age))).filter(|(_, age)| *age < DAY_MS);
+    let doubt = |(field, age)| {
+        let text = format_milliseconds(age);
+        format!("{field}: {text} is less than a day{}", if text.ends_with('m') { "; m means minutes" } else { "" })
+    };
+    let mut doubts: Vec<_> = short.map(doubt).collect();
     let looks_regular =
         |pattern: &&String| pattern.strip_suffix(".*").is_some_and(|start| start.ends_with(char::is_alphabetic));
     for pattern in retention.keep.iter().filter(looks_regular) {

@@ -12,9 +12,9 @@ use roadstead_protocol::admin_api::retention::{NamedRetention, RetentionBody, Re
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::UPKEEP_LEVEL;
 use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::upkeep::{GetUpkeep, UpkeepChange};
 use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::Time;
+use roadstead_types::time::{Time, rfc3339};
 
 /// How far back a replay can begin.
 const MAX_REPLAY_DAYS: u64 = 366;
@@ -79,11 +79,33 @@ pub async fn confirm(context: ApiContext<'_>, name: &str, repository: Option<Rep
     done()
 }
 
-/// Reports what goes when, and what stays, of all that a retention names. Changes nothing.
+/// Reports what goes when, and what stays, in the repositories of a retention. Changes nothing.
 #[utoipa::path(get, path = "/api/v1/retentions/{name}/report", params(("last" = Option<String>, Query, description = "`next` of the page before")), responses((status = 200, body = RetentionReport)))]
 pub async fn report(context: ApiContext<'_>, name: &str, last: Option<&str>) -> ApiResult {
     let proposed = (name.to_owned(), find(context, name).await?.retention);
     reply(StatusCode::OK, &Reporter::new(context.index, proposed, None).page(last).await?)
+}
+
+/// What makes a trial show fewer deletions than its reader may expect.
+async fn trial_warnings(
+    context: ApiContext<'_>,
+    name: &str,
+    retention: &Retention,
+    since: Option<Time>,
+) -> Result<Vec<String>, ApiError> {
+    let mut warnings = doubts(retention);
+    let overlaps = |other: &Retention| {
+        other.repositories.iter().any(|one| retention.repositories.iter().any(|own| own.overlaps(one)))
+    };
+    for other in all(context).await?.iter().filter(|other| other.name != name && overlaps(&other.retention)) {
+        let other = &other.name;
+        warnings.push(format!("the retention {other} applies too, and may keep tags; if these rules replace it, try them with --name {other}"));
+    }
+    let known_since = context.index.query(GetUpkeep).await?.uses_known_since.unwrap_or_else(|| context.index.time());
+    if since.is_some_and(|since| since < known_since) {
+        warnings.push(format!("uses are known only since {}, so no tag counts as idle before", rfc3339(known_since)));
+    }
+    Ok(warnings)
 }
 
 /// Reports on a retention as if it was applied under this name, or replays it over the history. Changes nothing.
@@ -103,7 +125,8 @@ pub async fn try_out(
         }
         retention.mode = Mode::Remove;
     }
-    let mut warnings = if last.is_none() { doubts(&retention) } else { Vec::new() };
+    let mut warnings =
+        if last.is_none() { trial_warnings(context, name, &retention, since).await? } else { Vec::new() };
     let page = Reporter::new(context.index, (name.to_owned(), retention), since).page(last).await?;
     warnings.extend(page.warnings);
     reply(StatusCode::OK, &RetentionReport { warnings, ..page })

@@ -10,6 +10,7 @@ use super::api::{ApiArgs, ApiClient, percent_encode, print_json};
 use super::table::{Align, print_table};
 use super::terminal::{escape_invisible, print_line};
 use super::{Failure, audit};
+use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::admin_api::retention::{FateBody, NamedRetention, ReportItem, RetentionBody, RetentionReport};
 use roadstead_protocol::retention::Mode;
 use roadstead_types::repository_name::RepositoryName;
@@ -44,9 +45,9 @@ pub(super) enum RetentionCommand {
         /// Replay the history from this time on, such as 60d ago, and show which deleted tags were used later.
         #[arg(long, value_name = "AGE", value_parser = audit::time_or_age)]
         since: Option<Time>,
-        /// The retention that the file would replace.
-        #[arg(long, value_name = "NAME", default_value = "new")]
-        name: String,
+        /// The retention that the file would replace. Default: the name of the file without its extension.
+        #[arg(long, value_name = "NAME")]
+        name: Option<String>,
         /// Also list what stays, and why.
         #[arg(long)]
         all: bool,
@@ -102,14 +103,20 @@ pub(super) fn run(verb: RetentionCommand) -> Result<(), Failure> {
                     return print_json(&applied);
                 }
                 print_warnings(applied.warnings.iter().chain(&applied.paused));
-                let what =
-                    if body.mode == Mode::Remove { "deletes" } else { "only reports; with `mode: Remove` it deletes" };
-                print_line(&format!("retention {name} {what} what `roadstead retention report {name}` shows"));
+                print_line(&match body.mode {
+                    Mode::Report => format!("retention {name} only reports: see `roadstead retention report {name}`"),
+                    Mode::Remove => format!(
+                        "retention {name} deletes what `roadstead retention report {name}` shows; after its first pass, `roadstead \
+                         retention list` shows whether its brake is on"
+                    ),
+                });
                 Ok(())
             })
         }
         RetentionCommand::Try { file, since, name, all, api } => {
             let body = read(&file)?;
+            let stem = || file.file_stem()?.to_str().filter(|stem| is_account_name(stem)).map(str::to_owned);
+            let name = name.or_else(stem).unwrap_or_else(|| "new".into());
             let query = since.map(|since| format!("since={}&", percent_encode(&rfc3339(since)))).unwrap_or_default();
             api.run(|client| async move {
                 let report = fetch(&client, &format!("{}/try?{query}", path(&name)), Some(&body)).await?;
@@ -142,8 +149,7 @@ pub(super) fn run(verb: RetentionCommand) -> Result<(), Failure> {
 }
 
 fn problems(named: &NamedRetention) -> impl Iterator<Item = String> {
-    let confirm =
-        |why| format!("the brake is on: {why}; if that is right, run `roadstead retention confirm {}`", named.name);
+    let confirm = |why| format!("{why}; if that is right, run `roadstead retention confirm {}`", named.name);
     named.brake_text().map(confirm).into_iter().chain(named.paused.clone())
 }
 

@@ -10,6 +10,7 @@ use super::{UPKEEP_POLL_INTERVAL, Upkeep, log_failure};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
     Action, ApplyRetention, Brake, Judged, MAX_RETENTION_BATCH, Survey, SurveyCursor, SurveyPage, Verdict,
@@ -43,7 +44,8 @@ pub(super) async fn run(upkeep: &Upkeep, config: &roadstead_config::Retention) {
             last_pass = None;
             continue;
         };
-        if revisions.is_restored
+        if revisions.level >= UPKEEP_LEVEL
+            && revisions.uses_known_since.is_none()
             && let Err(error) = upkeep.submit(None, UpkeepCommand::ResumeUses).await
         {
             log_failure(&log, "retention", error);

@@ -27,8 +27,12 @@ impl Query for GetUpkeep {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Summary { retentions, webhooks, .. } = Summary::load(records)?;
-        let has_level = settings::level(records)? >= roadstead_protocol::feature_level::UPKEEP_LEVEL;
-        Ok(UpkeepRevisions { retentions, webhooks, is_restored: has_level && usage::known_since(records)?.is_none() })
+        Ok(UpkeepRevisions {
+            level: settings::level(records)?,
+            retentions,
+            webhooks,
+            uses_known_since: usage::known_since(records)?,
+        })
     }
 }
 

@@ -59,7 +59,7 @@ impl NamedRetention {
             2 => ", and too many in 1 more repository".into(),
             braked => format!(", and too many in {} more repositories", braked - 1),
         };
-        Some(format!("it would delete {tags} of {of} tags in {repository}{others}"))
+        Some(format!("the brake is on: it would delete {tags} of {of} tags in {repository}{others}"))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::api_error::{ApiError, bad_request};
 use roadstead_index::Index;
-use roadstead_protocol::access::pattern::matches_glob;
 use roadstead_protocol::admin_api::retention::{FateBody, ReportItem, RetentionReport};
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{ReplayRetention, Retention, Survey, SurveyCursor, Target, Verdict, matches_any};
@@ -59,6 +58,7 @@ impl<'r> Reporter<'r> {
             .transpose()?;
         let last = cursor.as_ref().map(|(name, _)| name.to_string());
         let listed = self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?;
+        let is_first = cursor.is_none();
         let unfinished = cursor.and_then(|(name, from)| Some((name, from?)));
         let end = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
         for (name, from) in
@@ -75,6 +75,11 @@ impl<'r> Reporter<'r> {
             if self.is_full() {
                 return Ok(RetentionReport { next: Some(cursor_text(&name, rest.as_ref())), ..self.report });
             }
+        }
+        if is_first && end.is_none() && self.queries == 0 {
+            self.report
+                .warnings
+                .push("the patterns match no repository; team/** matches all that are below team".into());
         }
         Ok(RetentionReport { next: end, ..self.report })
     }
@@ -93,15 +98,10 @@ impl<'r> Reporter<'r> {
                 .query(Survey { repository, now: self.index.time(), proposed, basis, from, only_actions: false })
                 .await?;
             self.queries += 1;
-            let retention = &self.proposed.1;
-            let patterns = || retention.remove.iter().flat_map(|rule| &rule.tags).chain(&retention.keep);
             for judged in page.items {
                 let image = match judged.target {
-                    Target::Tag(tag, _) if patterns().any(|pattern| matches_glob(pattern, tag.as_str())) => {
-                        format!("{name}:{tag}")
-                    }
-                    Target::Untagged(digest) if retention.untagged_for.is_some() => format!("{name}@{digest}"),
-                    _ => continue,
+                    Target::Tag(tag, _) => format!("{name}:{tag}"),
+                    Target::Untagged(digest) => format!("{name}@{digest}"),
                 };
                 let fate = FateBody::of(&judged.verdict).held(page.hold.as_ref(), page.brake.is_some());
                 self.report.items.push(ReportItem { image, fate, used_later: None });

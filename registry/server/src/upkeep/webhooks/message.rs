@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use roadstead_protocol::admin_api::images::EventBody;
 use roadstead_protocol::changes::{Event, EventChange};
-use roadstead_protocol::webhook::Format;
+use roadstead_protocol::webhook::{EventType, Format};
 
 /// An event with what the formats say about it.
 pub struct Message<'m> {
@@ -39,7 +39,11 @@ impl Message<'_> {
     /// The structured mode of CloudEvents 1.0. Argo CD Image Updater takes every type with `image` in it for a push, and reads
     /// `registryUrl`, `repository`, `tag` and `digest` (`pkg/webhook/cloudevents.go`).
     fn cloud_event(&self, body: &EventBody) -> Value {
-        let kind = if matches!(self.event.change, EventChange::TagSet { .. }) { "image.pushed" } else { &body.kind };
+        let kind = match EventType::of(self.event) {
+            EventType::TagSet => "image.pushed",
+            EventType::TagRestored => "tag.restored",
+            _ => &body.kind,
+        };
         json!({
             "specversion": "1.0",
             "id": body.id,

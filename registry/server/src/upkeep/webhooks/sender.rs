@@ -169,10 +169,8 @@ impl Sender {
             ListEvents { caller: None, order, repositories: webhook.repositories.clone(), limit: EVENTS_PER_READ };
         match self.index().query_allow_stale(query).await?.answer {
             Ok(EventPage::Events { items, next, more }) => {
-                let has_room = items
-                    .into_iter()
-                    .filter(|event| webhook.wants(&event.change))
-                    .all(|event| self.outbox.offer(event));
+                let has_room =
+                    items.into_iter().filter(|event| webhook.wants(event)).all(|event| self.outbox.offer(event));
                 next.filter(|_| has_room).into_iter().for_each(|next| self.outbox.skip_to(next));
                 Ok(has_room && more)
             }

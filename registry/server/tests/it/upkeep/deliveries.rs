@@ -123,6 +123,22 @@ async fn only_wanted_changes_are_sent_and_none_after_the_webhook_is_deleted() {
 }
 
 #[tokio::test]
+async fn the_undo_of_a_deletion_is_no_push_but_that_of_a_move_is() {
+    let server = start(&[]).await;
+    let (deployer, witness) = (Receiver::start(|_| OK).await, Receiver::start(|_| OK).await);
+    push(&server, "a:old a:new a:stable").await;
+    let positions =
+        ["tag delete a:old", "tag move a:stable a:new"].map(|command| json(&server, command)["positions"][0].take());
+    hook(&server, "deployer", &deployer, "");
+    hook(&server, "witness", &witness, "events: [tag.restored]");
+    for position in positions {
+        cli(&server, &format!("undo {position}"), "").unwrap();
+    }
+    assert_eq!(deployer.wait_for_accepted(1).await, ["a:stable"]);
+    assert_eq!(witness.wait_for_attempts(1).await[0].json()["type"], "dev.roadstead.tag.restored");
+}
+
+#[tokio::test]
 async fn secrets_are_encrypted_never_shown_and_never_sent_to_another_url() {
     let server = start(&["access.encryption_keys=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="]).await;
     let receiver = Receiver::start(|_| OK).await;

@@ -108,11 +108,27 @@ async fn the_pulls_of_a_reader_are_no_use() {
 }
 
 #[tokio::test]
+async fn a_trial_replaces_the_retention_of_its_file_and_names_others_that_keep_tags() {
+    let (server, directory) = (start(&[]).await, tempfile::tempdir().unwrap());
+    push(&server, "team/app:latest team/app:2 team/app:other").await;
+    cli(&server, "retention apply team -", RULES).unwrap();
+    let (file, rules) =
+        (directory.path().join("team.yaml"), "repositories: ['team/**']\nremove: [{tags: [latest, '2'], idleFor: 9d}]");
+    std::fs::write(&file, rules).unwrap();
+    assert_has(
+        &cli(&server, &format!("retention try {} --all", file.display()), "").unwrap(),
+        &["Remove: 2; staying: 1", "no rule names it"],
+    );
+    assert_has(&cli(&server, "retention try -", rules).unwrap(), &["Remove: 1; staying: 2", "--name team"]);
+    assert_has(&cli(&server, "retention try -", &rules.replace("team/**", "team")).unwrap(), &["match no repository"]);
+}
+
+#[tokio::test]
 async fn a_replay_shows_what_would_have_gone() {
     let server = start(&[]).await;
     push(&server, "team/app:1 team/app:2").await;
     let replayed = cli(&server, "retention try - --since 60d", &format!("{RULES}warnFor: 0s")).unwrap();
-    assert_has(&replayed, &["team/app:1 ", "would have gone: 1; used later: 0"]);
+    assert_has(&replayed, &["team/app:1 ", "would have gone: 1; used later: 0", "uses are known only since"]);
     assert_eq!(tags(&server, "team/app").await.len(), 2);
 }
 
