@@ -101,7 +101,13 @@ async fn trial_warnings(
         let other = &other.name;
         warnings.push(format!("the retention {other} applies too, and may keep tags; if these rules replace it, try them with --name {other}"));
     }
-    let known_since = context.index.query(GetUpkeep).await?.uses_known_since.unwrap_or_else(|| context.index.time());
+    let known_since = context
+        .index
+        .query_allow_stale(GetUpkeep)
+        .await?
+        .answer
+        .uses_known_since
+        .unwrap_or_else(|| context.index.time());
     if since.is_some_and(|since| since < known_since) {
         warnings.push(format!("uses are known only since {}, so no tag counts as idle before", rfc3339(known_since)));
     }
