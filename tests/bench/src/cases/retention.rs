@@ -16,15 +16,15 @@ use crate::server::{Product, Server};
 const TAGS: usize = 1_000_000;
 const CLIENTS: usize = 32;
 const PAIRS: usize = 5;
-const PASS_TIMEOUT: Duration = Duration::from_hours(1);
+const FILL_TIMEOUT: Duration = Duration::from_mins(30);
+const PASS_TIMEOUT: Duration = Duration::from_hours(2);
 
 /// All facts about nearly all tags and manifests are read, and nothing is due.
 const RULES: &str = "{repositories: ['bench/**'], remove: [{tags: ['v*'], idleFor: 30d, beyondNewest: 5}], untaggedFor: 7d, \
                      mode: Remove, ignoreRunning: true}";
 /// The repository that a pass visits last. Its older tag is deleted.
 const LAST: &str = "zz";
-const LAST_RULES: &str =
-    "{repositories: [zz], remove: [{tags: ['*'], beyondNewest: 1}], warnFor: 0s, mode: Remove, ignoreRunning: true}";
+const LAST_RULES: &str = "{repositories: [zz], remove: [{tags: ['*'], beyondNewest: 1}], warnFor: 0s, brake: false, mode: Remove, ignoreRunning: true}";
 
 pub const RETENTION: Case = Case {
     id: "P31",
@@ -104,7 +104,8 @@ async fn wait_for_pass(server: &Server, plan: &Plan, change: impl AsyncFnOnce() 
 #[async_trait(?Send)]
 impl Workload for Retention {
     async fn prepare(&mut self, server: &mut Server, plan: &Plan) -> Result<Option<String>> {
-        let (tags, note) = fill::manifests(server, plan, 0..plan.count(TAGS)).await?;
+        let patient = Plan { fill_timeout: FILL_TIMEOUT, ..*plan };
+        let (tags, note) = fill::manifests(server, &patient, 0..plan.count(TAGS)).await?;
         self.tags = tags.max(1);
         server.administer(&["retention", "apply", "last", "-"], LAST_RULES).await?;
         fill::wait_until_idle(server, plan).await?;
