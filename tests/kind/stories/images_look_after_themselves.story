@@ -69,8 +69,9 @@ k rollout status deployment/by-tag --timeout=90s
 object RegistryQuota homes 'repositories: "home/*/**", bytes: 1Ki'
 object RegistryIssuer corp 'issuer: "https://login.example.test", audiences: [registry], rules: [{claims: {}}]'
 for name in registryrelease/production registryquota/homes registryissuer/corp; do wait_for 60 has_reason $name Applied; done
-if answer=$(crane copy $host/base:1 $host/home/bob/app:1 2>&1); then echo "the quota does not apply"; exit 1; fi
-grep -qF "quota homes allows" <<<"$answer"
+# A new quota refuses nothing until it has counted what is there.
+is_refused() { local answer; ! answer=$(crane copy $host/base:1 "$host/home/user$SECONDS/app:1" 2>&1) && grep -qF "quota homes allows" <<<"$answer"; }
+wait_for 60 is_refused
 k delete registrywebhook/deployer registryrelease/production registryquota/homes registryissuer/corp --timeout=60s >/dev/null
 crane copy $host/base:1 $host/home/bob/app:1
 crane digest $host/prod/app:stable >/dev/null
