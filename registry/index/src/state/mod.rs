@@ -30,6 +30,7 @@ mod pulls;
 pub mod queries;
 pub mod query;
 mod queue;
+mod read_ahead;
 pub mod records;
 mod referrers;
 mod repositories;

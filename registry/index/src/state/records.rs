@@ -408,7 +408,7 @@ fn merge<'c>(
     Ok(())
 }
 
-/// Records in memory, only for tests of the state machine.
+/// Records in memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemoryRecords(BTreeMap<RecordKey, Bytes>);
 

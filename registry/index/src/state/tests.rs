@@ -21,7 +21,7 @@ mod sessions;
 mod uploads;
 mod uses;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
 
@@ -54,20 +54,22 @@ struct World {
     position: u64,
 }
 
-/// Records the table of each record that a scan visits.
+/// Records the table of each record that a scan visits, and counts lookups and scans.
 struct Counting<'r> {
     records: &'r dyn Records,
     seen: RefCell<Vec<Table>>,
+    seeks: Cell<usize>,
 }
 
 impl<'r> Counting<'r> {
     fn new(records: &'r dyn Records) -> Self {
-        Self { records, seen: RefCell::default() }
+        Self { records, seen: RefCell::default(), seeks: Cell::new(0) }
     }
 }
 
 impl Records for Counting<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, RecordsError> {
+        self.seeks.set(self.seeks.get() + usize::from(table != Table::Settings));
         self.records.get(table, key)
     }
 
@@ -79,6 +81,7 @@ impl Records for Counting<'_> {
         descending: bool,
         visit: &mut Visit<'_>,
     ) -> Result<(), RecordsError> {
+        self.seeks.set(self.seeks.get() + 1);
         self.records.scan(table, from, to, descending, &mut |key, value| {
             self.seen.borrow_mut().push(table);
             visit(key, value)

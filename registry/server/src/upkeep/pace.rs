@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A step that takes one unit of time uses up this many: 4 % of the time is work.
-const TIME_PER_WORK: u32 = 25;
+/// A step that takes one unit of time uses up this many: 2.5 % of the time is work.
+const TIME_PER_WORK: u32 = 40;
 /// How far the work may be ahead of its share. It lets a small registry finish its pass at once.
-const MAX_LEAD: Duration = Duration::from_secs(25);
+const MAX_LEAD: Duration = Duration::from_secs(20);
 /// A step that takes longer than this for its records has waited for an election, a disk or a processor, which is no work.
 const MAX_WORK_PER_RECORD: Duration = Duration::from_micros(100);
 /// What a step costs besides its records, counted in records.
@@ -37,15 +37,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_short_pass_has_no_pauses_and_a_long_one_works_for_a_twenty_fifth_of_the_time() {
+    fn a_short_pass_has_no_pauses_and_a_long_one_works_for_a_fortieth_of_the_time() {
         let (start, step) = (Instant::now(), Duration::from_millis(10));
         let (mut pace, mut now, mut work) = (Pace::new(start), start, Duration::ZERO);
         while now - start < Duration::from_hours(1) {
             let pause = pace.charge(now, now + step, 1000);
-            assert!(work > Duration::from_secs(1) || pause.is_zero());
+            assert!(work > Duration::from_millis(500) || pause.is_zero());
             (now, work) = (now + step + pause, work + step);
         }
-        assert_eq!(work.as_secs(), 3600 / 25 + 1);
+        assert_eq!(work.as_secs(), 3600 / 40);
     }
 
     #[test]

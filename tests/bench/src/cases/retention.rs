@@ -119,7 +119,7 @@ impl Workload for Retention {
         for _ in 0..PAIRS {
             without.push(self.pulls_per_second(server, plan).await?);
             set_rules(server, Some(RULES)).await?;
-            // The first second of a pass has no pauses.
+            // A pass begins without pauses.
             tokio::time::sleep(plan.time / 2).await;
             during.push(self.pulls_per_second(server, plan).await?);
             wait_for_pass(server, plan, async || set_rules(server, None).await).await?;

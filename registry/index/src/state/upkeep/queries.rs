@@ -2,9 +2,10 @@
 
 use super::super::queries::{list_page, parse_key_text};
 use super::super::query::Query;
+use super::super::read_ahead::ReadAhead;
 use super::super::records::{Records, RecordsError, Table, decode};
 use super::super::tags::TagRecord;
-use super::super::{keys, settings};
+use super::super::{keys, settings, uses};
 use super::judgement::Judge;
 use super::{Summary, retention, usage};
 use roadstead_protocol::retention::{
@@ -129,8 +130,17 @@ fn judge_page(
                 _ => judge.judges_untagged().then_some(SurveyCursor::Untagged(None)),
             };
             page.examined = found.items.len();
+            let facts = [
+                (Table::Manifests, prefix.as_slice()),
+                (Table::Parents, &prefix),
+                (Table::Pulls, &prefix),
+                (Table::Retention, &[retention::RAN_KIND]),
+                (Table::Uses, &[uses::IMAGE_KEY]),
+            ];
+            let named = found.items.iter().filter(|(tag, _)| judge.rules.stay_by_name(tag).is_none()).count();
+            let records = ReadAhead::new(records, &facts, named)?;
             for (tag, record) in found.items {
-                let (verdict, action) = judge.tag(records, &page.basis.newest, &tag, &record)?;
+                let (verdict, action) = judge.tag(&records, &page.basis.newest, &tag, &record)?;
                 judged.push(Judged { target: Target::Tag(tag, record.position), verdict, action });
             }
         }
@@ -143,8 +153,10 @@ fn judge_page(
             let found = list_page(records, Table::Manifests, &prefix, last.as_deref(), SURVEY_PAGE_RECORDS, read)?;
             page.next = found.items.last().filter(|_| found.more).map(|(last, _)| SurveyCursor::Untagged(Some(*last)));
             page.examined = found.items.len();
+            let facts = [(Table::TagsByDigest, prefix.as_slice()), (Table::Parents, &prefix)];
+            let records = ReadAhead::new(records, &facts, page.examined)?;
             for (digest, record) in found.items {
-                let found = judge.untagged(records, &digest, &record)?;
+                let found = judge.untagged(&records, &digest, &record)?;
                 judged.extend(found.map(|(verdict, action)| Judged {
                     target: Target::Untagged(digest),
                     verdict,

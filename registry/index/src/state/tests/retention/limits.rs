@@ -158,3 +158,23 @@ fn a_manager_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed
         );
     }
 }
+
+#[test]
+fn a_page_of_a_small_repository_needs_no_seeks_for_each_tag() {
+    let seeks = |tags: usize, from: &SurveyCursor| {
+        let mut world = world();
+        let digests = world.push_tags("a", &numbers(tags));
+        world.record_pull("a", digests[0]);
+        world.report(&[UsedImage::Digest(digests[1])]);
+        world.retain("remove: [{tags: ['*'], idleFor: 1d}], untaggedFor: 1d");
+        let (repository, from, records) = (name("a"), from.clone(), Counting::new(&world.records));
+        let survey = Survey { repository, now: world.now, proposed: None, basis: None, from, only_actions: true };
+        // The first answer fills the caches of rules.
+        survey.answer(&world.records).unwrap();
+        assert_eq!(survey.answer(&records).unwrap().examined, tags);
+        records.seeks.get()
+    };
+    for from in [SurveyCursor::Tags(None), SurveyCursor::Untagged(None)] {
+        assert_eq!(seeks(2, &from), seeks(7, &from), "{from:?}");
+    }
+}

@@ -249,7 +249,7 @@ fn a_page_of_a_survey_reads_a_bounded_number_of_records() {
         from: SurveyCursor::Tags(None),
         only_actions: true,
     };
-    assert!(survey.answer(&counting).unwrap().next.is_some() && counting.seen.borrow().len() < 20);
+    assert!(survey.answer(&counting).unwrap().next.is_some() && counting.seen.borrow().len() < 50);
 }
 
 #[test]
