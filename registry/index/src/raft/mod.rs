@@ -6,6 +6,7 @@ pub mod frame;
 mod health;
 mod log;
 mod log_cache;
+mod log_conflict;
 pub mod log_reader;
 mod log_retention;
 mod log_writer;

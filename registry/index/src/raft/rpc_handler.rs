@@ -13,11 +13,13 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
 use super::blocking_stream::{CHANNEL_CHUNKS, read_with};
+use super::log_conflict::LocalLog;
 use super::messages::{
     self, AnyAppendMessage, AppendMessage, AppendReply, RaftMessage, ReadIndexMessage, SnapshotMessageHeader,
     TransferMessage, TransferReply, VoteMessage, VoteReply,
 };
 use super::node::Node;
+use super::read_index::LEADER_CONTACT_MAX_AGE;
 use super::snapshot_transfer::{self, TransferError};
 use super::state_machine::StateSnapshot;
 use super::types::{StoredVote, log_id};
@@ -87,19 +89,15 @@ pub async fn handle_raft_call(
     }
 }
 
-/// The first position at which a message would replace an applied entry. A leader with the same history never sends
-/// such a message. The leader of a cluster that was bootstrapped again on empty volumes does, and openraft would
-/// truncate the log.
+/// The first position at which a message would replace an applied entry.
 fn conflicting_index(node: &Node, append: &AppendMessage) -> Option<u64> {
-    let applied = node.applied_position()?;
-    let ours = |index| Some(node.log().read_entries(index..index + 1, 1).ok()??.first()?.position);
-    let sent = append.before.iter().chain(append.entries.iter().map(|entry| &entry.position));
-    let mut behind = sent.filter(|position| position.index <= applied.index);
-    let other = behind.find(|position| {
-        let local = if position.index == applied.index { Some(applied) } else { ours(position.index) };
-        position.leader() > applied.leader() || local.is_some_and(|local| local != **position)
-    });
-    other.map(|position| position.index)
+    let local = LocalLog {
+        applied: node.applied_position()?,
+        has_leader: || node.time_since_leader_contact().is_some_and(|ago| ago < LEADER_CONTACT_MAX_AGE),
+        position_at: |index| Some(node.log().read_entries(index..index + 1, 1).ok()??.first()?.position),
+    };
+    let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
+    local.first_conflict(append.vote, sent)
 }
 
 fn encode_answer<T: Serialize>(message: &T) -> Result<Bytes, Fault> {
