@@ -228,9 +228,13 @@ fn mirrors(config: &Config, rule: &mut impl FnMut(bool, &str)) {
 
 /// Checks how the section `mirrors` or `webhooks` connects to other hosts.
 fn outgoing(section: &str, proxy: Option<&str>, private: &[String], rule: &mut impl FnMut(bool, &str)) {
-    // The password of a proxy is hidden only in a URL with a scheme.
+    // The password of a proxy is hidden only in a URL with a scheme. With `#`, `?` or `/` in it, the user would be taken for the host.
+    let ends_early = |url: &str| {
+        let credentials = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+        credentials.is_some_and(|(credentials, _)| credentials.contains(['#', '?', '/']))
+    };
     rule(
-        proxy.is_some_and(|proxy| !is_http_address(proxy)),
+        proxy.is_some_and(|proxy| !is_http_address(proxy) || ends_early(proxy)),
         &format!(
             "{section}.proxy is not a valid URL; write it as http://host:port, and percent-encode special characters of a password"
         ),

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use http::header::{HeaderName, HeaderValue};
+use http::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 
@@ -169,12 +169,16 @@ fn check(defined: &DefinedMirror, repository: &RepositoryName, verb: Verb) -> Re
 
 impl MirrorTarget {
     /// Replaces a challenge that the client must not get.
-    pub fn convert_error(&self, error: ApiError) -> ApiError {
+    pub fn convert_error(&self, error: ApiError, request: &HeaderMap) -> ApiError {
         if !self.is_transparent || error.status != StatusCode::UNAUTHORIZED {
             return error;
         }
-        let text = "anonymous clients may not pull this, and a mirror asks for no login at this address; put the name of the mirror \
-                    into the image name and log in, or ask a registry administrator for access";
+        let text = if request.contains_key(AUTHORIZATION) {
+            "the client has sent a login that is not valid here, and a mirror needs none at this address; log out of this host"
+        } else {
+            "anonymous clients may not pull this, and a mirror asks for no login at this address; put the name of the mirror into the \
+             image name and log in, or ask a registry administrator for access"
+        };
         ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
     }
 

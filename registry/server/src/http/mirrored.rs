@@ -5,7 +5,7 @@
 //! 401 and 429 are never passed on: the first draws credentials, and the second makes clients wait for minutes.
 
 use futures::{StreamExt, TryStreamExt};
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE, RETRY_AFTER, WARNING};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE, RETRY_AFTER};
 use http::response::Builder;
 use http::{Response, StatusCode};
 
@@ -77,17 +77,12 @@ fn convert_error(call: &HandlerContext, repository: &MirroredRepository, code: C
     }
 }
 
-/// Adds a warning in the form of the distribution specification ("Warnings").
-fn warn(builder: Builder, text: &str) -> Builder {
-    let is_allowed = |character: &char| (' '..='~').contains(character) && !"\"\\".contains(*character);
-    builder.header(WARNING, format!("299 - \"{}\"", text.chars().filter(is_allowed).take(500).collect::<String>()))
-}
-
+/// An error can quote the upstream, so its text is shortened and limited to ASCII.
 fn warn_if_outdated(builder: Builder, error: Option<&MirrorError>) -> Builder {
-    match error {
-        Some(error) => warn(builder, &format!("this response may be out of date: {error}")),
-        None => builder,
-    }
+    let Some(error) = error else { return builder };
+    let is_allowed = |character: &char| (' '..='~').contains(character) && !"\"\\".contains(*character);
+    let text = format!("this response may be out of date: {error}");
+    response::warn(builder, &text.chars().filter(is_allowed).take(500).collect::<String>())
 }
 
 async fn manifest(
@@ -136,7 +131,8 @@ async fn manifest(
     };
     let manifest = found.ok_or_else(|| failed(UpstreamError::NotFound.into()))?;
     if manifest.fetched.and_then(|fetched| fetched.check).is_some_and(|check| check.is_vanished) {
-        builder = warn(builder, "the upstream has deleted this tag; this is the last image that it pointed at");
+        builder =
+            response::warn(builder, "the upstream has deleted this tag; this is the last image that it pointed at");
     }
     Ok((manifests::respond(call, &repository.name, manifest, builder, (head, first.stale)).await?, served))
 }

@@ -168,7 +168,7 @@ where
                 answer(&mirrors, &headers, &source, body, action, page_origin.is_some(), &mut audited)
                     .instrument(span.clone())
                     .await
-                    .map_err(|error| source.target.convert_error(error))
+                    .map_err(|error| source.target.convert_error(error, &headers))
             }
             (None, Err(error)) => answer_unknown_path(&parts, *error),
         };

@@ -114,6 +114,16 @@ async fn policies_and_tokens_apply_to_the_full_name() {
 }
 
 #[tokio::test]
+async fn a_login_that_is_left_from_another_registry_is_named_as_the_cause() {
+    let (registry, upstream) = start_with("", |config| config.access.anonymous = Some(AnonymousAccess::Pull)).await;
+    upstream.add_image("library/app", "v1", small("layer"));
+    let path = "/docker.io/v2/library/app/manifests/v1";
+    registry.get(path).await.expect(200);
+    let refusal = registry.as_user("old", "password").get(path).await.expect_error(403, "DENIED").json();
+    assert!(refusal["errors"][0]["message"].as_str().unwrap().contains("log out of this host"), "{refusal}");
+}
+
+#[tokio::test]
 async fn only_the_listed_repositories_are_mirrored() {
     let (registry, upstream) = start("repositories: ['library/*']").await;
     let image = upstream.add_image("library/app", "v1", small("layer"));
