@@ -132,6 +132,16 @@ pub struct EventBody {
     pub cause: Option<String>,
 }
 
+impl EventBody {
+    /// `repository:tag`, or `repository@digest` for an event without a tag.
+    pub fn image(&self) -> String {
+        match &self.tag {
+            Some(tag) => format!("{}:{tag}", self.repository),
+            None => format!("{}@{}", self.repository, self.digest.as_deref().unwrap_or_default()),
+        }
+    }
+}
+
 impl From<changes::Event> for EventBody {
     fn from(event: changes::Event) -> Self {
         let (kind, tag, digest, before) = match event.change {

@@ -99,15 +99,8 @@ pub(super) fn run(verb: WebhookCommand) -> Result<(), Failure> {
                 return print_json(&failures);
             }
             let row = |FailureBody { event, error }: FailureBody| {
-                let reference =
-                    event.tag.map(|tag| format!(":{tag}")).or_else(|| event.digest.map(|digest| format!("@{digest}")));
-                [
-                    event.id,
-                    event.time,
-                    event.kind,
-                    format!("{}{}", event.repository, reference.unwrap_or_default()),
-                    error,
-                ]
+                let image = event.image();
+                [event.id, event.time, event.kind, image, error]
             };
             let columns = ["ID", "TIME", "TYPE", "IMAGE", "ERROR"].map(|heading| (heading, Align::Left));
             print_table(columns, &failures.into_iter().map(row).collect::<Vec<_>>());
@@ -117,7 +110,9 @@ pub(super) fn run(verb: WebhookCommand) -> Result<(), Failure> {
             let query = id.map(|id| format!("?id={id}")).unwrap_or_default();
             client.send("POST", &format!("{}/resend{query}", path(&name)), &()).await?;
             if !api.json {
-                print_line(&format!("webhook {name} sends again; `roadstead webhook list` shows the result"));
+                print_line(&format!(
+                    "webhook {name} resends its failed events; `roadstead webhook list` shows the result"
+                ));
             }
             Ok(())
         }),

@@ -234,7 +234,7 @@ impl Pass<'_> {
             upkeep.metrics.deleted_tags.inc_by(changed.tags);
             upkeep.metrics.deleted_manifests.inc_by(changed.manifests);
             let (position, tags, manifests) = (changed.position, changed.tags, changed.manifests);
-            tracing::info!(%repository, position, tags, manifests, "retention has deleted");
+            tracing::info!(%repository, position, tags, manifests, "retention deleted tags or manifests");
         }
         Ok(())
     }

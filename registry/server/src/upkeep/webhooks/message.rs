@@ -49,7 +49,7 @@ impl Message<'_> {
             "id": body.id,
             "type": format!("dev.roadstead.{kind}"),
             "source": format!("{}/{}", self.registry_url, body.repository),
-            "subject": image(body),
+            "subject": body.image(),
             "time": body.time,
             "datacontenttype": "application/json",
             "data": {
@@ -104,7 +104,7 @@ impl Message<'_> {
                 "resources": [{
                     "digest": body.digest.as_ref().or(body.before.as_ref()).map_or("", String::as_str),
                     "tag": body.tag.as_deref().unwrap_or_default(),
-                    "resource_url": format!("{}/{}", self.host(), image(body)),
+                    "resource_url": format!("{}/{}", self.host(), body.image()),
                 }],
                 "repository": { "name": name, "namespace": namespace, "repo_full_name": body.repository, "repo_type": "private" },
             },
@@ -116,14 +116,7 @@ impl Message<'_> {
         let verb = if self.is_push() { "pushed" } else { "deleted" };
         let cause = body.cause.as_ref().map(|cause| format!(" ({cause})")).unwrap_or_default();
         let text =
-            format!("{} {verb} {}/{}{cause}", body.who.as_deref().unwrap_or("anonymous"), self.host(), image(body));
+            format!("{} {verb} {}/{}{cause}", body.who.as_deref().unwrap_or("anonymous"), self.host(), body.image());
         json!({ "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"), "mrkdwn": false })
-    }
-}
-
-fn image(body: &EventBody) -> String {
-    match &body.tag {
-        Some(tag) => format!("{}:{tag}", body.repository),
-        None => format!("{}@{}", body.repository, body.digest.as_deref().unwrap_or_default()),
     }
 }
