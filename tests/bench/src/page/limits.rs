@@ -33,6 +33,10 @@ pub fn design_limit(id: &str) -> Option<&'static str> {
              response (\"longest answer of the store\"). Storing a blob as several objects would finish earlier, but \
              then clients could not be redirected to S3."
         }
+        "P15" => {
+            "Limit: memory grows with `mirrors.downloads` and `mirrors.buffer_bytes`, and this case uses their \
+             defaults. Lower both to save memory."
+        }
         "P18" | "P19" | "P20" => {
             "Limit: with few entries, the database has all of them in memory. With many, an entry may be in one of \
              several tables on disk, and the server checks the filter of each."
