@@ -98,10 +98,14 @@ impl Node {
         Some(self.uptime().saturating_sub(Duration::from_millis(heard)))
     }
 
+    pub(super) fn has_leader_contact(&self) -> bool {
+        self.time_since_leader_contact().is_some_and(|ago| ago < LEADER_CONTACT_MAX_AGE)
+    }
+
     /// Whether the state of this node is at most about two seconds old.
     pub fn is_fresh(&self) -> bool {
         if self.is_leader() {
-            self.time_since_leader_contact().is_some_and(|ago| ago < LEADER_CONTACT_MAX_AGE)
+            self.has_leader_contact()
         } else {
             self.freshness_mark().is_reached(self.uptime(), self.health().applied)
         }

@@ -19,7 +19,6 @@ use super::messages::{
     TransferMessage, TransferReply, VoteMessage, VoteReply,
 };
 use super::node::Node;
-use super::read_index::LEADER_CONTACT_MAX_AGE;
 use super::snapshot_transfer::{self, TransferError};
 use super::state_machine::StateSnapshot;
 use super::types::{StoredVote, log_id};
@@ -93,7 +92,7 @@ pub async fn handle_raft_call(
 fn conflicting_index(node: &Node, append: &AppendMessage) -> Option<u64> {
     let local = LocalLog {
         applied: node.applied_position()?,
-        has_leader: || node.time_since_leader_contact().is_some_and(|ago| ago < LEADER_CONTACT_MAX_AGE),
+        has_leader: || node.has_leader_contact(),
         position_at: |index| Some(node.log().read_entries(index..index + 1, 1).ok()??.first()?.position),
     };
     let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
