@@ -21,6 +21,13 @@ pub fn is_ready(pod: &Pod) -> bool {
     })
 }
 
+/// Whether a container of the pod has run for less than `period`. The clock of its node may be ahead of ours.
+pub fn started_within(pod: &Pod, period: SignedDuration, now: Timestamp) -> bool {
+    containers(pod)
+        .filter_map(|container| container.state.as_ref()?.running.as_ref()?.started_at.as_ref())
+        .any(|started| now.duration_since(started.0).abs() < period)
+}
+
 /// Why a pod is not scheduled.
 pub fn unschedulable(pod: &Pod) -> Option<String> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
@@ -222,6 +229,16 @@ mod tests {
             ("", ""),
         ] {
             assert_eq!(last_line(log), expected, "{log}");
+        }
+    }
+
+    #[test]
+    fn a_pod_is_new_for_a_period_even_if_the_clock_of_its_node_is_wrong() {
+        let running = json!({ "running": { "startedAt": "2026-05-01T12:00:00Z" } });
+        let running = pod("index", 0, &running, &json!({}));
+        for (now, is_new) in [("12:00:34", true), ("12:00:35", false), ("11:59:58", true), ("11:00:00", false)] {
+            let at = format!("2026-05-01T{now}Z").parse().unwrap();
+            assert_eq!(started_within(&running, SignedDuration::from_secs(35), at), is_new, "{now}");
         }
     }
 }

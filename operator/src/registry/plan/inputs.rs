@@ -14,7 +14,7 @@ use crate::crd::Registry;
 use crate::crd::index::{FeatureLevel, Volume};
 use crate::kubernetes::names::{Component, MEMBER_LEFT_ANNOTATION, Names, TEMPLATE_ANNOTATION};
 use crate::kubernetes::object::to_json;
-use crate::kubernetes::pod_state::{is_ready, unschedulable};
+use crate::kubernetes::pod_state::{is_ready, started_within, unschedulable};
 use crate::kubernetes::quantity::bytes;
 use crate::registry::observe::index_nodes::NodeStatuses;
 use crate::registry::observe::{Class, Observed, ordinal};
@@ -24,6 +24,9 @@ pub const GIVE_UP_VOLUME_ANNOTATION: &str = "roadstead.dev/give-up-volume";
 
 /// An index that has had no leader for this long does not recover by itself.
 const MAX_ELECTION_TIME: SignedDuration = SignedDuration::from_mins(3);
+/// How long it may take until all registry processes know the address of a new pod. They resolve names every 5 seconds, and CoreDNS
+/// caches for 30: <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#stable-network-id>.
+const ADDRESS_PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(35);
 
 /// Builds the state of an index. `template` is the hash of the current pod template.
 pub fn view(
@@ -62,6 +65,7 @@ pub fn view(
                 ordinal,
                 uid: pod.uid().unwrap_or_default(),
                 ready: is_ready(pod),
+                has_new_address: started_within(pod, ADDRESS_PROPAGATION_TIME, now),
                 terminating: pod.metadata.deletion_timestamp.is_some(),
                 template: pod.annotations().get(TEMPLATE_ANNOTATION).cloned(),
                 unplaced,

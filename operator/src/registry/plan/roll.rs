@@ -47,10 +47,14 @@ pub(super) fn restart_outdated(view: &IndexState) -> Next {
     if let Err(refusal) = result {
         return Next::Refused { action: format!("restart the pod of index node {}", pod.ordinal), refusal };
     }
-    if leader_last(view, pod.ordinal).is_err() {
-        return Next::Step(Step::TransferLeadership { ordinal: pod.ordinal });
+    if leader_last(view, pod.ordinal).is_ok() {
+        return restart(pod, "its template has changed");
     }
-    restart(pod, "its template has changed")
+    // The leader may be the only node that a registry process still reaches.
+    if view.pods.iter().any(|other| other.ordinal != pod.ordinal && other.has_new_address) {
+        return Next::Waiting("waiting until DNS has the addresses of the restarted index pods".into());
+    }
+    Next::Step(Step::TransferLeadership { ordinal: pod.ordinal })
 }
 
 fn restart(pod: &Pod, reason: &str) -> Next {

@@ -45,6 +45,8 @@ pub struct Pod {
     pub ordinal: u32,
     pub uid: String,
     pub ready: bool,
+    /// The pod has just started, so DNS may still answer with its earlier address, or with none.
+    pub has_new_address: bool,
     pub terminating: bool,
     /// The hash of the template that the pod was created from.
     pub template: Option<String>,

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use super::{QUERY_ATTEMPT_TIMEOUT, REMOTE_RETRY_DELAY, RemoteOptions};
 use roadstead_config::telemetry::LogDedup;
@@ -18,6 +19,9 @@ use roadstead_protocol::rpc::paths::{CLUSTER_INFO_PATH, STATUS_PATH};
 
 /// How long a node may take to report its cluster.
 const NODE_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a node stays known after its name has stopped resolving. The name of a pod that restarts is missing for some seconds, and
+/// the node may be the leader before the names are resolved again.
+const MISSING_NAME_GRACE: Duration = Duration::from_mins(1);
 
 /// The known index nodes, and which of them to call next.
 #[derive(Debug)]
@@ -27,6 +31,8 @@ pub(super) struct IndexNodes {
     dialer: Arc<dyn Dialer>,
     peers: Mutex<BTreeMap<String, Peer>>,
     known: Mutex<Vec<String>>,
+    /// When each name last resolved to a single node.
+    last_resolved: Mutex<BTreeMap<String, Instant>>,
     leader: Mutex<Option<String>>,
     next: AtomicUsize,
 }
@@ -39,6 +45,7 @@ impl IndexNodes {
             dialer: Arc::clone(&options.dialer),
             peers: Mutex::default(),
             known: Mutex::new(options.index.clone()),
+            last_resolved: Mutex::default(),
             leader: Mutex::default(),
             next: AtomicUsize::new(options.first_node),
         }
@@ -145,7 +152,7 @@ impl IndexNodes {
     pub(super) async fn resolve_names(&self) {
         let nodes = resolve_nodes(&self.names, &self.addresses).await;
         if !nodes.is_empty() {
-            *lock(&self.known) = nodes;
+            *lock(&self.known) = with_missing_names(nodes, &self.names, &mut lock(&self.last_resolved), Instant::now());
         }
     }
 
@@ -174,7 +181,42 @@ impl IndexNodes {
     }
 }
 
+/// Adds to the resolved `nodes` those `names` that are missing now but resolved a short time ago.
+fn with_missing_names(
+    mut nodes: Vec<String>,
+    names: &[String],
+    last_resolved: &mut BTreeMap<String, Instant>,
+    now: Instant,
+) -> Vec<String> {
+    for name in names {
+        if nodes.contains(name) {
+            last_resolved.insert(name.clone(), now);
+        } else if last_resolved.get(name).is_some_and(|at| now.duration_since(*at) < MISSING_NAME_GRACE) {
+            nodes.push(name.clone());
+        }
+    }
+    nodes
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     // No holder of these locks can panic in the middle of a change.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_stays_known_for_a_minute_after_its_name_has_stopped_resolving() {
+        let names = ["a", "b", "never"].map(String::from);
+        let (start, mut last_resolved) = (Instant::now(), BTreeMap::new());
+        let mut known_at = |seconds, nodes: &[String]| {
+            with_missing_names(nodes.to_vec(), &names, &mut last_resolved, start + Duration::from_secs(seconds))
+        };
+        assert_eq!(known_at(0, &names[..2]), ["a", "b"]);
+        assert_eq!(known_at(59, &names[1..2]), ["b", "a"]);
+        assert_eq!(known_at(60, &names[1..2]), ["b"]);
+        assert_eq!(known_at(65, &names[..1]), ["a", "b"]);
+    }
 }

@@ -185,6 +185,7 @@ impl Model {
             ordinal: *ordinal,
             uid: pod.uid.clone(),
             ready: self.is_ready(*ordinal),
+            has_new_address: false,
             terminating: pod.phase == Phase::Stopping,
             template: Some(name(pod.template)),
             unplaced: self

@@ -15,6 +15,16 @@ fn the_leader_is_restarted_last() {
 }
 
 #[test]
+fn the_leader_stays_until_clients_can_resolve_the_other_pods() {
+    let just_started = |pod: &mut Pod| pod.has_new_address = true;
+    check(vec![
+        ("a follower is new", index(3).led_by(0).old(&[0]).pod(2, just_started), Expected::Waits("DNS")),
+        ("only the leader is new", index(3).led_by(0).old(&[0]).pod(0, just_started), transfer(0)),
+        ("followers do not wait", index(3).led_by(0).old(&[0, 2]).pod(1, just_started), restart(2)),
+    ]);
+}
+
+#[test]
 fn a_single_node_is_restarted_although_it_is_the_leader() {
     check(vec![("a single node", index(1).old(&[0]), restart(0))]);
 }
