@@ -2,8 +2,8 @@ apiVersion: v2
 name: roadstead
 description: The operator of Roadstead, a replicated OCI image registry that runs in the cluster and stores its images in S3.
 type: application
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.31.0-0"
 home: https://github.com/roadstead-registry/roadstead
 sources:
@@ -15,11 +15,11 @@ annotations:
   artifacthub.io/operator: "true"
   artifacthub.io/changes: |
     - kind: added
-      description: The operator, its custom resources, alerts with runbooks, and a dashboard
+      description: Mirrors, reports of used images, and custom resources for quotas, issuers, retention, webhooks and releases
   # The test of the chart compares this with `image` in values.yaml.
   artifacthub.io/images: |
     - name: roadstead
-      image: ghcr.io/roadstead-registry/roadstead:0.1.0
+      image: ghcr.io/roadstead-registry/roadstead:0.2.0
   artifacthub.io/crds: |
     - kind: Registry
       version: v1alpha1

@@ -2,6 +2,11 @@
 
 use std::process::ExitCode;
 
+const COMMIT: &str = git_version::git_version!(
+    args = ["--always", "--exclude=*", "--abbrev=12", "--dirty=-modified"],
+    fallback = "unknown"
+);
+
 fn main() -> ExitCode {
-    roadstead_operator::cli::run()
+    roadstead_operator::cli::run(COMMIT)
 }

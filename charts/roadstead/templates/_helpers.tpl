@@ -48,12 +48,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end -}}
 
-{{/* The container image. */}}
+{{/* The container image. The package of a release has the digest of its image, which must not override a tag that the user sets. */}}
 {{- define "roadstead.image" -}}
 {{- if .Values.image.digest -}}
 {{ .Values.image.repository }}@{{ .Values.image.digest }}
+{{- else if .Values.image.tag -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag }}
 {{- else -}}
-{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
+{{ .Values.image.repository }}:{{ .Chart.AppVersion }}{{ with index .Chart.Annotations "roadstead.dev/image-digest" }}@{{ . }}{{ end }}
 {{- end -}}
 {{- end -}}
 

@@ -7,11 +7,12 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use kube::Client;
 use kube::client::ClientBuilder;
 use kube::runtime::events::Reporter;
 use roadstead_config::{Log, LogFormat};
+use roadstead_protocol::version::version_line;
 
 use crate::controllers;
 use crate::crd::{reference, schema};
@@ -34,7 +35,7 @@ use support_bundle::ReportArgs;
 const API_CHECK_INTERVAL: std::time::Duration = std::time::Duration::from_mins(1);
 
 #[derive(Debug, Parser)]
-#[command(name = "roadstead-operator", version, about = "Runs Roadstead registries in Kubernetes")]
+#[command(name = "roadstead-operator", about = "Runs Roadstead registries in Kubernetes")]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -115,9 +116,10 @@ struct CrdArgs {
     reference: bool,
 }
 
-/// Runs the command.
-pub fn run() -> ExitCode {
-    let result = match Cli::parse().command {
+/// Runs the command. `commit` is the one that the program was built from.
+pub fn run(commit: &str) -> ExitCode {
+    let matches = Cli::command().version(&*version_line(commit).leak()).get_matches();
+    let result = match Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command {
         Command::Run(args) => start(args),
         Command::Crd(args) => print_crds(&args),
         Command::Rights => {

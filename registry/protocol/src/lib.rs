@@ -15,4 +15,5 @@ pub mod rpc;
 pub mod termination;
 pub mod upkeep;
 pub mod uses;
+pub mod version;
 pub mod webhook;

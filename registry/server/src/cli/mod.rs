@@ -32,6 +32,7 @@ mod retention;
 mod scrub;
 mod serve;
 mod sessions;
+mod shell_help;
 mod status;
 mod table;
 mod terminal;
@@ -42,7 +43,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use roadstead_config::Config;
 use roadstead_config::check::check;
@@ -51,11 +52,12 @@ use roadstead_config::input::text::{self, ReadError};
 use roadstead_config::keys::OPTIONAL_VARIABLE_PREFIX;
 use roadstead_config::load::{LoadError, Sources, load};
 use roadstead_config::secrets::{HIDDEN_SECRET, SECRET_KEYS};
+use roadstead_protocol::version::version_line;
 
 const EXIT_CODES: &str = "Exit codes: 0 success; 1 runtime error; 2 invalid command line; 78 invalid configuration";
 
 #[derive(Debug, Parser)]
-#[command(name = "roadstead", version, about = "An OCI image registry with linearizable tags", after_help = EXIT_CODES)]
+#[command(name = "roadstead", about = "An OCI image registry with linearizable tags", after_help = EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     verb: CliCommand,
@@ -150,6 +152,10 @@ enum CliCommand {
     /// Check or print the configuration that `serve` would use with the same options.
     #[command(subcommand)]
     Config(config::ConfigCommand),
+    /// Print the script with which a shell completes commands and options.
+    Completions(shell_help::CompletionsArgs),
+    /// Write a man page for each command into a directory.
+    ManPages(shell_help::ManPagesArgs),
 }
 
 /// The sources of the configuration. Each overrides those before it: the defaults, the file, the environment
@@ -205,13 +211,15 @@ impl Failure {
     }
 }
 
-/// Runs the command of the command line.
-pub fn run() -> ExitCode {
+/// Runs the command of the command line. `commit` is the one that the program was built from.
+pub fn run(commit: &str) -> ExitCode {
     // A link with the name of the Docker credential helper starts this program, too.
     if let Some(code) = login::credential_helpers::run_docker_helper() {
         return code;
     }
-    let verb = Cli::try_parse().unwrap_or_else(|error| hide_secret(error).exit()).verb;
+    let matches = Cli::command().version(&*version_line(commit).leak()).try_get_matches();
+    let parsed = matches.and_then(|matches| Cli::from_arg_matches(&matches));
+    let verb = parsed.unwrap_or_else(|error| hide_secret(error).exit()).verb;
     if !matches!(verb, CliCommand::Serve(_)) {
         exit_on_broken_pipe();
     }
@@ -250,6 +258,13 @@ pub fn run() -> ExitCode {
         CliCommand::Status(arguments) => status::run(arguments),
         CliCommand::Audit(arguments) => audit::run(arguments),
         CliCommand::Config(verb) => config::run(verb),
+        CliCommand::Completions(arguments) => {
+            print!("{}", shell_help::completions(Cli::command(), &arguments));
+            Ok(())
+        }
+        CliCommand::ManPages(arguments) => {
+            shell_help::write_man_pages(Cli::command(), &arguments).map_err(Failure::Run)
+        }
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -3,6 +3,7 @@
 mod clients;
 mod node;
 mod startup_message;
+mod systemd;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::startup_message::{self, BeforePush};
-use super::{Process, SHUTDOWN_TIMEOUT, bind};
+use super::{Process, SHUTDOWN_TIMEOUT, bind, systemd};
 use crate::admin_api::accounts::has_administrator;
 use crate::admin_api::calls::AdminRpcServer;
 use crate::app::App;
@@ -148,6 +148,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     handler.set_app(mirrors);
     let _ = opened_now.send(()); // fails if the process accepts clients already
     startup_message::print_addresses(scheme, address, process.admin_address);
+    systemd::notify_ready();
     // With TLS, clients must use the name in the certificate and trust its CA. Both are unknown here, so there are no
     // examples.
     if scheme == "http" {
@@ -161,6 +162,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         }
         reason = stopped(&app.index) => Err(anyhow::anyhow!("the index stopped: {reason}")),
     };
+    systemd::notify_stopping();
     finish(clients, &process.drain, Duration::from_secs(app.config.server.drain_seconds), &mut process.signals).await;
     stop_background.cancel();
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, futures::future::join_all(background)).await;

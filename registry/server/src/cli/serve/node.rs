@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Process, SHUTDOWN_TIMEOUT, bind, startup_message};
+use super::{Process, SHUTDOWN_TIMEOUT, bind, startup_message, systemd};
 use crate::admin_api::calls::AdminRpcServer;
 use crate::certificate_metrics::CertificateMetrics;
 use crate::cli::open::store_owner::ensure_store_owner;
@@ -86,6 +86,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         stop_listening.clone(),
     ));
     startup_message::print_node(&name, address, process.admin_address);
+    systemd::notify_ready();
 
     let stop = CancellationToken::new();
     let mut background: JoinHandle<anyhow::Result<()>> = tokio::spawn(lead(
@@ -104,6 +105,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         reason = unusable(&local) => Err(anyhow::anyhow!(reason)),
         result = &mut background => result.context("background work failed").and_then(|result| result),
     };
+    systemd::notify_stopping();
     process.drain.begin();
     stop.cancel();
     if !background.is_finished() {

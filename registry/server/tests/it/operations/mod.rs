@@ -1,6 +1,7 @@
 //! Operation of a process: configuration, exit codes, readiness, metrics and shutdown.
 
 mod configuration;
+mod installation;
 mod process;
 mod readiness;
 mod released_data;
