@@ -7,7 +7,7 @@ endif
 # `--workspace` selects the features that the tests use, so `make run` and `make test` share one build.
 build = cargo build --locked --workspace --bin
 built = exec $${CARGO_TARGET_DIR:-target}/debug
-.PHONY: run test check torture e2e bench build image generate tools
+.PHONY: run test check torture e2e bench build image dist generate tools
 
 # Start a registry on 127.0.0.1:5000 that stores its data in ./data.
 run:
@@ -39,6 +39,10 @@ check:
 # Build the image with both binaries as an archive: target/image/roadstead.tar
 image:
 	image/build
+
+# Build the files of a release: target/dist/. `tests/dist/run` tests them.
+dist:
+	packaging/dist
 
 # Generate the custom resource definitions, their reference, and the RBAC rules of the chart.
 generate:

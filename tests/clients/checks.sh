@@ -37,6 +37,27 @@ refused() {
 }
 not() { ! "$@"; }
 
+# Succeeds if a command does within a minute.
+eventually() {
+    local deadline=$((SECONDS + 60))
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || return 1
+        sleep 0.1
+    done
+}
+
+# Pushes an image with a random layer, and prints its digest: push_random IMAGE
+push_random() {
+    local files
+    files=$(mktemp -d -p "$work")
+    head -c 3M /dev/urandom >"$files/content"
+    tar --create --file "$files/layer.tar" --directory "$files" content
+    crane append --oci-empty-base --new_layer "$files/layer.tar" --new_tag "$1" >/dev/null && crane digest "$1"
+}
+
+# Succeeds if an image has this digest, and all its layers have theirs: is_intact IMAGE DIGEST
+is_intact() { prints "$2" crane digest "$1" && crane validate --remote "$1"; }
+
 # Succeeds if a command prints exactly this text: prints EXPECTED COMMAND…
 prints() {
     local expected=$1 actual

@@ -12,9 +12,9 @@ system=roadstead-system
 note() { echo "    $*"; }
 k() { kubectl --namespace "$ns" "$@"; }
 
-# Installs or upgrades the chart: chart FLAG…
+# Installs or upgrades the chart, or the one in $chart_source: chart FLAG…
 chart() {
-    "$tools/helm" upgrade --install roadstead "$root/charts/roadstead" --namespace "$system" --create-namespace \
+    "$tools/helm" upgrade --install roadstead "${chart_source:-$root/charts/roadstead}" --namespace "$system" --create-namespace \
         --set-string image.repository="${image%:*}" --set-string image.tag="${image##*:}" --set nodes.enabled=true --set 'nodes.hostnames={.example.test}' \
         --wait --timeout 3m "$@" >/dev/null
 }
@@ -91,9 +91,8 @@ cli() { # HOST COMMAND…
 
 # Starts clients that push until `stop_traffic`, which checks every acknowledged push and sets $statistics to the statistics.
 start_traffic() { # HOST [FLAG…]
-    host=$1
-    shift
-    python3 "$stories/traffic.py" push --proxy "$proxy" --host "$host" --ca "$ca" --log "$work/pushed" "$@" >"$work/traffic" 2>&1 &
+    host=$1 traffic_flags=("${@:2}")
+    python3 "$stories/traffic.py" push --proxy "$proxy" --host "$host" --ca "$ca" --log "$work/pushed" "${traffic_flags[@]}" >"$work/traffic" 2>&1 &
     traffic=$!
     echo $traffic >>"$work/pids"
     wait_for 60 test -s "$work/pushed"
@@ -103,7 +102,7 @@ stop_traffic() {
     wait "$traffic"
     statistics=$(tail -1 "$work/traffic")
     note "pushed: $statistics"
-    python3 "$stories/traffic.py" check --proxy "$proxy" --host "$host" --ca "$ca" --log "$work/pushed"
+    python3 "$stories/traffic.py" check --proxy "$proxy" --host "$host" --ca "$ca" --log "$work/pushed" "${traffic_flags[@]}"
 }
 stop_clients() {
     [ ! -e "$work/pids" ] || while read -r pid; do kill "$pid" 2>/dev/null || true; done <"$work/pids"
@@ -112,6 +111,23 @@ statistic() { jq -r ".$1" <<<"$statistics"; }
 pushed() { grep -c digest "$work/pushed"; }
 # Succeeds if 20 more pushes were acknowledged than the given number.
 pushed_since() { [ "$(pushed)" -gt $(($1 + 20)) ]; }
+
+# Stops the traffic, which must have had readers, and fails if any push or pull failed.
+stop_traffic_without_failures() {
+    stop_traffic
+    expect "failed pushes and pulls" "$(statistic 'failed + .failed_pulls')" 0
+    [ "$(statistic pulled)" -gt 0 ]
+}
+
+# Waits until all Pods of the namespace run an image, the Registry is ready, and pushes continue.
+wait_rolled() { # NAME IMAGE
+    rolled() {
+        [ "$(k get pods -o json | jq -r '[.items[].spec.containers[0].image] | unique | join(" ")')" = "$2" ] && is_ready "$1"
+    }
+    wait_for 400 rolled "$@" || { print_status "$1"; return 1; }
+    wait_for 60 pushed_since "$(pushed)"
+    note "all Pods run $2, and pushes continue"
+}
 
 # Pushes an image that a Pod can run.
 push_app() { # NAME HOST/NAME:TAG

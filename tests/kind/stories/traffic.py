@@ -106,7 +106,7 @@ def push(options):
         while not stop.is_set():
             status, _, body = client.ask("GET", f"/v2/{options.name}/manifests/w0-1")
             if status == 200:
-                status, _, _ = client.ask("GET", f"/v2/{options.name}/blobs/{json.loads(body)['layers'][0]['digest']}")
+                status, _, body = client.ask("GET", f"/v2/{options.name}/blobs/{json.loads(body)['layers'][0]['digest']}")
             now = time.monotonic()
             with lock:
                 if status == 200:
@@ -114,11 +114,14 @@ def push(options):
                     figures["longest_pull"] = max(figures["longest_pull"], now - last_pull) if figures["pulled"] else 0.0
                     last_pull = now
                     figures["pulled"] += 1
+                elif figures["pulled"]:
+                    figures["failed_pulls"] += 1
+                    figures["last_failure"] = f"pull: {status} {body[:200]!r}"
             stop.wait(0.05 if status == 200 else 0.1)
 
     last_pull = began
     if options.readers:
-        figures.update({"pulled": 0, "longest_pull": 0.0})
+        figures.update({"pulled": 0, "failed_pulls": 0, "longest_pull": 0.0})
     writers = [threading.Thread(target=write, args=(writer,)) for writer in range(options.writers)]
     writers += [threading.Thread(target=read) for _ in range(options.readers)]
     for writer in writers:

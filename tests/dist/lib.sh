@@ -1,0 +1,49 @@
+# Sourced by each part: where the files are, fresh Debian trees, and servers.
+# shellcheck disable=SC2034 # the scripts that source this file read the variables
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+dist=${CARGO_TARGET_DIR:-$root/target}/dist
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
+architecture=$(dpkg --print-architecture)
+TOOLS=$("$root/tests/tools" distro crane helm mmdebstrap | tail -1) || exit 1
+# The checks get a home of their own. Builds keep that of the user.
+user_environment=(HOME="$HOME" XDG_CACHE_HOME="${TOOLS%/roadstead/bin}")
+as_user() { env "${user_environment[@]}" "$@"; }
+. "$root/tests/clients/checks.sh"
+pids=()
+trap 'kill "${pids[@]}" 2>/dev/null; wait; rm -rf --one-file-system "$work"' EXIT
+
+skip() { echo "$client: skipped: $*"; exit 77; }
+[ -n "${QUICK:-}" ] || [ -e "$dist/SHA256SUMS" ] || { echo "$client: could not find $dist; run make dist"; exit 1; }
+
+need_root() { unshare --mount --net --pid --fork true 2>/dev/null || skip "could not create namespaces for a Debian tree; run this as root"; }
+
+# Unpacks a minimal Debian, which is bootstrapped once and cached.
+debian_tree() { # DIRECTORY SUITE PACKAGE,…
+    local archive
+    archive=${TOOLS%/bin}/debian/$2-$(cksum <<<"$3" | cut -d' ' -f1).tar
+    if [ ! -e "$archive" ]; then
+        mkdir -p "${archive%/*}"
+        mmdebstrap --quiet --variant=minbase --include="$3" --format=tar "$2" "$archive.part" "${DEBIAN_MIRROR:-http://deb.debian.org}/debian" &&
+            mv "$archive.part" "$archive" || exit 1
+    fi
+    mkdir "$1" && tar --extract --file "$archive" --directory "$1"
+}
+
+# Runs a command in a tree, with a network of its own: the ports are those of the pages. All its processes end with it.
+in_tree() { # DIRECTORY COMMAND…
+    unshare --mount --net --pid --fork --kill-child sh -c 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$1" \
+        env --ignore-environment HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "${@:2}"
+}
+
+# Starts a registry on a free port, and sets HOST.
+start_registry() { # COMMAND…
+    local data
+    data=$(mktemp -d -p "$work")
+    "$@" serve --listen 127.0.0.1:0 --admin-listen 127.0.0.1:0 --data "$data/data" >"$data/out" 2>&1 &
+    pids+=($!)
+    eventually grep -q 'listening on' "$data/out" || { cat "$data/out"; return 1; }
+    HOST=$(sed -n 's#^roadstead is listening on http://##p' "$data/out")
+}
+
+# Prints the commands of a page: its Nth block of shell.
+commands_of() { awk -v wanted="$2" '/^ *```/ { inside = /```sh$/ && ++block == wanted; next } inside' "$1"; } # PAGE N

@@ -1,0 +1,60 @@
+# The chart, operator and image of the first release are upgraded without a failed push or pull, and can be rolled back until the level rises
+old=${image%:*}:b2863f2
+[ -n "$released" ] || { note "skipped: could not build b2863f2; see tests/kind/released"; exit 0; }
+# Helm changes roles before the Pods that use them, so denied requests are expected.
+echo "from $(date -u +%FT%T)" >>"$rights_taken"
+restore_operator() { chart; echo "until $(date -u +%FT%T)" >>"$rights_taken"; }
+trap restore_operator EXIT
+"$tools/helm" uninstall roadstead --namespace "$system" --wait >/dev/null
+kubectl get crd -o name | grep -F .roadstead.dev | xargs kubectl delete >/dev/null
+chart_source=$released/chart image=$old chart
+
+echo '  index: { volume: { size: 1Gi }, featureLevel: Manual }' | registry images registry.example.test
+k create secret generic alice --from-literal=password='a long password' >/dev/null
+k apply -f - >/dev/null <<YAML
+apiVersion: roadstead.dev/v1alpha1
+kind: RegistryUser
+metadata: { name: alice }
+spec: { registry: images, administrator: true, passwordSecret: { name: alice } }
+YAML
+wait_ready images
+k wait registryuser/alice --for=condition=Ready --timeout=2m >/dev/null
+open_proxy images
+push_app app registry.example.test/team/app:1
+digest=$(crane digest registry.example.test/team/app:1)
+has_everything() { # LEVEL
+    expect "the feature level" "$(field images .status.index.featureLevel)" "$1"
+    expect "the first image" "$(crane digest registry.example.test/team/app:1)" "$digest"
+    crane validate --remote registry.example.test/team/app:1 >/dev/null
+    ROADSTEAD_USER=alice ROADSTEAD_PASSWORD='a long password' cli registry.example.test user show alice >/dev/null
+}
+# As in docs/how-to/upgrade.md.
+upgrade() {
+    "$tools/helm" upgrade roadstead "$root/charts/roadstead" --namespace "$system" --reset-then-reuse-values \
+        --set-string image.tag="${image##*:}" --wait --timeout 3m >/dev/null
+    wait_rolled images "$image"
+}
+# Each step has its own repository, since the check expects one writer for each tag.
+begin_traffic() { rm -f "$work/pushed"; start_traffic registry.example.test --readers 2 --name "team/$1"; }
+
+begin_traffic upgrade
+upgrade
+stop_traffic_without_failures
+has_everything 4
+
+# The first operator transfers the leadership without waiting for DNS, so single requests may fail here. None may be lost.
+begin_traffic rollback
+"$tools/helm" rollback roadstead --namespace "$system" --wait --timeout 3m >/dev/null
+wait_rolled images "$old"
+stop_traffic
+has_everything 4
+
+begin_traffic raise
+upgrade
+k patch registry images --type merge -p '{"spec":{"index":{"featureLevel":"Automatic"}}}' >/dev/null
+level=$("$program" --version | sed 's/.* to \([0-9]*\))$/\1/')
+is_raised() { [ "$(field images .status.index.featureLevel)" = "$level" ]; }
+wait_for 120 is_raised
+wait_for 60 pushed_since "$(pushed)"
+stop_traffic_without_failures
+has_everything "$level"
