@@ -26,7 +26,9 @@ debian_tree() { # DIRECTORY SUITE PACKAGE,…
         mmdebstrap --quiet --variant=minbase --include="$3" --format=tar "$2" "$archive.part" "${DEBIAN_MIRROR:-http://deb.debian.org}/debian" &&
             mv "$archive.part" "$archive" || exit 1
     fi
-    mkdir "$1" && tar --extract --file "$archive" --directory "$1"
+    mkdir "$1" && tar --extract --file "$archive" --directory "$1" || exit 1
+    echo '127.0.0.1 localhost' >"$1/etc/hosts"
+    : >"$1/etc/resolv.conf"
 }
 
 # Runs a command in a tree, with a network of its own: the ports are those of the pages. All its processes end with it.
