@@ -6,8 +6,8 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 architecture=$(dpkg --print-architecture)
 TOOLS=$("$root/tests/tools" distro crane helm mmdebstrap | tail -1) || exit 1
 # The checks get a home of their own. Builds keep that of the user.
-user_environment=(HOME="$HOME" XDG_CACHE_HOME="${TOOLS%/roadstead/bin}")
-as_user() { env "${user_environment[@]}" "$@"; }
+user_home=$HOME
+as_user() { HOME=$user_home XDG_CACHE_HOME=${TOOLS%/roadstead/bin} "$@"; }
 . "$root/tests/clients/checks.sh"
 pids=()
 trap 'kill "${pids[@]}" 2>/dev/null; wait; rm -rf --one-file-system "$work"' EXIT

@@ -84,6 +84,8 @@ spec:
           ports:
             - {name: s3, containerPort: 7070}
           readinessProbe:
+            # The default of one second takes the server out of its Service on a busy machine.
+            timeoutSeconds: 15
             httpGet: {path: /healthz, port: s3}
             periodSeconds: 1
           securityContext: *restricted
