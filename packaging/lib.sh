@@ -24,7 +24,6 @@ machine_of() { # ARCHITECTURE
 triple_of() { machine_of "$1" | sed 's/$/-unknown-linux-gnu/'; }
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
-homepage=https://github.com/roadstead-registry/roadstead
 image_repository=ghcr.io/roadstead-registry/roadstead
 # The time of all files, and of the changelog in packages: https://reproducible-builds.org/specs/source-date-epoch/
 source_date() { git -C "$root" log -1 --format=%ct; }

@@ -37,7 +37,7 @@ refused() {
 }
 not() { ! "$@"; }
 
-# Succeeds if a command does within a minute.
+# Retries a command until it succeeds, for at most a minute.
 eventually() {
     local deadline=$((SECONDS + 60))
     until "$@" >/dev/null 2>&1; do

@@ -5,7 +5,7 @@ dist=${CARGO_TARGET_DIR:-$root/target}/dist
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 architecture=$(dpkg --print-architecture)
 TOOLS=$("$root/tests/tools" distro crane helm mmdebstrap | tail -1) || exit 1
-# The checks get a home of their own. Builds keep that of the user.
+# The checks run with a temporary HOME. Builds need the real one, for their caches.
 user_home=$HOME
 as_user() { HOME=$user_home XDG_CACHE_HOME=${TOOLS%/roadstead/bin} "$@"; }
 . "$root/tests/clients/checks.sh"

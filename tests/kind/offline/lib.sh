@@ -30,7 +30,7 @@ offline_pod_network() {
                 [ "$other" = "$node" ] || echo "peer $other_cidr $address"
             done <<<"$lines"
         } | docker exec -i "$node" sh -c 'cat >/etc/.pod-network && mv /etc/.pod-network /etc/pod-network && pod-network'
-        # kube-proxy has no rule for a Service for a moment when its last Pod becomes unready. Such connections must not leave the node.
+        # A connection to a Service that kube-proxy has not redirected to a Pod must not leave the node.
         docker exec "$node" sh -c 'iptables -w -C $0 2>/dev/null || iptables -w -A $0' 'FORWARD -d 10.96.0.0/16 -j REJECT'
         # A node that was deleted and registered again gets another network than its bridge has.
         docker exec "$node" sh -c "! ip -oneline -4 address show dev cni0 2>/dev/null | grep -qvF ' ${cidr%.*}.1/' || ip link delete cni0"
