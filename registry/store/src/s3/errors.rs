@@ -30,23 +30,36 @@ impl Operation {
     }
 }
 
-/// Converts an error, by what the caller can do about it.
+/// Converts an error, by what the caller can do about it. Not for HEAD requests, whose errors have no body.
 pub fn store_error<E>(operation: Operation, key: &ObjectKey, error: SdkError<E, HttpResponse>) -> StoreError
 where
     E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
 {
     let status = error.raw_response().map_or(0, |response| response.status().as_u16());
     let code = error.code().unwrap_or_default();
+    // The SDK gives the code `NotFound` to each 404 without a body.
+    let has_body =
+        error.raw_response().and_then(|response| response.body().bytes()).is_some_and(|body| !body.is_empty());
+    let unavailable = |source| StoreError::Unavailable { operation: operation.name(), key: key.clone(), source };
     match (status, code) {
+        (404, _) if code.is_empty() || !has_body => unavailable(Box::new(ForeignNotFound)),
         // "Not found" during a write is a failure of the store: the write itself created what is missing.
-        (_, "NoSuchKey" | "NoSuchUpload") | (404, "" | "NotFound") if !matches!(operation, Operation::Write) => {
+        (_, "NoSuchKey" | "NoSuchUpload") | (404, "NotFound") if !matches!(operation, Operation::Write) => {
             StoreError::NotFound { key: key.clone() }
         }
         (416, _) => StoreError::Truncated { key: key.clone() },
         (507, _) | (_, "QuotaExceeded" | "InsufficientStorage" | "XMinioStorageFull") => StoreError::Full,
-        _ => StoreError::Unavailable { operation: operation.name(), key: key.clone(), source: describe(error, status) },
+        _ => unavailable(describe(error, status)),
     }
 }
+
+/// A 404 that says nothing about the object, such as that of a proxy without a route. Errors of S3 have a code in their body:
+/// <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the server answers 404 without an S3 error code; check storage.s3.endpoint, and any proxy in front of the store"
+)]
+struct ForeignNotFound;
 
 /// An error response of the server, with the server's own message. An administrator needs this text, and not the error of the SDK around
 /// it.

@@ -30,6 +30,8 @@ pub use service::Service;
 pub enum Fault {
     /// Responds with this status without any effect.
     Status(u16),
+    /// Responds with 404 and this body, as a proxy does that has no route to the store.
+    NoRoute(&'static str),
     /// Never responds.
     Stall,
     /// Executes the request, but responds with an error.
@@ -215,6 +217,7 @@ async fn handle(bucket: Arc<Bucket>, request: Request<Incoming>) -> Result<Respo
         Some(Fault::Status(status)) => {
             return Ok(failed(status, if status == 503 { "SlowDown" } else { "InternalError" }));
         }
+        Some(Fault::NoRoute(body)) => return Ok(reply(404, body)),
         Some(Fault::Stall) => std::future::pending::<()>().await,
         _ => {}
     }

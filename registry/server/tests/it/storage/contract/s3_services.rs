@@ -38,6 +38,25 @@ async fn a_front_end_that_changes_headers_is_supported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_404_of_a_proxy_is_an_outage_and_not_a_missing_object() {
+    let (server, store) = store_of(Service::Aws).await;
+    write(store.as_ref(), &key("a"), &content(10)).await.unwrap();
+    for body in ["", "404 page not found", "<html><body>Not Found</body></html>", r#"{"message":"no route"}"#] {
+        server.inject_faults(move |_, _| Some(Fault::NoRoute(body)));
+        let errors = [
+            read(store.as_ref(), &key("a"), 0..10).await.unwrap_err(),
+            store.delete(&key("a")).await.unwrap_err(),
+            store.abort_stale(DAY_PREFIX, Duration::ZERO).await.unwrap_err(),
+            write(store.as_ref(), &key("b"), &content(10)).await.unwrap_err(),
+        ];
+        for error in errors {
+            assert!(matches!(error, StoreError::Unavailable { .. }), "{body}: {error:?}");
+            assert!(format!("{:#}", anyhow::Error::from(error)).contains("storage.s3.endpoint"));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_missing_permission_to_list_unfinished_uploads_is_tolerated() {
     for service in [Service::WithoutUploadList, Service::WithoutUploadListPermission] {
         let (_server, store) = store_of(service).await;
