@@ -46,6 +46,7 @@ write_shell_help() { # PROGRAM DIRECTORY
     "$1" completions fish >"$2/fish/vendor_completions.d/roadstead.fish"
     "$1" man-pages "$2/man/man1"
     gzip -9 --no-name "$2"/man/man1/*
+    ln -s roadstead-login.1.gz "$2/man/man1/docker-credential-roadstead.1.gz"
 }
 
 # The digest of the image in an archive.

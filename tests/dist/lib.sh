@@ -31,10 +31,41 @@ debian_tree() { # DIRECTORY SUITE PACKAGE,…
     : >"$1/etc/resolv.conf"
 }
 
+# Unpacks a Debian 12 that has the files of a test in /opt/test, next to checks.sh and tools/crane.
+test_tree() { # DIRECTORY FILES
+    debian_tree "$1" bookworm adduser,ca-certificates,curl,sudo,logrotate,man-db,zsh,fish,systemd,dbus
+    cp -r "$2" "$1/opt/test" && cp "$root/tests/clients/checks.sh" "$1/opt/test/" && install -D -t "$1/opt/test/tools" "$TOOLS/crane"
+}
+
 # Runs a command in a tree, with a network of its own: the ports are those of the pages. All its processes end with it.
 in_tree() { # DIRECTORY COMMAND…
     unshare --mount --net --pid --fork --kill-child sh -c 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$1" \
         env --ignore-environment HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "${@:2}"
+}
+
+# Like `in_tree`, but boots the systemd of the tree first.
+under_systemd() { # DIRECTORY PROGRAM
+    local status=0
+    as_user "$root/tests/tools" nspawn >/dev/null
+    cat >"$1/etc/systemd/system/test.service" <<UNIT
+[Unit]
+After=multi-user.target
+SuccessAction=exit
+FailureAction=exit
+[Service]
+Type=exec
+ExecStart=$2
+StandardOutput=file:/opt/test/output
+UNIT
+    ln -s ../test.service "$1/etc/systemd/system/multi-user.target.wants/"
+    timeout 600 systemd-nspawn --quiet --directory "$1" --register=no --keep-unit --private-network --console=pipe --boot \
+        >"$work/boot" 2>&1 </dev/null || status=1
+    if [ ! -e "$1/opt/test/output" ]; then
+        tail -5 "$work/boot"
+        skip "could not boot systemd in a container, so the restrictions and restarts of the unit are untested"
+    fi
+    cat "$1/opt/test/output"
+    return $status
 }
 
 # Starts a registry on a free port, and sets HOST.
@@ -46,6 +77,9 @@ start_registry() { # COMMAND…
     eventually grep -q 'listening on' "$data/out" || { cat "$data/out"; return 1; }
     HOST=$(sed -n 's#^roadstead is listening on http://##p' "$data/out")
 }
+
+# Succeeds if a program takes a push and serves it: round_trip COMMAND…
+round_trip() { local digest; start_registry "$@" && digest=$(push_random "$HOST/app:1") && is_intact "$HOST/app:1" "$digest"; }
 
 # Prints the commands of a page: its Nth block of shell.
 commands_of() { awk -v wanted="$2" '/^ *```/ { inside = /```sh$/ && ++block == wanted; next } inside' "$1"; } # PAGE N
