@@ -2,9 +2,15 @@
 # With DIST=target/dist, the files are those of a release.
 version=$(sed -n 's/^version: //p' "$root/charts/roadstead/Chart.yaml")
 files=${DIST:-$work} source=source.example.test
+packed=$files/roadstead-$version-image.tar
 if [ -z "${DIST:-}" ]; then
-    ln -s "$archive" "$work/roadstead-$version-image.tar"
-    "$root/packaging/chart" "$work" "$(tar -xOf "$archive" index.json | jq -r '.manifests[0].digest')" >/dev/null
+    # One more file makes it an image that the nodes do not have. Once kubelet has pulled an image, it no longer counts as preloaded
+    # under any name, and the other tests could not start it.
+    mkdir "$work/tree"
+    "$tools/crane" export - - <"$archive" | tar --extract --ignore-zeros --directory "$work/tree"
+    echo "$prefix" >"$work/tree/test-run"
+    "$root/image/pack" "$packed" "$work/tree" --name "$source/roadstead:$version"
+    "$root/packaging/chart" "$work" "$packed" >/dev/null
 fi
 # Later tests need the operator as it was.
 trap chart EXIT
@@ -15,7 +21,7 @@ trusted() { [ "$(condition source NodesTrust)" = True ]; }
 wait_for 90 trusted
 open_proxy source
 outside() { HTTPS_PROXY=http://127.0.0.1:$proxy SSL_CERT_FILE=$ca "$@"; }
-outside skopeo copy --quiet --all --preserve-digests "oci-archive:$files/roadstead-$version-image.tar" "docker://$source/roadstead:$version"
+outside skopeo copy --quiet --all --preserve-digests "oci-archive:$packed" "docker://$source/roadstead:$version"
 outside "$tools/helm" push "$files/roadstead-$version.tgz" "oci://$source/charts" >/dev/null
 
 install_from() { # CHART FLAG…
