@@ -49,5 +49,8 @@ write_shell_help() { # PROGRAM DIRECTORY
     ln -s roadstead-login.1.gz "$2/man/man1/docker-credential-roadstead.1.gz"
 }
 
+# Prints the changelog with links that work outside of a clone.
+changelog() { sed "s#](docs/#](https://github.com/roadstead-registry/roadstead/blob/v$version/docs/#g" "$root/CHANGELOG.md"; }
+
 # The digest of the image in an archive.
 digest_of_image() { tar --extract --to-stdout --file "$1" index.json | jq -r '.manifests[0].digest'; }
