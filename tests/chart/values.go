@@ -187,12 +187,12 @@ func notes(c *chart, r *report) {
 				r.errorf("%s: %q is missing in:\n%s", name, step, notes)
 			}
 		}
-		example(r, name, notes)
+		example(r, name, notes, strings.Contains(values, "imagePullSecrets"))
 	}
 }
 
-// The example in the notes is one Registry, in a complete here-document.
-func example(r *report, name, notes string) {
+// The example in the notes is one Registry, in a complete here-document. It has pull secrets if the operator does.
+func example(r *report, name, notes string, needsLogin bool) {
 	_, text, _ := strings.Cut(notes, "<<EOF\n")
 	text, _, _ = strings.Cut(text, "\nEOF\n")
 	objects, err := parse(text)
@@ -200,5 +200,7 @@ func example(r *report, name, notes string) {
 		r.errorf("%s: no Registry on a claim: %v", name, objects)
 	} else if err != nil {
 		r.errorf("%s: %v", name, err)
+	} else if secrets := listAt(objects[0], "spec", "pods", "imagePullSecrets"); (len(secrets) > 0) != needsLogin {
+		r.errorf("%s: the Registry has the pull secrets %v", name, secrets)
 	}
 }
