@@ -157,10 +157,22 @@ func (c *Cluster) awaitExit(name string) error {
 	}
 	return until(40*time.Second, name+" has stopped", func() error {
 		if alive(pid) {
-			return errors.New("it is still running")
+			return errors.New("it is still running, with the threads " + threadStates(pid))
 		}
 		return nil
 	})
+}
+
+// threadStates returns the name of each thread of a process, and where it waits in the kernel.
+func threadStates(pid int) string {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
+	var states []string
+	for _, thread := range threads {
+		name, _ := os.ReadFile(filepath.Join(thread, "comm"))
+		waiting, _ := os.ReadFile(filepath.Join(thread, "wchan"))
+		states = append(states, fmt.Sprintf("%s (%s)", bytes.TrimSpace(name), waiting))
+	}
+	return strings.Join(states, ", ")
 }
 
 // alive returns whether a process still holds anything. A process looks like a zombie once its first thread has ended,

@@ -100,7 +100,14 @@ impl Process {
     }
 
     /// Stops the admin listener, which reports the progress of the shutdown until then.
-    async fn stop(self) {
+    ///
+    /// The closed `index` is durable, but dropping it waits for the compactions of its databases. A task keeps it, so that this happens
+    /// while the runtime shuts down, which has a time limit.
+    async fn stop(self, index: impl Send + 'static) {
+        tokio::spawn(async move {
+            let _index = index;
+            std::future::pending::<()>().await;
+        });
         self.admin_drain.begin();
         self.admin_drain.abort();
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.admin).await;

@@ -168,7 +168,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, futures::future::join_all(background)).await;
     // If both fail, return the first error.
     let ended = ended.and(app.index.close().await.context("could not close the index"));
-    process.stop().await;
+    process.stop(app).await;
     ended
 }
 

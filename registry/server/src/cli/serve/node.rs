@@ -114,7 +114,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let ended = ended.and(local.close().await.context("could not close the index"));
     stop_listening.cancel();
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, listening).await;
-    process.stop().await;
+    process.stop(local).await;
     ended
 }
 
