@@ -49,6 +49,7 @@ func main() {
 
 	form := shortForm
 	if *long {
+		checkPatience = longCheckPatience
 		form = longForm
 	}
 	for _, schedule := range []*Schedule{&form.tags, &form.passwords, &form.push, &form.mirror, &form.retention} {

@@ -8,8 +8,11 @@ import (
 	"time"
 )
 
-// checkPatience is the checker's timeout for one key; the histories of an epoch are short.
-const checkPatience = 60 * time.Second
+// checkPatience is the checker's timeout for one key; the histories of an epoch are short. Among the thousands of
+// keys of the long form, one may have twenty writes of unknown outcome, and take minutes.
+var checkPatience = time.Minute
+
+const longCheckPatience = 15 * time.Minute
 
 // Tags is the mode that checks that the history of each tag is linearizable.
 type Tags struct {
