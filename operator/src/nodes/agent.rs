@@ -1,6 +1,7 @@
 //! The agent on each Kubernetes node. It maintains the files of one registry, and reports the state of the node on
 //! its own pod.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,8 +17,10 @@ use super::certs_directory::DirectoryError;
 use super::containerd_config::image_settings;
 use super::files::NodeFiles;
 use super::objects::{agent_settings, daemon_set_name};
+use super::peers::PeerEndpoint;
 use super::runtime::{ReadsCertsDirectory, Runtime, reads_certs_directory};
 use super::{NODE_REPORT_ANNOTATION, NodeMirror, NodeReport};
+use crate::crd::nodes::PeerEngine;
 use crate::kubernetes::names::Names;
 
 /// How often the directory is checked.
@@ -39,6 +42,12 @@ pub struct AgentArgs {
     /// An upstream whose images the node pulls through the registry, as `HOST`, or as `HOST=NAME` if its mirror has another name.
     #[arg(long = "mirror")]
     mirrors: Vec<NodeMirror>,
+    /// The peer-to-peer engine on this node, which containerd asks first.
+    #[arg(long, value_enum, requires = "node_ip")]
+    peers: Option<PeerEngine>,
+    /// The IP address of the node.
+    #[arg(long, env = "NODE_IP")]
+    node_ip: Option<IpAddr>,
     /// The directory `registries.conf.d` of CRI-O, as mounted into this container; with it, the files are those of CRI-O.
     #[arg(long)]
     drop_ins: Option<PathBuf>,
@@ -76,6 +85,7 @@ pub async fn run(args: AgentArgs, shutdown: impl Future<Output = ()>) -> anyhow:
         registry: args.registry.clone(),
         host: args.host.clone(),
         mirrors: args.mirrors.clone(),
+        peer: args.peers.zip(args.node_ip).map(|(engine, node_ip)| PeerEndpoint::new(engine, node_ip)),
         certs_directory: args.certs_directory.clone(),
         mounted: args.directory.clone(),
         drop_ins: args.drop_ins.clone(),
@@ -181,8 +191,10 @@ async fn configure_node(
     let trust = ca.as_ref().map(|ca| sha256_hex(ca.as_bytes())).unwrap_or_default();
     let on_node = Path::new(&args.certs_directory).parent().unwrap_or(Path::new("/"));
     let settings = |version| image_settings(&args.runtime, on_node, version);
+    let registry = if targets.is_empty() { vec![args.host.clone()] } else { targets.clone() };
+    let urls: Vec<String> = files.peer.map(PeerEndpoint::url).into_iter().chain(registry).collect();
     let (is_read, state) = match reads_certs_directory(runtime, settings, &args.certs_directory) {
-        ReadsCertsDirectory::Yes => (true, format!("configured to pull from {}", targets.join(", "))),
+        ReadsCertsDirectory::Yes => (true, format!("configured to pull from {}", urls.join(", "))),
         // The directory is written anyway: some runtimes read it without this setting.
         ReadsCertsDirectory::Unknown(why) => (true, why),
         ReadsCertsDirectory::No(why) => (false, why),
@@ -192,10 +204,10 @@ async fn configure_node(
     Ok(NodeReport { ok, message: messages.join("; "), trust })
 }
 
-fn bracketed(address: std::net::IpAddr) -> String {
+fn bracketed(address: IpAddr) -> String {
     match address {
-        std::net::IpAddr::V4(four) => four.to_string(),
-        std::net::IpAddr::V6(six) => format!("[{six}]"),
+        IpAddr::V4(four) => four.to_string(),
+        IpAddr::V6(six) => format!("[{six}]"),
     }
 }
 

@@ -6,6 +6,8 @@ use std::path::Path;
 
 use toml::{Table, Value};
 
+use super::peers::PeerEndpoint;
+
 /// The start of each `hosts.toml` that the agent writes.
 pub const HEADER: &str = "# Written by Roadstead";
 /// When Spegel first starts, it moves everything in `certs.d` into this directory. It moves that back when it is uninstalled. Source:
@@ -20,14 +22,28 @@ pub fn is_written_by_spegel(certs: &Path, host: &str) -> bool {
 
 /// Why containerd gets no directory for an upstream. It reads only the first that exists of `host_port_`, `host:port` and `_default`:
 /// `hostPaths` in core/remotes/docker/config/config_unix.go. `certs` is `on_node` as this process sees it.
-pub fn of_containerd(certs: &Path, on_node: &str, upstream: &str) -> Option<String> {
+pub fn of_containerd(certs: &Path, on_node: &str, upstream: &str, peer: Option<PeerEndpoint>) -> Option<String> {
     let with_port = upstream.rsplit_once(':').map(|(host, port)| format!("{host}_{port}_"));
     if let Some(name) = with_port.filter(|name| certs.join(name).exists()) {
         return Some(format!("containerd reads {on_node}/{name} for it"));
     }
+    let default = fs::read_to_string(certs.join("_default/hosts.toml")).unwrap_or_default();
+    if peer.is_some_and(|peer| names_only(&default, &peer.url())) {
+        // The agent's file names the same engine, which then only stops resolving tags.
+        return None;
+    }
     let has_default = fs::read_dir(certs.join("_default")).is_ok_and(|mut files| files.next().is_some());
     let author = if certs.join(SPEGEL_BACKUP).is_dir() { " of Spegel" } else { "" };
     has_default.then(|| format!("its directory would hide {on_node}/_default{author}"))
+}
+
+/// Whether a `hosts.toml` does nothing but direct containerd to one URL. Spegel and Dragonfly's dfinit write such a file into `_default`:
+/// `templateHosts` in Spegel, and `add_default_registry` in dragonfly-client-init.
+fn names_only(text: &str, url: &str) -> bool {
+    let Ok(file) = text.parse::<Table>() else { return false };
+    let Some(hosts) = file.get("host").and_then(Value::as_table) else { return false };
+    let Some(settings) = hosts.get(url).and_then(Value::as_table) else { return false };
+    file.len() == 1 && hosts.len() == 1 && settings.keys().all(|key| key == "capabilities" || key == "dial_timeout")
 }
 
 /// Why CRI-O gets no entry for an upstream. An entry replaces all earlier ones with its prefix, and hides those with a shorter one:

@@ -7,6 +7,7 @@ use roadstead_types::digest::sha256_hex;
 use super::certs_directory::{self, CA_FILE, Directory, DirectoryError};
 use super::conflicts::{self, SPEGEL_BACKUP};
 use super::hosts_toml::HostsToml;
+use super::peers::PeerEndpoint;
 use super::{NodeMirror, registries_conf};
 
 #[derive(Clone, Debug)]
@@ -15,6 +16,8 @@ pub struct NodeFiles {
     pub registry: String,
     pub host: String,
     pub mirrors: Vec<NodeMirror>,
+    /// The peer-to-peer engine that containerd asks first.
+    pub peer: Option<PeerEndpoint>,
     /// `certs.d` as a path on the node.
     pub certs_directory: String,
     /// The same directory, as this process sees it.
@@ -41,7 +44,7 @@ impl NodeFiles {
         files.mirrors.retain(|NodeMirror { upstream, .. }| {
             let conflict = match &self.drop_ins {
                 Some(directory) => conflicts::of_cri_o(&self.registries_conf, directory, &self.drop_in_name(), upstream),
-                None => conflicts::of_containerd(&self.mounted, &self.certs_directory, upstream),
+                None => conflicts::of_containerd(&self.mounted, &self.certs_directory, upstream, self.peer),
             };
             messages.extend(conflict.as_ref().map(|why| {
                 format!("{upstream} is not mirrored on this node: {why}; change that, or remove {upstream} from spec.nodes.mirrors")
@@ -83,7 +86,13 @@ impl NodeFiles {
 
     fn hosts_toml(&self, targets: &[String], ca_directory: Option<&str>) -> HostsToml {
         let ca = ca_directory.map(|host| format!("{}/{host}/{CA_FILE}", self.certs_directory.trim_end_matches('/')));
-        HostsToml { registry: self.registry.clone(), host: self.host.clone(), targets: targets.to_vec(), ca }
+        HostsToml {
+            registry: self.registry.clone(),
+            host: self.host.clone(),
+            targets: targets.to_vec(),
+            ca,
+            peer: self.peer,
+        }
     }
 
     /// Writes the CA certificates into the directories that exist.
@@ -148,12 +157,14 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::crd::nodes::PeerEngine;
 
     fn files(certs: &Path, mirrors: &[&str]) -> NodeFiles {
         NodeFiles {
             registry: "ns/r".into(),
             host: "r.example.com".into(),
             mirrors: mirrors.iter().map(|text| text.parse().unwrap()).collect(),
+            peer: None,
             certs_directory: "/etc/containerd/certs.d".into(),
             mounted: certs.to_owned(),
             drop_ins: None,
@@ -299,6 +310,74 @@ mod tests {
         assert!(certs.path().join("r.example.com/hosts.toml").exists());
         files.remove().unwrap();
         assert_eq!((fs::read_to_string(hub).unwrap().as_str(), names(&backup).len()), ("of Spegel", 0));
+    }
+
+    fn with_peers(certs: &Path, engine: PeerEngine) -> NodeFiles {
+        let peer = Some(PeerEndpoint::new(engine, "192.0.2.1".parse().unwrap()));
+        NodeFiles { peer, ..files(certs, &["docker.io"]) }
+    }
+
+    #[test]
+    fn containerd_asks_the_peers_first_and_never_for_a_tag() {
+        for engine in [PeerEngine::Spegel, PeerEngine::Dragonfly] {
+            let certs = tempfile::tempdir().unwrap();
+            let files = with_peers(certs.path(), engine);
+            let url = files.peer.unwrap().url();
+            configure(&files);
+            for host in ["r.example.com", "docker.io"] {
+                let path = certs.path().join(host).join("hosts.toml");
+                let text = fs::read_to_string(&path).unwrap();
+                assert!(text.find(&url).unwrap() < text.find("[host.\"https://10.0.0.7:443").unwrap(), "{text}");
+                assert_eq!(read(path)["host"][&url]["capabilities"], serde_json::json!(["pull"]));
+            }
+            configure(&NodeFiles { peer: None, ..files });
+            assert!(!fs::read_to_string(certs.path().join("docker.io/hosts.toml")).unwrap().contains(&url));
+        }
+    }
+
+    #[test]
+    fn dragonfly_downloads_from_the_registry_and_never_from_the_upstream() {
+        let certs = tempfile::tempdir().unwrap();
+        configure(&with_peers(certs.path(), PeerEngine::Dragonfly));
+        for (host, source) in
+            [("r.example.com", "https://10.0.0.7:443"), ("docker.io", "https://10.0.0.7:443/docker.io")]
+        {
+            let file = read(certs.path().join(host).join("hosts.toml"));
+            let section = &file["host"]["http://127.0.0.1:4001"];
+            assert_eq!(section["header"], serde_json::json!({ "X-Dragonfly-Registry": source }));
+            assert_eq!(section["ca"], format!("/etc/containerd/certs.d/{host}/ca.crt"), "for the token");
+        }
+    }
+
+    #[test]
+    fn a_mirror_may_hide_a_default_that_names_only_its_own_peers() {
+        let certs = tempfile::tempdir().unwrap();
+        fs::create_dir(certs.path().join("_default")).unwrap();
+        let spegel = "[host.'http://192.0.2.1:30020']\ncapabilities = ['pull', 'resolve']\ndial_timeout = '200ms'\n";
+        let dragonfly = "[host.'http://127.0.0.1:4001']\ncapabilities = ['pull', 'resolve']\n";
+        for (engine, text, is_mirrored) in [
+            (PeerEngine::Spegel, spegel.to_owned(), true),
+            (PeerEngine::Dragonfly, dragonfly.to_owned(), true),
+            (PeerEngine::Dragonfly, spegel.to_owned(), false),
+            (PeerEngine::Spegel, format!("{spegel}[host.'https://proxy.example.com']\n"), false),
+            (PeerEngine::Spegel, format!("server = 'https://proxy.example.com'\n{spegel}"), false),
+            (PeerEngine::Spegel, format!("{spegel}header.Authorization = 'Basic YTpi'\n"), false),
+        ] {
+            fs::write(certs.path().join("_default/hosts.toml"), &text).unwrap();
+            assert_eq!(configure(&with_peers(certs.path(), engine)).is_empty(), is_mirrored, "{text}");
+            assert_eq!(certs.path().join("docker.io").exists(), is_mirrored, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_dfinit_has_overwritten_is_repaired() {
+        let certs = tempfile::tempdir().unwrap();
+        let (files, hub) = (with_peers(certs.path(), PeerEngine::Dragonfly), certs.path().join("docker.io/hosts.toml"));
+        configure(&files);
+        let written = fs::read_to_string(&hub).unwrap();
+        fs::write(&hub, "server = 'https://index.docker.io'\n").unwrap();
+        configure(&files);
+        assert_eq!(fs::read_to_string(&hub).unwrap(), written);
     }
 
     #[test]

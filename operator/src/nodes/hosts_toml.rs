@@ -6,6 +6,7 @@ use roadstead_protocol::mirror::{DOCKER_HUB, DOCKER_HUB_ALIASES};
 
 use super::NodeMirror;
 use super::conflicts::HEADER;
+use super::peers::PeerEndpoint;
 
 /// The time limit for connecting to the IP address of the Service.
 const SERVICE_DIAL_TIMEOUT: &str = "3s";
@@ -22,6 +23,8 @@ pub struct HostsToml {
     pub targets: Vec<String>,
     /// The file with the CA certificates, as a path on the node. `None` means the CAs of the node.
     pub ca: Option<String>,
+    /// The peer-to-peer engine that is tried first.
+    pub peer: Option<PeerEndpoint>,
 }
 
 impl HostsToml {
@@ -59,7 +62,11 @@ impl HostsToml {
 
     fn host_sections(&self, path: &str) -> String {
         let mut text = String::new();
-        for target in self.urls().into_iter().map(|url| url + path) {
+        let targets: Vec<String> = self.urls().into_iter().map(|url| url + path).collect();
+        if let (Some(peer), Some(source)) = (self.peer, targets.first()) {
+            text += &peer.host_section(source, self.ca.as_deref());
+        }
+        for target in targets {
             let _ = write!(text, "\n[host.{target:?}]\n  capabilities = [\"pull\", \"resolve\"]\n");
             if let Some(ca) = &self.ca {
                 let _ = writeln!(text, "  ca = {ca:?}");
@@ -85,6 +92,7 @@ mod tests {
             host: "registry.example.com".into(),
             targets: vec!["https://10.0.0.7:443".into()],
             ca: Some("/etc/containerd/certs.d/registry.example.com/ca.crt".into()),
+            peer: None,
         };
         let read: toml::Table = hosts.text().parse().unwrap_or_default();
         assert_eq!(read.get("server").and_then(toml::Value::as_str), Some("https://registry.example.com"));
@@ -99,7 +107,8 @@ mod tests {
     #[test]
     fn without_targets_there_is_still_a_host_section() {
         // containerd ignores the rest of a file without such a section.
-        let hosts = HostsToml { registry: "a/b".into(), host: "r.example.com".into(), targets: vec![], ca: None };
+        let hosts =
+            HostsToml { registry: "a/b".into(), host: "r.example.com".into(), targets: vec![], ca: None, peer: None };
         assert!(hosts.text().contains("[host.\"https://r.example.com\"]"), "{}", hosts.text());
         assert!(!hosts.text().contains("dial_timeout"), "there is no other URL to try");
     }

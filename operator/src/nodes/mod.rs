@@ -9,6 +9,7 @@ pub mod containerd_config;
 pub mod files;
 pub mod hosts_toml;
 pub mod objects;
+pub mod peers;
 pub mod registries_conf;
 pub mod runtime;
 pub mod snippet;

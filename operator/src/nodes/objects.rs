@@ -11,8 +11,9 @@ use kube::{Api, Client, ResourceExt};
 use roadstead_types::digest::sha256_hex;
 use serde_json::json;
 
-use super::{NODE_REPORT_ANNOTATION, NodeMirror, NodeReport, registries_conf};
+use super::{NODE_REPORT_ANNOTATION, NodeMirror, NodeReport, peers, registries_conf};
 use crate::crd::Registry;
+use crate::crd::nodes::PeerEngine;
 use crate::crd::status::{NodeStatus, NodesStatus};
 use crate::kubernetes::apply::{Applier, ApplyError, Change};
 use crate::kubernetes::names::{FIELD_MANAGER, Names, REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
@@ -93,6 +94,16 @@ pub fn build(
             .push(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { CA_FILE: trust } }));
     }
     let field = |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
+    let mut env = vec![
+        field("POD_NAME", "metadata.name"),
+        field("POD_NAMESPACE", "metadata.namespace"),
+        field("NODE_NAME", "spec.nodeName"),
+        json!({ "name": "DAEMON_SET", "value": name }),
+    ];
+    if let Some(engine) = nodes.peers {
+        args.push(format!("--peers={}", peers::argument(engine)));
+        env.push(field("NODE_IP", "status.hostIP"));
+    }
     let pod = json!({
         // The chart adds the image pull Secrets to this account.
         "serviceAccountName": "node-trust",
@@ -108,12 +119,7 @@ pub fn build(
             "imagePullPolicy": "IfNotPresent",
             "command": ["/usr/local/bin/roadstead-operator"],
             "args": args,
-            "env": [
-                field("POD_NAME", "metadata.name"),
-                field("POD_NAMESPACE", "metadata.namespace"),
-                field("NODE_NAME", "spec.nodeName"),
-                { "name": "DAEMON_SET", "value": name },
-            ],
+            "env": env,
             "resources": { "requests": { "cpu": "5m", "memory": "16Mi" }, "limits": { "memory": "64Mi" } },
             // Root, since root owns the directory. No other privileges.
             "securityContext": {
@@ -148,6 +154,7 @@ pub struct AgentSettings<'a> {
     /// The host name of the registry, and the upstreams of its mirrors.
     pub hosts: Vec<&'a str>,
     pub directory: Option<&'a str>,
+    pub peers: Option<&'a str>,
 }
 
 pub fn agent_settings(set: &DaemonSet) -> AgentSettings<'_> {
@@ -162,6 +169,7 @@ fn pod_settings(pod: Option<&PodSpec>) -> AgentSettings<'_> {
     AgentSettings {
         hosts: values("--host=").chain(upstreams).collect(),
         directory: values("--certs-directory=").next(),
+        peers: values("--peers=").next(),
     }
 }
 
@@ -254,11 +262,15 @@ pub async fn agents(client: &Client, namespace: &str, names: &Names) -> kube::Re
     Ok(pods.list(&ListParams::default().labels(&selector(names))).await?.items)
 }
 
-/// The number of agents that were started for other mirrors than these.
-pub fn count_outdated(agents: &[Pod], upstreams: &[String]) -> usize {
+/// The number of agents that were started for other mirrors or peers than these.
+pub fn count_outdated(agents: &[Pod], upstreams: &[String], engine: Option<PeerEngine>) -> usize {
     let wanted: BTreeSet<&str> = upstreams.iter().map(String::as_str).collect();
-    let started_for = |pod| pod_settings(pod).hosts.into_iter().skip(1).collect::<BTreeSet<_>>();
-    agents.iter().filter(|agent| started_for(agent.spec.as_ref()) != wanted).count()
+    let is_outdated = |agent: &&Pod| {
+        let settings = pod_settings(agent.spec.as_ref());
+        settings.peers != engine.map(peers::argument)
+            || settings.hosts.into_iter().skip(1).collect::<BTreeSet<_>>() != wanted
+    };
+    agents.iter().filter(is_outdated).count()
 }
 
 /// The reports of the agents by node, or why a report is missing.
@@ -345,7 +357,15 @@ mod tests {
         let spec = daemon_set("one", "r.example.com", "2026-01-01T00:00:00Z", "a").spec.unwrap().template.spec;
         let agents = [Pod { spec, ..Pod::default() }];
         let wanted = [vec!["quay.io".to_owned()], vec![], vec!["quay.io".into(), "docker.io".into()]];
-        assert_eq!(wanted.map(|upstreams| count_outdated(&agents, &upstreams)), [0, 1, 1]);
+        assert_eq!(wanted.map(|upstreams| count_outdated(&agents, &upstreams, None)), [0, 1, 1]);
+    }
+
+    #[test]
+    fn an_agent_is_outdated_until_it_has_the_peers_of_the_spec() {
+        let spec = json!({ "containers": [{ "name": "a", "args": ["--host=r.example.com", "--peers=spegel"] }] });
+        let agents: [Pod; 1] = [serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()];
+        let wanted = [Some(PeerEngine::Spegel), Some(PeerEngine::Dragonfly), None];
+        assert_eq!(wanted.map(|engine| count_outdated(&agents, &[], engine)), [0, 1, 1]);
     }
 
     #[test]
@@ -356,7 +376,7 @@ mod tests {
         let other = daemon_set("three", "s.example.com", "2025-01-01T00:00:00Z", "c");
         assert_eq!(
             agent_settings(&first),
-            AgentSettings { hosts: vec!["r.example.com", "quay.io"], directory: Some("/c") }
+            AgentSettings { hosts: vec!["r.example.com", "quay.io"], directory: Some("/c"), peers: None }
         );
         let sets = [second.clone(), other, first];
         assert_eq!(other_registry_with_host(&sets, &names("two"), "r.example.com").as_deref(), Some("ns/one"));

@@ -49,7 +49,8 @@ pub fn text(args: &SnippetArgs) -> anyhow::Result<String> {
 
 fn mirrors(args: &SnippetArgs) -> anyhow::Result<String> {
     let ca = args.ca.as_ref().map(|_| format!("/etc/containerd/certs.d/{}/ca.crt", args.host));
-    let hosts = HostsToml { registry: "of this cluster".into(), host: args.host.clone(), targets: Vec::new(), ca };
+    let hosts =
+        HostsToml { registry: "of this cluster".into(), host: args.host.clone(), targets: Vec::new(), ca, peer: None };
     let file = |mirror: &NodeMirror| {
         format!(
             "\n# /etc/containerd/certs.d/{}/hosts.toml on each node. It hides certs.d/_default: copy the entries of that.\n{}",
@@ -164,6 +165,7 @@ fn write(system: System, host: &str, ca: Option<&str>) -> String {
                 host: host.to_owned(),
                 targets: Vec::new(),
                 ca: ca.map(|_| format!("{path}/ca.crt")),
+                peer: None,
             };
             let file = ca.map_or(String::new(), |ca| format!("\n# {path}/ca.crt on each node:\n{}", indented(ca, 0)));
             format!(

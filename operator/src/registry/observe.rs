@@ -57,7 +57,7 @@ pub struct Observed {
     pub mirror_problems: BTreeMap<String, String>,
     /// The reports of the agents, by Kubernetes node.
     pub reports: Vec<(String, ReportResult)>,
-    /// The agents that do not have the mirrors of the spec yet.
+    /// The agents that do not have the mirrors or the peers of the spec yet.
     pub outdated_agents: usize,
     /// When the objects were read.
     pub at: Timestamp,

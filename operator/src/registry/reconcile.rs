@@ -87,7 +87,8 @@ impl Reconciler {
             _ => Vec::new(),
         };
         let upstreams = registry.spec.nodes.as_ref().map_or(&[][..], |nodes| &nodes.mirrors);
-        let outdated_agents = objects::count_outdated(&agents, upstreams);
+        let peers = registry.spec.nodes.as_ref().and_then(|nodes| nodes.peers);
+        let outdated_agents = objects::count_outdated(&agents, upstreams, peers);
         Ok(Observed { reports: objects::reports(agents), outdated_agents, ..observed })
     }
 }

@@ -187,7 +187,7 @@ fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
             kind,
             "Unknown",
             "Updating",
-            format!("{} Kubernetes nodes do not have spec.nodes.mirrors yet", observed.outdated_agents),
+            format!("{} Kubernetes nodes do not have the latest spec.nodes yet", observed.outdated_agents),
         ),
         None if observed.reports.is_empty() => {
             ConditionDraft::new(kind, "Unknown", "NothingReported", "no Kubernetes node has reported yet")
