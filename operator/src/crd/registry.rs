@@ -5,6 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::cache::Cache;
 use super::exposure::Exposure;
 use super::identities::{Kubernetes, Ldap, SecretKey};
 use super::index::{Index, Volume};
@@ -52,6 +53,7 @@ use super::tls::Tls;
     validation = Rule::new("!has(self.storage.claim) || self.replicas == 1").message("storage.claim supports a single pod: set replicas to 1, or use storage.s3").field_path(".replicas"),
     validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use storage.s3").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use storage.s3"),
+    validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("only a registry on storage.s3 has a cache: remove cache"),
     validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim)").message("a registry on storage.claim cannot be restored from a backup: use storage.s3"),
     validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),
@@ -86,6 +88,9 @@ pub struct RegistrySpec {
     /// Where image layers are stored: an S3 bucket, or a single volume. Exactly one of `s3` and `claim` must be set.
     #[x_kube(validation = Rule::new("has(self.s3) == has(oldSelf.s3)").message("the storage type cannot be changed: create another Registry and copy the images"))]
     pub storage: Storage,
+    /// The disk on which each Pod that serves clients caches layers from the bucket. Defaults to an `emptyDir` of 10Gi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Cache>,
     /// The TLS certificate that clients see. By default, the operator runs its own CA for the registry and renews all certificates.
     #[serde(default)]
     pub tls: Tls,

@@ -48,6 +48,7 @@ pub(crate) const FORBIDDEN_SECRET_TYPES: [&str; 6] = [
     "kubernetes.io/dockercfg",
     "kubernetes.io/ssh-auth",
 ];
+const MIN_CACHE_BYTES: u64 = 16 << 20;
 const PULL_SECRET_TYPE: &str = "kubernetes.io/dockerconfigjson";
 pub(crate) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
 
@@ -64,6 +65,7 @@ pub fn validate(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Vec<
     let mut problems = Vec::new();
     settings(registry, &mut problems);
     volume(registry, &mut problems);
+    cache(registry, &mut problems);
     endpoint(registry, &mut problems);
     ldap_server(registry, &mut problems);
     references(registry, secrets, &mut problems);
@@ -82,6 +84,16 @@ fn volume(registry: &Registry, problems: &mut Vec<ValidationError>) {
         let message = format!("spec.{field}.size: {:?} is not a size of at least 512Mi", size.0);
         problems.push(ValidationError { reason: "InvalidSettings", message });
     }
+}
+
+fn cache(registry: &Registry, problems: &mut Vec<ValidationError>) {
+    let Some(cache) = &registry.spec.cache else { return };
+    let why = match quantity::size(&cache.size) {
+        Ok(1..MIN_CACHE_BYTES) => format!("{:?} is too small; write at least 16Mi, or 0 for no disk", cache.size.0),
+        Ok(_) => return,
+        Err(why) => why,
+    };
+    problems.push(ValidationError { reason: "InvalidSettings", message: format!("spec.cache.size: {why}") });
 }
 
 fn settings(registry: &Registry, problems: &mut Vec<ValidationError>) {

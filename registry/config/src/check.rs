@@ -181,6 +181,12 @@ pub fn check(config: &Config) -> Vec<String> {
         "storage.s3.ca is set, but storage.s3.endpoint does not use TLS; change it to https://, or remove storage.s3.ca",
     );
 
+    rule(config.cache.read_ahead_bytes < 4 * MIB, "cache.read_ahead_bytes must be at least 4 MiB (4194304)");
+    for (key, bytes) in [("memory_bytes", Some(config.cache.memory_bytes)), ("disk_bytes", config.cache.disk_bytes)] {
+        let is_too_small = bytes.is_some_and(|bytes| (1..4 * MIB).contains(&bytes));
+        rule(is_too_small, &format!("cache.{key} must be 0, or at least 4 MiB (4194304)"));
+    }
+
     let blobs = &config.blobs;
     rule(
         blobs.redirect && config.storage.kind != StorageKind::S3,

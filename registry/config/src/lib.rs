@@ -3,6 +3,7 @@
 //! A command reads it once, when it starts. Nothing reads the environment later.
 
 mod access;
+mod cache;
 pub mod check;
 mod file;
 pub mod input;
@@ -28,11 +29,18 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 pub use access::{Access, AnonymousAccess, EncryptionKeys, Kubernetes, Ldap};
+pub use cache::Cache;
 pub use mirrors::Mirrors;
 pub use upkeep::{Retention, Webhooks};
 
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);
+
+/// Whether this process runs in a Pod. The kubelet sets the variable in every container
+/// (kubernetes.io/docs/tasks/run-application/access-api-from-pod).
+pub fn is_in_pod() -> bool {
+    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
 
 /// The complete configuration. Every key has a default, so `roadstead serve` works without any settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -44,6 +52,7 @@ pub struct Config {
     pub access: Access,
     pub storage: Storage,
     pub blobs: Blobs,
+    pub cache: Cache,
     pub uploads: Uploads,
     pub manifests: Manifests,
     pub mirrors: Mirrors,
@@ -327,7 +336,7 @@ pub struct Uploads {
 
 impl Default for Uploads {
     fn default() -> Self {
-        Self { ttl_seconds: 24 * 3600, budget_bytes: 64 << 20, chunk_min_bytes: 0 }
+        Self { ttl_seconds: 24 * 3600, budget_bytes: 96 << 20, chunk_min_bytes: 0 }
     }
 }
 

@@ -20,9 +20,8 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// The kubelet sets this variable in every container (kubernetes.io/docs/tasks/run-application/access-api-from-pod).
     pub fn is_in_kubernetes(&self) -> bool {
-        self.in_kubernetes.unwrap_or_else(|| std::env::var_os("KUBERNETES_SERVICE_HOST").is_some())
+        self.in_kubernetes.unwrap_or_else(super::is_in_pod)
     }
 }
 

@@ -82,7 +82,10 @@ fn upkeep(command: &UpkeepCommand) -> usize {
         UpkeepCommand::RecordDeliveries(record) => {
             1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len())
         }
-        UpkeepCommand::SetBrake { .. } | UpkeepCommand::ResumeUses | UpkeepCommand::RecordUseGap { .. } => 0,
+        UpkeepCommand::SetBrake { .. }
+        | UpkeepCommand::ResumeUses
+        | UpkeepCommand::RecordUseGap { .. }
+        | UpkeepCommand::AddCacheTraffic(_) => 0,
     }
 }
 

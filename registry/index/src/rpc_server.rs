@@ -45,7 +45,7 @@ use roadstead_protocol::rpc::paths::{
 };
 use roadstead_protocol::rpc::server::{CallHandler, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
-use roadstead_protocol::upkeep::{GetNotes, GetUpkeep};
+use roadstead_protocol::upkeep::{GetCacheTraffic, GetNotes, GetUpkeep};
 use roadstead_protocol::uses::{GetUses, ListClusters, ListUsedImages};
 use roadstead_protocol::webhook::{ListFailures, ListWebhooks};
 
@@ -164,6 +164,7 @@ impl NodeRpcServer {
             GetRestriction::NAME => self.answer_as::<GetRestriction>(encoded).await,
             GetFill::NAME => self.answer_as::<GetFill>(encoded).await,
             GetUpkeep::NAME => self.answer_as::<GetUpkeep>(encoded).await,
+            GetCacheTraffic::NAME => self.answer_as::<GetCacheTraffic>(encoded).await,
             ListRetentions::NAME => self.answer_as::<ListRetentions>(encoded).await,
             Survey::NAME => self.answer_as::<Survey>(encoded).await,
             ReplayRetention::NAME => self.answer_as::<ReplayRetention>(encoded).await,

@@ -236,6 +236,9 @@ pub struct PinnedBackup {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownObjects {
     pub keys: Vec<ObjectKey>,
+    /// Leave out the condemned ones. Older members ignore this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_used: bool,
 }
 
 /// The blobs, ordered by digest, after `last`. Used for scrubbing and for merging segments.

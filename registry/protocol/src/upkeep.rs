@@ -130,6 +130,28 @@ pub enum UpkeepCommand {
         until: Time,
     },
     RecordDeliveries(RecordDeliveries),
+    /// Adds what the cache of a registry process has done since its last report. That process sends it.
+    AddCacheTraffic(CacheTraffic),
+}
+
+/// The bytes that downloads got through caches, and those that were read from the store for them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CacheTraffic {
+    pub sent: u64,
+    pub fetched: u64,
+}
+
+impl CacheTraffic {
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self { sent: self.sent.saturating_add(other.sent), fetched: self.fetched.saturating_add(other.fetched) }
+    }
+}
+
+/// Returns the traffic of all caches on the day of `now` and the day before, in UTC.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetCacheTraffic {
+    pub now: Time,
 }
 
 impl UpkeepCommand {
@@ -138,7 +160,7 @@ impl UpkeepCommand {
             Self::ApplyRetention(_) | Self::SetBrake { .. } | Self::ResumeUses | Self::RecordDeliveries(_) => {
                 UPKEEP_LEVEL
             }
-            Self::RecordUseGap { .. } => DRAFT_LEVEL,
+            Self::RecordUseGap { .. } | Self::AddCacheTraffic(_) => DRAFT_LEVEL,
         }
     }
 
@@ -149,6 +171,7 @@ impl UpkeepCommand {
             Self::ResumeUses => "resume_uses",
             Self::RecordUseGap { .. } => "record_use_gap",
             Self::RecordDeliveries(_) => "record_deliveries",
+            Self::AddCacheTraffic(_) => "add_cache_traffic",
         }
     }
 }

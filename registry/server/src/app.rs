@@ -1,6 +1,7 @@
 //! [`App`]: the shared state of all request handlers. `serve` creates it once.
 
 pub mod audit_log;
+pub mod cache_tasks;
 pub mod pull_recorder;
 pub mod request_metrics;
 
@@ -14,6 +15,7 @@ use request_metrics::HttpMetrics;
 use roadstead_config::Config;
 use roadstead_index::Index;
 use roadstead_store::Store;
+use roadstead_store::cache::BlobCache;
 
 /// The shared state of all request handlers.
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub struct App {
     pub auth: Authenticator,
     pub audit: AuditLog,
     pub store: Arc<dyn Store>,
+    /// The same store, for downloads and for what they will ask for.
+    pub cache: BlobCache,
     pub metrics: HttpMetrics,
     pub pulls: PullRecorder,
     /// Begins when the process is asked to stop.

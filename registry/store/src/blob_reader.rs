@@ -1,7 +1,7 @@
 //! Reads a blob: its segments in order, as one stream of verified bytes.
 //!
-//! Downloads use it. The CRC32C of a chunk is verified before any byte of it is returned, also for ranges. A damaged chunk ends the stream
-//! with an error.
+//! It reads the store itself, as scrubs must. Downloads go through [`crate::cache`]. The CRC32C of a chunk is verified before any byte
+//! of it is returned, also for ranges. A damaged chunk ends the stream with an error.
 
 use std::collections::VecDeque;
 use std::ops::Range;

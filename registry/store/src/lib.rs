@@ -6,6 +6,7 @@
 
 pub mod blob_reader;
 pub mod buffer_pool;
+pub mod cache;
 pub mod disk_space;
 pub mod filesystem;
 pub mod instrumented;

@@ -2,13 +2,19 @@
 
 use std::sync::Arc;
 
+use super::cache::{BlobCache, CacheMetrics, CacheOptions, DiskOptions};
 use super::filesystem::FilesystemStore;
 use super::instrumented::{InstrumentedStore, StoreMetrics};
 use super::s3::S3;
 use super::s3::ca::TrustError;
 use super::upload_memory::UploadMemory;
 use super::{Store, StoreError};
-use roadstead_config::{Config, StorageKind};
+use roadstead_config::{Config, Role, StorageKind};
+
+/// By default the kubelet evicts Pods when less than 15 % of the file system for images is free, which is often the only one
+/// (<https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#hard-eviction-thresholds>).
+const MIN_FREE_PERCENT_IN_POD: u64 = 17;
+const MIN_FREE_PERCENT: u64 = 5;
 
 /// Why the store could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -31,4 +37,25 @@ pub async fn open(config: &Config, metrics: StoreMetrics) -> Result<Arc<dyn Stor
             Arc::new(InstrumentedStore::new(S3::open(&config.storage.s3, &config.blobs, budget).await?, metrics))
         }
     })
+}
+
+/// Puts the configured cache in front of a store.
+pub async fn open_cache(config: &Config, store: Arc<dyn Store>, metrics: CacheMetrics) -> BlobCache {
+    if !config.is_cache_enabled() {
+        return BlobCache::disabled(store);
+    }
+    let (cache, is_in_pod) = (&config.cache, roadstead_config::is_in_pod());
+    let disk = cache.disk(&config.server.data, is_in_pod).map(|(directory, max_bytes)| DiskOptions {
+        directory,
+        max_bytes,
+        // An index on the same volume refuses writes below `server.min_free_bytes`.
+        min_free_bytes: if config.server.role == Role::All {
+            config.server.min_free_bytes.saturating_mul(4)
+        } else {
+            0
+        },
+        min_free_percent: if is_in_pod { MIN_FREE_PERCENT_IN_POD } else { MIN_FREE_PERCENT },
+    });
+    let options = CacheOptions { memory_bytes: cache.memory_bytes, read_ahead_bytes: cache.read_ahead_bytes, disk };
+    BlobCache::open(store, options, metrics).await
 }

@@ -77,6 +77,11 @@ impl UploadMemory {
         PartBuffer::new(self.clone(), number, buffers)
     }
 
+    /// The whole budget in bytes.
+    pub fn total(&self) -> u64 {
+        u64::from(self.shared.total_units) * BUDGET_UNIT_BYTES
+    }
+
     /// The number of bytes that are not reserved.
     pub fn free(&self) -> u64 {
         self.shared.room.available_permits() as u64 * BUDGET_UNIT_BYTES

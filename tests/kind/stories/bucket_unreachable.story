@@ -1,5 +1,5 @@
 # The bucket is unreachable for a while: data in the index is served, pushes wait or fail cleanly, and work again afterwards
-small_index | registry images registry.example.test
+small_index | { cat; echo '  settings: { cache.enabled: "false" }'; } | registry images registry.example.test
 wait_ready images
 open_proxy images
 start_traffic registry.example.test

@@ -280,6 +280,28 @@ spec:
                   rule: self == oldSelf
                 - message: set either bootstrap.backup or bootstrap.archive
                   rule: "[has(self.backup), has(self.archive)].filter(given, given).size() == 1"
+              cache:
+                description: >-
+                  The disk on which each Pod that serves clients caches layers from the bucket.
+                  Defaults to an `emptyDir` of 10Gi.
+                properties:
+                  size:
+                    default: 10Gi
+                    description: >-
+                      Size of the disk, of which the cache fills at most 80 %. At least 16Mi, or 0
+                      for a cache in memory only.
+                    x-kubernetes-int-or-string: true
+                  volume:
+                    description: >-
+                      Gives each Pod a volume of its own (a generic ephemeral volume). Without it,
+                      the disk is an `emptyDir` on the Kubernetes node.
+                    properties:
+                      storageClassName:
+                        description: Storage class of the volumes. Defaults to the default class of the cluster.
+                        minLength: 1
+                        type: string
+                    type: object
+                type: object
               deletionProtection:
                 default: false
                 description: "Protects the Registry from deletion: the API server rejects requests to delete it."
@@ -1307,6 +1329,15 @@ spec:
                       type: string
                     maxItems: 100
                     type: array
+                  peers:
+                    description: |-
+                      A peer-to-peer engine that you have installed on the Kubernetes nodes, with its default port. containerd asks it first for the
+                      layers of this registry and of `mirrors`. The engine serves what it has without checking this registry's policies. Remove this field
+                      before you uninstall the engine.
+                    enum:
+                    - Spegel
+                    - Dragonfly
+                    type: string
                   trust:
                     default: false
                     description: |-
@@ -1314,6 +1345,11 @@ spec:
                       trust the registry's CA. The chart must be installed with `nodes.enabled`.
                     type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: "nodes.peers needs nodes.trust: set it to true, or remove nodes.peers"
+                  rule: "!has(self.peers) || self.trust"
+                - message: "nodes.peers works only with containerd: remove it for CRI-O"
+                  rule: "!has(self.peers) || self.certsDirectory != '/etc/containers/certs.d'"
               paused:
                 default: false
                 description: Stops all changes by the operator. It continues to update the status.
@@ -2464,6 +2500,8 @@ spec:
               rule: "!has(self.storage.claim) || self.index.replicas == 1"
             - message: "storage.claim supports a single pod: remove autoscaling, or use storage.s3"
               rule: "!has(self.storage.claim) || !has(self.autoscaling)"
+            - message: "only a registry on storage.s3 has a cache: remove cache"
+              rule: "!has(self.storage.claim) || !has(self.cache)"
             - message: "a registry on storage.claim cannot be restored from a backup: use storage.s3"
               rule: "!has(self.bootstrap) || !has(self.storage.claim)"
             - fieldPath: .nodes.mirrors

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use super::cache::CacheDisk;
 use super::revision::Revision;
 use super::{BuildContext, mirrors, variable};
 use crate::crd::identities::Ldap;
@@ -27,6 +28,9 @@ pub fn is_managed_key(key: &str) -> bool {
                 | "server.peer_listen"
                 | "server.data"
                 | "server.public_url"
+                | "cache.directory"
+                | "cache.disk_bytes"
+                | "cache.pod_limit_bytes"
                 | "mirrors.public"
                 | "mirrors.file"
                 | "mirrors.credentials"
@@ -127,6 +131,7 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
     if let Some(keys) = &spec.access.encryption_keys {
         from("access.encryption_keys", &keys.secret_name, &keys.key);
     }
+    variables.extend(CacheDisk::of(context, component, revision).iter().flat_map(CacheDisk::variables));
     variables
 }
 

@@ -4,6 +4,7 @@
 mod accounts;
 mod autoscaler;
 mod ca_config_map;
+mod cache;
 mod disruption;
 mod environment;
 mod exposure;

@@ -27,8 +27,7 @@ pub(super) fn place(
     // During a rollout each node has a pod of the old template, so without `matchLabelKeys` all nodes would look
     // equally good for a new pod. The API server supports the field for spread constraints since 1.27, and for affinity
     // since 1.31 (without a feature gate).
-    let label_keys =
-        (component == Component::Registry && revision == Revision::Current).then_some([TEMPLATE_HASH_LABEL]);
+    let label_keys = (component == Component::Registry && revision != Revision::First).then_some([TEMPLATE_HASH_LABEL]);
     let selector = json!({ "matchLabels": context.names.selector(component) });
     let within_template = |mut rule: Value| {
         if let Some(label_keys) = label_keys {
@@ -45,7 +44,7 @@ pub(super) fn place(
     };
     let has_anti_affinity = match revision {
         Revision::First => component == Component::Index && pods.affinity.is_none(),
-        Revision::Current => {
+        Revision::Second | Revision::Current => {
             component != Component::All
                 && pods.affinity.as_ref().is_none_or(|affinity| affinity.pod_anti_affinity.is_none())
         }
@@ -81,7 +80,7 @@ pub(super) fn place(
 /// Short network failures would only restart several index pods at once.
 fn tolerations(component: Component, pods: &Pods, revision: Revision) -> Vec<Toleration> {
     let mut tolerations = pods.tolerations.clone();
-    if component == Component::Registry && revision == Revision::Current {
+    if component == Component::Registry && revision != Revision::First {
         let missing = UNREACHABLE_TAINTS
             .into_iter()
             .filter(|taint| !pods.tolerations.iter().any(|toleration| covers(toleration, taint)));

@@ -4,6 +4,7 @@
 use roadstead_types::digest::sha256_hex;
 use serde_json::{Value, json};
 
+use super::cache::CacheDisk;
 use super::environment::{self, DATA_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_DIR, STORAGE_CA_DIR, TLS_DIR};
 use super::revision::Revision;
 use super::{BuildContext, mirrors, placement};
@@ -65,7 +66,7 @@ fn spec(context: &BuildContext<'_>, component: Component, pods: &Pods, revision:
         "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
         "securityContext": merged(security_context(context), pods.security_context.as_ref()),
         "containers": [container(context, component, pods, revision)],
-        "volumes": volumes(context, component),
+        "volumes": volumes(context, component, revision),
     });
     placement::place(&mut spec, context, component, pods, revision);
     if let Some(class) = &pods.priority_class_name {
@@ -118,6 +119,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
     if component != Component::All {
         mounts.push(json!({ "name": "peers", "mountPath": PEERS_DIR, "readOnly": true }));
     }
+    mounts.extend(CacheDisk::of(context, component, revision).map(|_| CacheDisk::mount()));
     let resources = pods.resources.as_ref().map_or_else(
         // Enough for the scheduler to reserve a fair share. There is no CPU limit, since it would only slow the process
         // down.
@@ -152,7 +154,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
     })
 }
 
-fn volumes(context: &BuildContext<'_>, component: Component) -> Vec<Value> {
+fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision) -> Vec<Value> {
     let secret =
         |volume: &str, name: String| json!({ "name": volume, "secret": { "secretName": name, "defaultMode": 0o440 } });
     let mut volumes = Vec::new();
@@ -180,6 +182,7 @@ fn volumes(context: &BuildContext<'_>, component: Component) -> Vec<Value> {
     if component != Component::All {
         volumes.push(secret("peers", context.names.peers(component)));
     }
+    volumes.extend(CacheDisk::of(context, component, revision).map(|disk| disk.volume()));
     volumes
 }
 

@@ -9,10 +9,12 @@ pub(super) enum Revision {
     First,
     /// Pods of the same template avoid each other's nodes, are evicted soon from unreachable nodes, and have their
     /// public URLs.
+    Second,
+    /// Pods that serve clients have a disk for the cache.
     Current,
 }
 
 impl Revision {
     /// Earlier forms that existing pods may still have.
-    pub const EARLIER: [Self; 1] = [Self::First];
+    pub const EARLIER: [Self; 2] = [Self::First, Self::Second];
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod cache;
 mod exposure;
 mod mirrors;
 mod placement;
@@ -23,6 +24,9 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::kubernetes::object::KINDS;
+
+/// The limit of ephemeral storage that the kubelet gives a pod.
+const POD_STORAGE_LIMIT: u64 = 100 << 30;
 
 fn registry(spec: Value) -> Registry {
     let metadata = json!({ "name": "r", "namespace": "ns", "uid": "0a0b" });
@@ -259,8 +263,9 @@ fn variables(template: &PodTemplateSpec) -> Vec<(String, String)> {
     let container = &template.spec.as_ref().unwrap().containers[0];
     let mut variables: Vec<(String, String)> = Vec::new();
     for variable in container.env.iter().flatten() {
-        let secret = "from a Secret or a field".to_owned();
-        let mut value = variable.value.clone().unwrap_or(secret).replace("$$", "\0");
+        let is_limit = variable.value_from.as_ref().is_some_and(|from| from.resource_field_ref.is_some());
+        let other = if is_limit { POD_STORAGE_LIMIT.to_string() } else { "from a Secret or a field".to_owned() };
+        let mut value = variable.value.clone().unwrap_or(other).replace("$$", "\0");
         for (name, before) in &variables {
             value = value.replace(&format!("$({name})"), before);
         }

@@ -149,6 +149,17 @@ fn invalid_values_are_rejected() {
 }
 
 #[test]
+fn the_size_of_the_cache_is_zero_or_holds_some_chunks() {
+    let cache = |size: &str| registry(json!({ "cache": { "size": size } }));
+    for size in ["0", "16Mi", "1.5Ti", "20GB"] {
+        assert_valid(&cache(size), &[]);
+    }
+    for size in ["10", "500m", "much", "-1Gi"] {
+        assert_rejected(&cache(size), &[], "InvalidSettings", "spec.cache.size");
+    }
+}
+
+#[test]
 fn valid_settings_depend_on_the_storage() {
     let on_claim = |key: &str, value: &str| {
         let claim = json!({ "s3": null, "claim": {} });

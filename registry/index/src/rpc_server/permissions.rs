@@ -47,7 +47,9 @@ pub(super) fn is_allowed_for_registry(command: &Command) -> bool {
         }
         Command::Access(change) => housekeeping(change),
         Command::Mirror(command) => !matches!(**command, MirrorCommand::Evict { .. }),
-        Command::Upkeep(command) => matches!(**command, UpkeepCommand::RecordUseGap { .. }),
+        Command::Upkeep(command) => {
+            matches!(**command, UpkeepCommand::RecordUseGap { .. } | UpkeepCommand::AddCacheTraffic(_))
+        }
         Command::RecordUpload(_)
         | Command::CancelUpload(_)
         | Command::CommitBlob(_)

@@ -10,6 +10,7 @@ mod access;
 pub mod backups;
 pub mod blobs;
 mod browse;
+mod cache_traffic;
 mod change_queries;
 pub mod checksums;
 mod dedup;

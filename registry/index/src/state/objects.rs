@@ -80,6 +80,12 @@ pub fn check_new(transaction: &Transaction<'_>, segment: &Segment) -> Result<Res
     })
 }
 
+/// Whether a blob or an upload has the object.
+pub fn is_used(records: &dyn Records, key: &ObjectKey) -> Result<bool, RecordsError> {
+    let object: Option<Object> = load(records, Table::Objects, key.0.as_bytes())?;
+    Ok(!matches!(object, None | Some(Object::Condemned { .. })))
+}
+
 /// Records the owner of the objects of these segments.
 pub fn set_owner(
     transaction: &mut Transaction<'_>,

@@ -360,7 +360,12 @@ impl Query for KnownObjects {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut known = Vec::new();
         for key in &self.keys {
-            if exists(records, Table::Objects, key.0.as_bytes())? {
+            let is_known = if self.only_used {
+                objects::is_used(records, key)?
+            } else {
+                exists(records, Table::Objects, key.0.as_bytes())?
+            };
+            if is_known {
                 known.push(key.clone());
             }
         }

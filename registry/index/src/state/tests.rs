@@ -186,7 +186,7 @@ impl World {
     }
 
     fn is_known(&self, key: &ObjectKey) -> bool {
-        self.ask(KnownObjects { keys: vec![key.clone()] }) == [key.clone()]
+        self.ask(KnownObjects { keys: vec![key.clone()], only_used: false }) == [key.clone()]
     }
 
     fn push_blob(&mut self, repository: &str, content: &[u8]) -> Digest {

@@ -90,6 +90,7 @@ pub fn apply(
         UpkeepCommand::ResumeUses => knowledge::resume(transaction, entry.time),
         UpkeepCommand::RecordUseGap { until } => knowledge::record_gap(transaction, entry.time.min(*until)),
         UpkeepCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
+        UpkeepCommand::AddCacheTraffic(traffic) => super::cache_traffic::add(transaction, entry.time, *traffic),
     }
 }
 

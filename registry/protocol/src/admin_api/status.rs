@@ -18,6 +18,9 @@ pub struct StatusBody {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<String>,
     pub storage: StorageBody,
+    /// Absent if no download has used a cache today or yesterday.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<CacheBody>,
     pub nodes: Vec<NodeBody>,
     pub backups: Vec<BackupBody>,
     /// Robots, webhooks and retentions without an author that use a verb where a rule denies it to anyone. At most 1,000.
@@ -43,6 +46,18 @@ pub struct StorageBody {
     /// Deleted manifests that can be restored, and the size of what is kept only for them.
     pub deleted_manifests: u64,
     pub deleted_bytes: u64,
+}
+
+/// What the caches of all registry processes have done today and yesterday, in UTC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CacheBody {
+    /// What downloads have got.
+    pub sent_bytes: u64,
+    /// What was read from the store for them.
+    pub fetched_bytes: u64,
+    /// How much of what was sent needed no read of the store.
+    pub hit_percent: u8,
 }
 
 /// A node of the index.

@@ -3,10 +3,11 @@
 use http::StatusCode;
 
 use super::{ApiContext, ApiResult, json as reply};
-use roadstead_protocol::admin_api::status::{BackupBody, NodeBody, StatusBody, StorageBody};
-use roadstead_protocol::feature_level::{MIRRORS_LEVEL, risks_at};
+use roadstead_protocol::admin_api::status::{BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, risks_at};
 use roadstead_protocol::query::{GetStatus, ListBackups};
 use roadstead_protocol::rpc::messages::NodeStatus;
+use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::time::rfc3339;
 
 /// Returns what is stored, the index nodes, the backups, and the mirrors.
@@ -21,6 +22,8 @@ pub async fn get(context: ApiContext<'_>) -> ApiResult {
         complete: backup.snapshot.is_some(),
     };
     let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { super::mirrors::all(context).await? };
+    let traffic = GetCacheTraffic { now: context.index.time() };
+    let cache = if status.level < DRAFT_LEVEL { None } else { cache_of(context.index.query(traffic).await?) };
     let counts = status.counts;
     reply(
         StatusCode::OK,
@@ -40,12 +43,18 @@ pub async fn get(context: ApiContext<'_>) -> ApiResult {
                 deleted_manifests: counts.deleted_manifests,
                 deleted_bytes: counts.deleted_bytes,
             },
+            cache,
             nodes: nodes_of(&nodes),
             backups: backups?.into_iter().map(backup).collect(),
             authorless: context.authorless().await?,
             mirrors,
         },
     )
+}
+
+fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
+    let hit_percent = (u128::from(sent.saturating_sub(fetched)) * 100).checked_div(sent.into())? as u8;
+    Some(CacheBody { sent_bytes: sent, fetched_bytes: fetched, hit_percent })
 }
 
 /// The nodes with their distance from the end of the log.

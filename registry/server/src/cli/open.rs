@@ -28,6 +28,7 @@ use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::remote::{RemoteIndex, RemoteOptions};
 use roadstead_protocol::rpc::identity::TlsIdentity;
 use roadstead_store::Store;
+use roadstead_store::cache::CacheMetrics;
 use roadstead_store::instrumented::StoreMetrics;
 
 /// Everything that a command needs to run the registry.
@@ -102,9 +103,7 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
         metrics: reclaim_metrics,
         archived: archiver.as_ref().map(Archiver::archived),
     });
-    let auth = Authenticator::new(&config.access).context("could not set up authentication")?;
-    let audit = audit(&config)?;
-    let app = Arc::new(App { config, index, auth, audit, store, metrics, pulls: PullRecorder::default(), drain });
+    let app = app(config, registry, index, store, metrics, drain).await?;
     Ok(OpenRegistry { app, reclaimer, upkeep, archiver, socket, _claim: Some(claim) })
 }
 
@@ -129,10 +128,23 @@ pub(super) async fn open_remote(
     let (remote, cluster) = RemoteIndex::connect(options, index_metrics).await;
     let index = Index::with_remote(remote, cluster);
     store_owner::wait_for_store(store.as_ref(), &index, &config, readiness).await?;
+    let app = app(config, registry, index, store, metrics, drain).await?;
+    Ok(OpenRegistry { app, reclaimer: None, upkeep: None, archiver: None, socket: None, _claim: None })
+}
+
+async fn app(
+    config: Config,
+    registry: &Registry,
+    index: Index,
+    store: Arc<dyn Store>,
+    metrics: HttpMetrics,
+    drain: Drain,
+) -> anyhow::Result<Arc<App>> {
     let auth = Authenticator::new(&config.access).context("could not set up authentication")?;
     let audit = audit(&config)?;
-    let app = Arc::new(App { config, index, auth, audit, store, metrics, pulls: PullRecorder::default(), drain });
-    Ok(OpenRegistry { app, reclaimer: None, upkeep: None, archiver: None, socket: None, _claim: None })
+    let cache_metrics = CacheMetrics::register(registry).context("could not set up the metrics of the cache")?;
+    let cache = roadstead_store::open::open_cache(&config, Arc::clone(&store), cache_metrics).await;
+    Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls: PullRecorder::default(), drain }))
 }
 
 /// The audit log file, if one is configured.

@@ -25,7 +25,7 @@ pub(super) fn run(config: Config) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Runtime::new().context("could not start the runtime")?;
     runtime.block_on(async {
         let registry = telemetry::metrics_registry().context("could not set up the metrics")?;
-        let opened = open::open_local(config, &registry, Drain::new()).await?;
+        let opened = Box::pin(open::open_local(config, &registry, Drain::new())).await?;
         let reclaimer = opened.reclaimer.context("a process of role registry has nothing to scrub")?;
         let report = scrub::run(&reclaimer, None).await.context("could not read all objects")?;
         opened.app.index.close().await.context("could not close the index")?;

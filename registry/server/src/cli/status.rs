@@ -10,7 +10,7 @@ use super::api::{ApiArgs, print_json};
 use super::table::{Align, print_table};
 use super::terminal::print_line;
 use crate::display_size::display_size as size;
-use roadstead_protocol::admin_api::status::{BackupBody, NodeBody, StatusBody};
+use roadstead_protocol::admin_api::status::{BackupBody, CacheBody, NodeBody, StatusBody};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -37,7 +37,7 @@ pub(super) fn run(arguments: StatusArgs) -> Result<(), Failure> {
 }
 
 fn print_status(status: StatusBody) {
-    let StatusBody { version, cluster, level, risks, storage, nodes, backups, authorless, mirrors } = status;
+    let StatusBody { version, cluster, level, risks, storage, cache, nodes, backups, authorless, mirrors } = status;
     print_line(&format!("cluster    {cluster}, version {version}, feature level {level}"));
     let stored = format!(
         "stored     {} in {} blobs; {} repositories, {} tags, {} manifests",
@@ -54,6 +54,12 @@ fn print_status(status: StatusBody) {
     }
     if storage.reclaimable_objects > 0 {
         print_line(&format!("reclaiming {} objects of the store", storage.reclaimable_objects));
+    }
+    if let Some(CacheBody { sent_bytes, fetched_bytes, hit_percent }) = cache {
+        let (sent, fetched) = (size(sent_bytes), size(fetched_bytes));
+        print_line(&format!(
+            "cache      {hit_percent} % hits since yesterday: {sent} sent, {fetched} read from the store"
+        ));
     }
     println!();
     let node = |node: NodeBody| {

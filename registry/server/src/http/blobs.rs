@@ -26,7 +26,7 @@ use roadstead_config::PRESIGNED_URL_LIFETIME;
 use roadstead_index::archive::owner;
 use roadstead_protocol::command::{BlobLink, Command, MarkDamaged};
 use roadstead_protocol::query::{Blob, GetBlob, Lookup};
-use roadstead_store::blob_reader::{self, ReadError};
+use roadstead_store::blob_reader::ReadError;
 use roadstead_types::byte_range::{self, ByteRange};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -194,7 +194,7 @@ async fn start_read(
     blob: Blob,
     range: Range<u64>,
 ) -> Result<BoxStream<'static, Result<Bytes, BodyError>>, ReadError> {
-    let mut content = blob_reader::read(app.store.clone(), blob.segments, range);
+    let mut content = app.cache.read(blob.segments, range);
     let first = match content.next().await {
         None => return Ok(stream::empty().boxed()),
         Some(first) => first?,

@@ -20,6 +20,11 @@ use super::tls::ServerCertificate;
 use super::{ConnectionInfo, ConnectionLimits, connection};
 use roadstead_config::telemetry::LogDedup;
 
+/// What the kernel keeps for a slow client, besides the bytes in transit. By default that is up to 4 MiB, which count against the memory
+/// limit of a Pod: `tcp_notsent_lowat` in <https://docs.kernel.org/networking/ip-sysctl.html>.
+#[cfg(target_os = "linux")]
+const MAX_UNSENT_BYTES: u32 = 128 << 10;
+
 /// Answers requests. A handler runs to its end even if the client disconnects, so it must not rely on its caller to
 /// wait. [`super::ClientDisconnected`] tells it when to cancel expensive work.
 pub trait Handler: Send + Sync + 'static {
@@ -100,6 +105,8 @@ fn spawn_connection<H: Handler>(
         let metrics = service.metrics.clone();
         // Failure is harmless: responses are only delayed.
         let _ = socket.set_nodelay(true);
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(MAX_UNSENT_BYTES);
         connection::serve(socket, service, &slot).await;
         metrics.connections.dec();
     });

@@ -2,7 +2,6 @@
 //! first bytes are there.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -121,7 +120,7 @@ impl MirroredRepository {
         }
         let wanted = part.clone().unwrap_or(0..size);
         let length = Some(wanted.end - wanted.start);
-        let mut content = progress::read(transfers.join(self, digest, size), Arc::clone(&app.store), wanted);
+        let mut content = progress::read(transfers.join(self, digest, size), app.cache.clone(), wanted);
         let first = match tokio::time::timeout(timeout, content.next()).await {
             Ok(first) => first.transpose()?,
             Err(_) if part.is_some() => return Err(TransferError::NotStored),

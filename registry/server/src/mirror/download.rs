@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -99,7 +100,8 @@ impl Download<'_> {
             drop(status_now);
             let bytes = next.ok()??;
             if progress.receiver_count() > 0 {
-                progress.send_modify(|progress| progress.add_recent(offset, bytes.clone(), memory));
+                // A copy, since a frame keeps the whole buffer of its connection alive.
+                progress.send_modify(|progress| progress.add_recent(offset, Bytes::copy_from_slice(&bytes), memory));
             }
             Some((Ok(Frame::data(bytes)), (body, shared)))
         });
@@ -145,7 +147,7 @@ impl Download<'_> {
         reader.limit_next_object(bytes, Instant::now() + SEGMENT_TIME * (1 + steps as u32));
         let inline = if size <= app.config.blobs.inline_limit { size } else { 0 };
         let key = upload::new_key(&app.index).map_err(|error| self.store_failure(error))?;
-        let received = receive::receive(app.store.as_ref(), key, inline, UploadHashes::new(hasher), reader).await;
+        let received = receive::receive(&app.cache, key, inline, UploadHashes::new(hasher), reader).await;
         received.map_err(|error| self.store_failure(error))
     }
 

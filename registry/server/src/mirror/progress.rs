@@ -13,7 +13,8 @@ use futures::{StreamExt, stream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::MirrorError;
-use roadstead_store::{Store, blob_reader};
+use roadstead_store::blob_reader;
+use roadstead_store::cache::BlobCache;
 use roadstead_types::segment::Segment;
 
 /// The newest bytes of one download that stay in memory.
@@ -143,7 +144,7 @@ impl Progress {
 
 struct Reader {
     progress: watch::Receiver<Progress>,
-    store: Arc<dyn Store>,
+    cache: BlobCache,
     wanted: Range<u64>,
     stored: BoxStream<'static, Result<Bytes, blob_reader::ReadError>>,
 }
@@ -164,7 +165,7 @@ impl Reader {
             match step {
                 Step::Send(bytes) => return Ok(bytes),
                 Step::Read(segments, range) => {
-                    self.stored = blob_reader::read(Arc::clone(&self.store), segments, range).fuse().boxed();
+                    self.stored = self.cache.read(segments, range).fuse().boxed();
                 }
                 Step::Wait => self.progress.changed().await.map_err(|_| TransferError::Interrupted)?,
                 Step::Fail(error) => return Err(error),
@@ -176,10 +177,10 @@ impl Reader {
 /// Reads a range of a blob while it arrives.
 pub fn read(
     progress: watch::Receiver<Progress>,
-    store: Arc<dyn Store>,
+    cache: BlobCache,
     wanted: Range<u64>,
 ) -> BoxStream<'static, Result<Bytes, TransferError>> {
-    let reader = Reader { progress, store, wanted, stored: stream::empty().boxed() };
+    let reader = Reader { progress, cache, wanted, stored: stream::empty().boxed() };
     let next = |mut reader: Reader| async move {
         if reader.wanted.is_empty() {
             return Ok(None);

@@ -16,6 +16,7 @@ use roadstead_index::Index;
 use roadstead_protocol::command::{Command, ReplaceSegments};
 use roadstead_protocol::query::{GetBlob, StoredBlob};
 use roadstead_store::blob_reader::{self, ReadError};
+use roadstead_store::cache::BlobCache;
 use roadstead_store::{ObjectWriter, Store};
 use roadstead_types::checksum::ChecksumBuilder;
 use roadstead_types::digest::Digest;
@@ -49,7 +50,7 @@ pub fn start(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: 
             let Some(blob) = app.index.query(query).await?.into_option().filter(|blob| !blob.damaged) else {
                 return Ok(false); // deleted in the meantime
             };
-            run(&app.index, &app.store, &StoredBlob { digest, size, segments: blob.segments, damaged: false }).await
+            run(&app.index, &app.cache, &StoredBlob { digest, size, segments: blob.segments, damaged: false }).await
         };
         match merged.await {
             Ok(_) => {}
@@ -60,9 +61,9 @@ pub fn start(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: 
 
 /// Rewrites a blob as one object. Returns whether it did: a blob that cannot be read completely stays unchanged, and so
 /// does one that changed in the meantime.
-pub async fn run(index: &Index, store: &Arc<dyn Store>, blob: &StoredBlob) -> Result<bool, PushError> {
-    let key = new_key(index)?;
-    let mut writer = store.create(&key).await?;
+pub async fn run(index: &Index, cache: &BlobCache, blob: &StoredBlob) -> Result<bool, PushError> {
+    let (store, key) = (cache.store(), new_key(index)?);
+    let mut writer = cache.create(&key).await?;
     let sums = match copy(store, blob, writer.as_mut()).await {
         Ok(sums) => sums,
         Err(error) => {

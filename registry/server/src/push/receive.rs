@@ -22,7 +22,8 @@ use tokio::time::Instant;
 use super::fail_points;
 use super::resumable_hash::UploadHashes;
 use roadstead_store::buffer_pool::PooledBuffer;
-use roadstead_store::{ObjectWriter, Store, StoreError};
+use roadstead_store::cache::BlobCache;
+use roadstead_store::{ObjectWriter, StoreError};
 use roadstead_types::checksum::{CHUNK_BYTES, ChecksumBuilder};
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -115,13 +116,13 @@ impl ReceivedBody {
 /// Receives bytes from `source` until it ends or the object is full. Up to `inline` bytes stay in memory, more go into
 /// the object `key`. `hashes` continue from the content before.
 pub async fn receive(
-    store: &dyn Store,
+    cache: &BlobCache,
     key: ObjectKey,
     inline: u64,
     hashes: UploadHashes,
     source: &mut BodyReader,
 ) -> Result<ReceivedBody, ReceiveError> {
-    source.room = store.max_object_bytes().min(source.next_limit.take().unwrap_or(u64::MAX));
+    source.room = cache.store().max_object_bytes().min(source.next_limit.take().unwrap_or(u64::MAX));
     let mut hasher = ContentHasher { hashes, sums: ChecksumBuilder::default() };
     // More than may stay in memory, to find out whether the body is larger than that.
     let enough = usize::try_from(inline).unwrap_or(usize::MAX).saturating_add(1).max(MIN_PARTIAL_BUFFER_BYTES);
@@ -133,7 +134,7 @@ pub async fn receive(
             Ok(ReceivedBody { hashes: hasher.hashes, length, ending, sums: hasher.sums, stored: Stored::Memory(bytes) })
         }
         first => {
-            let mut writer = store.create(&key).await?;
+            let mut writer = cache.create(&key).await?;
             match hash_and_store(source, writer.as_mut(), hasher, first).await {
                 Ok((hasher, length, ending)) => {
                     let stored = Stored::Object(key, writer);

@@ -160,7 +160,7 @@ async fn delete_unknown(reclaimer: &Reclaimer, prefix: &str, closed: u32) -> Res
                 keys.push(key);
             }
         }
-        let known = reclaimer.index.query(KnownObjects { keys: keys.clone() }).await?;
+        let known = reclaimer.index.query(KnownObjects { keys: keys.clone(), only_used: false }).await?;
         let unknown: Vec<_> = keys.into_iter().filter(|key| !known.contains(key)).collect();
         if unknown.is_empty() {
             continue;

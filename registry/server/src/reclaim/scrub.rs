@@ -13,6 +13,7 @@ use roadstead_protocol::command::{Command, MarkDamaged};
 use roadstead_protocol::query::{GetStatus, ListBlobs, StoredBlob};
 use roadstead_store::StoreError;
 use roadstead_store::blob_reader::{self, ReadError};
+use roadstead_store::cache::BlobCache;
 use roadstead_types::digest::Digest;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
@@ -77,7 +78,8 @@ pub async fn run(reclaimer: &Reclaimer, rate: Option<u64>) -> Result<ScrubReport
                 match check(reclaimer, &blob).await {
                     // A larger blob must consist of several objects.
                     Ok(true) if blob.segments.len() > 1 && blob.size <= reclaimer.store.max_object_bytes() => {
-                        if merge_segments::run(&reclaimer.index, &reclaimer.store, &blob).await? {
+                        let store = BlobCache::disabled(reclaimer.store.clone());
+                        if merge_segments::run(&reclaimer.index, &store, &blob).await? {
                             reclaimer.metrics.joined.inc();
                         }
                     }

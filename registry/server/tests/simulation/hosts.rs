@@ -181,12 +181,14 @@ pub async fn run_registry_process(
     config.mirrors.prefetch = false; // the upstream has only the layers that clients request
     let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
     let auth = roadstead::login::authenticate::Authenticator::new(&config.access)?;
+    let store: Arc<dyn roadstead_store::Store> = Arc::new(store);
     let app = Arc::new(App {
         config,
         audit: roadstead::app::audit_log::AuditLog::disabled(),
         auth,
         index,
-        store: Arc::new(store),
+        cache: roadstead_store::cache::BlobCache::disabled(Arc::clone(&store)),
+        store,
         metrics: HttpMetrics::register(&metrics)?,
         pulls: roadstead::app::pull_recorder::PullRecorder::default(),
         drain: roadstead::listener::drain::Drain::new(),

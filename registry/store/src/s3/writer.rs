@@ -21,8 +21,11 @@ use crate::upload_memory::{MemoryReservation, PartBuffer, PartEvicted};
 use crate::{ObjectWriter, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
-/// The maximum number of parts of one object that are sent in parallel.
-const MAX_PARALLEL_PARTS: usize = 4;
+/// The bounds of the number of parts of one object that are sent in parallel. Within them the memory budget decides.
+const MIN_PARALLEL_PARTS: u64 = 4;
+const MAX_PARALLEL_PARTS: u64 = 32;
+/// The parts of the budget that one object leaves free: the one that it fills, and one for other uploads.
+const SPARE_PARTS: u64 = 2;
 /// How long an aborted upload waits for the parts in transit.
 const ABORT_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of the pieces in which a part is passed to the connection. They show the progress of a slow upload.
@@ -96,7 +99,8 @@ impl Writer {
                 empty.insert(Multipart { id, parts: 0, running: JoinSet::new(), done: Vec::new() })
             }
         };
-        while multipart.running.len() >= MAX_PARALLEL_PARTS {
+        let parallel = (shared.budget.total() / shared.part_bytes).saturating_sub(SPARE_PARTS);
+        while multipart.running.len() as u64 >= parallel.clamp(MIN_PARALLEL_PARTS, MAX_PARALLEL_PARTS) {
             multipart.wait(&self.key).await?;
         }
         multipart.parts += 1;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{MemoryReservation, UploadMemory};
+use roadstead_types::checksum::CHUNK_BYTES;
 
 /// The part received nothing for too long while others waited for memory, and its content was discarded.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +79,8 @@ impl PartBuffer {
         }
         buffers.reservation.permits.extend(more.permits);
         buffers.reservation.over_budget |= more.over_budget;
-        buffers.pieces.push(bytes);
+        // A short piece may keep a whole buffer alive, which the budget does not count.
+        buffers.pieces.push(if bytes.len() < CHUNK_BYTES { Bytes::copy_from_slice(&bytes) } else { bytes });
         buffers.idle_since = Some(Instant::now());
         self.length += length;
         Ok(())

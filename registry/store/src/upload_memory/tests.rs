@@ -18,6 +18,13 @@ async fn waits(part: &mut PartBuffer, length: usize) -> bool {
 }
 
 #[tokio::test]
+async fn a_part_keeps_no_more_memory_alive_than_it_has_reserved() {
+    let (whole, mut part) = (buffer(1 << 20), UploadMemory::new(1 << 20).new_part());
+    part.push(whole.slice(..100 * KIB)).await.unwrap();
+    assert!(whole.is_unique());
+}
+
+#[tokio::test]
 async fn released_memory_is_available_again() {
     let budget = UploadMemory::new(1 << 20);
     let mut part = budget.new_part();

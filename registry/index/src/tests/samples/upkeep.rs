@@ -179,3 +179,9 @@ fn rules_for_images_and_versions_and_gaps_in_uses_of_all_released_versions_can_b
     check("survey-basis-ordered", &basis(&retention, "1.2-rc.3", 0));
     check("use-gap", &Command::Upkeep(Box::new(UpkeepCommand::RecordUseGap { until: TIME })));
 }
+
+#[test]
+fn reports_of_caches_of_all_released_versions_can_be_read() {
+    let traffic = roadstead_protocol::upkeep::CacheTraffic { sent: 5 << 30, fetched: 1 << 20 };
+    check("cache-traffic", &Command::Upkeep(Box::new(UpkeepCommand::AddCacheTraffic(traffic))));
+}

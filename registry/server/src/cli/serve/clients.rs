@@ -12,7 +12,7 @@ use super::startup_message::{self, BeforePush};
 use super::{Process, SHUTDOWN_TIMEOUT, bind, systemd};
 use crate::admin_api::accounts::has_administrator;
 use crate::admin_api::calls::AdminRpcServer;
-use crate::app::App;
+use crate::app::{App, cache_tasks};
 use crate::certificate_metrics::CertificateMetrics;
 use crate::cli::open::{self, OpenRegistry};
 use crate::cli::peers;
@@ -88,7 +88,7 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
                 let drain = process.drain.clone();
                 open::open_remote(config, &process.registry, identity, &process.readiness, drain).await?
             }
-            None => open::open_local(config, &process.registry, process.drain.clone()).await?,
+            None => Box::pin(open::open_local(config, &process.registry, process.drain.clone())).await?,
         };
         let mirrors = Mirrors::open(Arc::clone(&opened.app), &process.registry).await?;
         // If this fails, it is repeated in the background.
@@ -138,6 +138,10 @@ pub(super) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let (recording, stop) = (Arc::clone(&app), stop_background.clone());
     background.push(tokio::spawn(async move {
         recording.pulls.run(&recording.index, &stop).await;
+    }));
+    let (caching, stop) = (Arc::clone(&app), stop_background.clone());
+    background.push(tokio::spawn(async move {
+        stop.run_until_cancelled(Box::pin(cache_tasks::run(&caching))).await;
     }));
     let (running, stop) = (Arc::clone(&mirrors), stop_background.clone());
     let readiness = Arc::clone(&process.readiness);

@@ -14,6 +14,7 @@ use http_body_util::StreamBody;
 
 use super::*;
 use crate::push::resumable_hash::Hasher;
+use roadstead_store::Store;
 use roadstead_types::checksum::Checksums;
 use roadstead_types::digest::{Algorithm, Digest};
 
@@ -106,8 +107,19 @@ fn key() -> ObjectKey {
     ObjectKey("blobs/k".into())
 }
 
+fn uncached(store: &MemoryStore) -> BlobCache {
+    BlobCache::disabled(Arc::new(store.clone()))
+}
+
 async fn receive_into(store: &MemoryStore, body: RequestBody) -> Result<ReceivedBody, ReceiveError> {
-    receive(store, key(), INLINE, UploadHashes::new(Hasher::new(Algorithm::Sha256)), &mut BodyReader::new(body)).await
+    receive(
+        &uncached(store),
+        key(),
+        INLINE,
+        UploadHashes::new(Hasher::new(Algorithm::Sha256)),
+        &mut BodyReader::new(body),
+    )
+    .await
 }
 
 #[tokio::test]
@@ -182,7 +194,7 @@ async fn a_hash_continues_from_the_previous_bodies() {
     let mut hasher = Hasher::new(Algorithm::Sha512);
     hasher.update(&content[..1500]);
     let mut source = BodyReader::new(body(&content[1500..], 100, false));
-    let received = receive(&store, key(), 0, UploadHashes::new(hasher), &mut source).await.unwrap();
+    let received = receive(&uncached(&store), key(), 0, UploadHashes::new(hasher), &mut source).await.unwrap();
     assert_eq!(received.length, 2500);
     assert_eq!(received.hashes.upload.digest().unwrap(), Digest::with_algorithm(Algorithm::Sha512, &content));
 }
@@ -236,7 +248,7 @@ async fn a_body_is_split_if_the_store_limits_the_size_of_objects() {
         let mut hashes = UploadHashes::new(Hasher::new(Algorithm::Sha256));
         let mut stored = Vec::new();
         loop {
-            let received = receive(&store, key(), INLINE, hashes, &mut source).await.unwrap();
+            let received = receive(&uncached(&store), key(), INLINE, hashes, &mut source).await.unwrap();
             hashes = received.hashes.clone();
             let is_full = matches!(received.ending, BodyEnd::Full);
             match received.keep().await.unwrap().map(|segment| segment.place) {

@@ -66,11 +66,11 @@ impl OpenUpload {
         body: RequestBody,
     ) -> Result<ReceivedBody, PushError> {
         let _running = context.app.metrics.upload_running();
-        let store = context.app.store.as_ref();
         let mut source = BodyReader::new(body);
         loop {
             let inline = context.app.config.blobs.inline_limit.saturating_sub(self.offset);
-            let received = receive(store, new_key(&context.app.index)?, inline, hashes, &mut source).await?;
+            let received =
+                receive(&context.app.cache, new_key(&context.app.index)?, inline, hashes, &mut source).await?;
             if !matches!(received.ending, BodyEnd::Full) {
                 return Ok(received);
             }

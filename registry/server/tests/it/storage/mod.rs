@@ -1,5 +1,6 @@
 //! The contract of stores, and the behavior of the registry when disks, object storage or processes fail.
 
+mod cache;
 mod contract;
 mod corruption;
 mod crashes;

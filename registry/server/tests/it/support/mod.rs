@@ -93,6 +93,7 @@ impl Registry {
             auth,
             index: index.clone(),
             store: Arc::new(store.clone()),
+            cache: roadstead_store::cache::BlobCache::disabled(Arc::new(store.clone())),
             metrics: HttpMetrics::register(&metrics).unwrap(),
             pulls: PullRecorder::default(),
             drain: Drain::new(),

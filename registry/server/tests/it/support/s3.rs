@@ -169,8 +169,13 @@ impl FakeS3 {
     }
 }
 
-/// The settings that make a registry use the server at `endpoint`.
+/// The settings that make a registry use the server at `endpoint`. It reads ahead but keeps nothing, so each download meets the faults.
 pub fn settings(endpoint: &str) -> Vec<String> {
+    [cached_settings(endpoint), vec!["cache.memory_bytes=0".into(), "cache.disk_bytes=0".into()]].concat()
+}
+
+/// Like [`settings`], with the default cache.
+pub fn cached_settings(endpoint: &str) -> Vec<String> {
     [
         "storage.kind=s3",
         "storage.s3.bucket=registry",

@@ -1,0 +1,45 @@
+//! What the caches of all registry processes have sent and fetched on the current day and the one before.
+
+use serde::{Deserialize, Serialize};
+
+use super::query::Query;
+use super::records::{Records, RecordsError, Table, Transaction, load};
+use roadstead_protocol::command::{Outcome, Reply};
+use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
+use roadstead_types::object_key::DAY_MILLIS;
+use roadstead_types::time::Time;
+
+const TRAFFIC_KEY: &[u8] = b"cache-traffic";
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Days {
+    /// Days since 1970, in UTC.
+    day: u64,
+    current: CacheTraffic,
+    previous: CacheTraffic,
+}
+
+fn days(records: &dyn Records, now: Time) -> Result<Days, RecordsError> {
+    let (stored, day) = (load::<Days>(records, Table::Settings, TRAFFIC_KEY)?.unwrap_or_default(), now.0 / DAY_MILLIS);
+    Ok(match day.saturating_sub(stored.day) {
+        0 => stored,
+        1 => Days { day, previous: stored.current, ..Days::default() },
+        _ => Days { day, ..Days::default() },
+    })
+}
+
+pub fn add(transaction: &mut Transaction<'_>, now: Time, traffic: CacheTraffic) -> Result<Reply, RecordsError> {
+    let mut days = days(transaction, now)?;
+    days.current = days.current.plus(traffic);
+    transaction.save(Table::Settings, TRAFFIC_KEY, &days);
+    Ok(Ok(Outcome::Done))
+}
+
+impl Query for GetCacheTraffic {
+    type Answer = CacheTraffic;
+    const NAME: &'static str = "get_cache_traffic";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        days(records, self.now).map(|days| days.current.plus(days.previous))
+    }
+}

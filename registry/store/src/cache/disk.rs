@@ -1,0 +1,163 @@
+//! The tier on a local disk: a file for each chunk. Whatever goes wrong with the disk is a miss.
+//!
+//! Files are neither synced nor renamed into place. One that is torn or changed fails the checksum of the index, and is removed.
+
+mod directory;
+mod writer;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::Instant;
+
+use super::layout::{Chunk, ChunkId};
+use super::tier::{self, Tier};
+use super::{CacheMetrics, lock};
+use directory::Directory;
+use roadstead_config::telemetry::LogDedup;
+use writer::Job;
+
+/// The chunks that wait to be written.
+const MAX_QUEUED_CHUNKS: usize = 32;
+/// Threads that read at once. A disk that hangs blocks no more than these.
+const MAX_READERS: usize = 16;
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the start waits until the files of the last run are listed. The rest is found in the background.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug)]
+pub struct DiskOptions {
+    pub directory: PathBuf,
+    pub max_bytes: u64,
+    /// The cache shrinks to leave this much of its volume free, whichever is more.
+    pub min_free_bytes: u64,
+    pub min_free_percent: u64,
+}
+
+#[derive(Debug)]
+pub struct Disk {
+    files: Arc<Files>,
+    jobs: Sender<Job>,
+    queue: Arc<Semaphore>,
+    readers: Arc<Semaphore>,
+}
+
+/// What readers and the writing thread share.
+#[derive(Debug)]
+struct Files {
+    directory: Directory,
+    tier: Tier<()>,
+    /// The chunks whose files are not complete yet.
+    queued: Mutex<HashMap<ChunkId, (Bytes, OwnedSemaphorePermit)>>,
+    metrics: CacheMetrics,
+    log: LogDedup,
+}
+
+impl Files {
+    fn report(&self, error: &std::io::Error) {
+        self.metrics.disk_errors.inc();
+        let (error, directory) = (error.to_string(), self.directory.path().display());
+        if self.log.is_due(&error) {
+            tracing::warn!(error, %directory, "could not use the cache directory; downloads read more from the store");
+        }
+    }
+}
+
+impl Disk {
+    /// `None` if the tier is too small for a chunk, or its thread cannot start.
+    pub async fn open(options: DiskOptions, metrics: CacheMetrics) -> Option<Self> {
+        if options.max_bytes < tier::MIN_CAPACITY {
+            return None;
+        }
+        let files = Arc::new(Files {
+            directory: Directory::new(&options.directory),
+            tier: Tier::recording_removals(options.max_bytes),
+            queued: Mutex::default(),
+            metrics,
+            log: LogDedup::new(),
+        });
+        let ((jobs, received), (opened, is_open)) = (mpsc::channel(), oneshot::channel());
+        let (thread, written) = (std::thread::Builder::new().name("cache-writer".into()), Arc::clone(&files));
+        thread
+            .spawn(move || writer::run(&written, &options, &received, opened))
+            .inspect_err(|error| files.report(error))
+            .ok()?;
+        drop(tokio::time::timeout(OPEN_TIMEOUT, is_open).await);
+        let (queue, readers) = (Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS)), Arc::new(Semaphore::new(MAX_READERS)));
+        Some(Self { files, jobs, queue, readers })
+    }
+
+    pub fn tier(&self) -> &Tier<()> {
+        &self.files.tier
+    }
+
+    pub fn contains(&self, id: &ChunkId) -> bool {
+        // In this order, because a chunk leaves the queue after it has entered the tier.
+        let is_queued = lock(&self.files.queued).contains_key(id);
+        is_queued || self.files.tier.contains(id)
+    }
+
+    /// Reads and verifies a chunk.
+    pub async fn read(&self, chunk: &Chunk) -> Option<Bytes> {
+        let queued = lock(&self.files.queued).get(&chunk.id).map(|(bytes, _)| bytes.clone());
+        if let Some(bytes) = queued {
+            return chunk.matches(&bytes).then_some(bytes);
+        }
+        self.files.tier.get(&chunk.id, chunk.blob_bytes)?;
+        let reading = async {
+            let (files, chunk) = (Arc::clone(&self.files), chunk.clone());
+            let reader = Arc::clone(&self.readers).acquire_owned().await;
+            let read = move || {
+                let _reader = reader;
+                files.directory.read(&chunk.id, chunk.length).map(|bytes| chunk.matches(&bytes).then_some(bytes))
+            };
+            tokio::task::spawn_blocking(read).await?
+        };
+        match tokio::time::timeout(READ_TIMEOUT, reading).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(Some(bytes)) => return Some(bytes),
+            Ok(None) => self.files.metrics.damaged.inc(),
+            // It was evicted meanwhile.
+            Err(_) if !self.files.tier.contains(&chunk.id) => {}
+            Err(error) => self.files.report(&error),
+        }
+        self.remove(&chunk.id);
+        None
+    }
+
+    /// Counts a use of a chunk that was found in memory, so that the disk keeps it too.
+    pub fn touch(&self, chunk: &Chunk, bytes: &Bytes) {
+        if self.files.tier.get(&chunk.id, chunk.blob_bytes).is_none() {
+            self.try_insert(&chunk.id, bytes, chunk.blob_bytes);
+        }
+    }
+
+    /// Writes a chunk in the background, unless too many wait.
+    pub fn try_insert(&self, id: &ChunkId, bytes: &Bytes, blob_bytes: u64) {
+        if let Ok(place) = Arc::clone(&self.queue).try_acquire_owned() {
+            self.enqueue(place, id, bytes, blob_bytes);
+        }
+    }
+
+    /// Like [`Self::try_insert`], but waits until the deadline.
+    pub async fn insert_before(&self, deadline: Instant, chunk: &Chunk, bytes: &Bytes) {
+        if let Ok(Ok(place)) = tokio::time::timeout_at(deadline, Arc::clone(&self.queue).acquire_owned()).await {
+            self.enqueue(place, &chunk.id, bytes, chunk.blob_bytes);
+        }
+    }
+
+    fn enqueue(&self, place: OwnedSemaphorePermit, id: &ChunkId, bytes: &Bytes, blob_bytes: u64) {
+        if lock(&self.files.queued).insert(id.clone(), (bytes.clone(), place)).is_none() {
+            drop(self.jobs.send(Job::Write { id: id.clone(), blob_bytes }));
+        }
+    }
+
+    pub fn remove(&self, id: &ChunkId) {
+        self.files.tier.remove(id);
+        drop(self.jobs.send(Job::Clean));
+    }
+}

@@ -1,0 +1,131 @@
+//! The thread that writes and removes the files of the disk tier. It removes before it writes, so the files never exceed their limit.
+
+use std::fs::File;
+use std::io;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::{DiskOptions, Files};
+use crate::cache::layout::{CHUNK, ChunkId};
+use crate::cache::lock;
+use crate::cache::tier::MIN_CAPACITY;
+
+/// How often the free space is checked while nothing is written. Others may fill the volume.
+const SPACE_INTERVAL: Duration = Duration::from_secs(5);
+const BLOCK_BYTES: u64 = 4096;
+
+#[derive(Debug)]
+pub enum Job {
+    /// Write a queued chunk.
+    Write { id: ChunkId, blob_bytes: u64 },
+    /// Remove the files of the chunks that have left the tier.
+    Clean,
+}
+
+/// What a file takes on the disk, with its entry in the directory.
+const fn weight(length: u64) -> u64 {
+    length.next_multiple_of(BLOCK_BYTES) + BLOCK_BYTES
+}
+
+/// How large the tier may be, if it has `used` bytes of a volume with `free` of `size` bytes. Pure.
+fn allowed_bytes(options: &DiskOptions, used: u64, (free, size): (u64, u64)) -> u64 {
+    let reserve = options.min_free_bytes.max(size / 100 * options.min_free_percent);
+    (used.saturating_add(free).saturating_sub(reserve) / CHUNK * CHUNK).min(options.max_bytes)
+}
+
+struct Writer<'a> {
+    files: &'a Files,
+    options: &'a DiskOptions,
+    /// The lock on the directory. `None` until it can be used.
+    claim: Option<File>,
+}
+
+/// Works until the sender of the jobs is dropped.
+pub(super) fn run(files: &Files, options: &DiskOptions, jobs: &Receiver<Job>, opened: oneshot::Sender<()>) {
+    let mut writer = Writer { files, options, claim: None };
+    writer.work(&Job::Clean);
+    drop(opened);
+    loop {
+        match jobs.recv_timeout(SPACE_INTERVAL) {
+            Ok(job) => writer.work(&job),
+            Err(RecvTimeoutError::Timeout) => writer.work(&Job::Clean),
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
+
+impl Writer<'_> {
+    fn work(&mut self, job: &Job) {
+        let files = self.files;
+        if let Err(error) = self.try_work(job) {
+            files.report(&error);
+            if error.kind() == io::ErrorKind::NotFound {
+                // The directory has vanished. The next job creates it again.
+                self.claim = None;
+                files.tier.ids().for_each(|id| files.tier.remove(&id));
+                files.tier.take_removed();
+            }
+        }
+        if let Job::Write { id, .. } = job {
+            lock(&files.queued).remove(id);
+        }
+        files.metrics.disk_bytes.set(files.tier.weight() as i64);
+    }
+
+    fn try_work(&mut self, job: &Job) -> io::Result<()> {
+        let Files { directory, tier, queued, .. } = self.files;
+        if self.claim.is_none() {
+            let claim = directory.claim().inspect_err(|_| tier.set_capacity(0))?;
+            tier.set_capacity(self.options.max_bytes);
+            directory.list()?.for_each(|(id, length)| tier.insert(id, (), weight(length), 0));
+            self.claim = Some(claim);
+        }
+        self.clean()?;
+        let allowed = allowed_bytes(self.options, tier.weight(), directory.space()?);
+        if allowed.max(MIN_CAPACITY) != tier.capacity() {
+            tier.set_capacity(allowed);
+        }
+        let Job::Write { id, blob_bytes } = job else { return self.clean() };
+        if allowed < MIN_CAPACITY {
+            return self.clean().and(Err(io::Error::other("its volume has too little free space")));
+        }
+        let bytes = lock(queued).get(id).map(|(bytes, _)| bytes.clone());
+        let Some(bytes) = bytes.filter(|_| !tier.contains(id)) else { return self.clean() };
+        tier.insert(id.clone(), (), weight(bytes.len() as u64), *blob_bytes);
+        self.clean().and_then(|()| directory.write(id, &bytes)).inspect_err(|_| {
+            tier.remove(id);
+            drop(self.clean());
+        })
+    }
+
+    /// Tries all files, and returns the last failure.
+    fn clean(&self) -> io::Result<()> {
+        let mut result = Ok(());
+        for id in self.files.tier.take_removed() {
+            result = self.files.directory.remove(&id).and(result);
+        }
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tier_gives_way_when_its_volume_fills() {
+        let options = |min_free_bytes, min_free_percent| DiskOptions {
+            directory: "cache".into(),
+            max_bytes: 500 * CHUNK,
+            min_free_bytes,
+            min_free_percent,
+        };
+        let allowed = |options, free| allowed_bytes(&options, 100 * CHUNK, (free * CHUNK, 1000 * CHUNK)) / CHUNK;
+        assert_eq!(allowed(options(50 * CHUNK, 0), 900), 500);
+        assert_eq!(allowed(options(50 * CHUNK, 0), 20), 70);
+        assert_eq!(allowed(options(50 * CHUNK, 15), 100), 50);
+        assert_eq!(allowed(options(50 * CHUNK, 15), 0), 0);
+    }
+}
