@@ -47,7 +47,7 @@ torture:
 e2e:
 	tests/kind/stories/run --all
 
-# Compare with other registries: docs/reference/benchmarks.md. ONLY=P9 runs one case, QUICK=1 takes minutes.
+# Compare with other registries: docs/reference/benchmarks.md. ONLY=P9 runs a regression check instead.
 bench:
 	tests/bench/run
 

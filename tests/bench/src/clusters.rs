@@ -4,7 +4,7 @@
 //! members directly.
 
 use std::cell::{Cell, RefCell};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -14,12 +14,10 @@ use tokio::process::Command;
 
 use crate::cases::{self, Case, Needs, Plan, fill};
 use crate::figure::{Baseline, Better, CaseResult, Figures, Target};
-use crate::http::Endpoint;
 use crate::load::{Until, run as run_clients};
-use crate::server::{Process, Product, Programs, free_port};
+use crate::server::{Cluster, NODES, Process, Product, Programs, free_port, kill_process};
 use crate::steal_time::least_disturbed;
 
-const NODES: usize = 3;
 const CLIENTS: usize = 32;
 const REPOSITORY: &str = "bench/cluster";
 
@@ -98,78 +96,6 @@ fn kill_run_time(plan: &Plan) -> Duration {
     plan.time + Duration::from_secs(5)
 }
 
-/// A roadstead cluster, which stops when this is dropped.
-pub struct Cluster<'a> {
-    script: &'a Path,
-    roadstead: PathBuf,
-    directory: PathBuf,
-}
-
-impl Drop for Cluster<'_> {
-    fn drop(&mut self) {
-        let mut down = std::process::Command::new(self.script);
-        let _ = down.args(["down", "--dir"]).arg(&self.directory).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    }
-}
-
-#[derive(Deserialize)]
-struct Status {
-    members: Vec<Member>,
-}
-
-#[derive(Deserialize)]
-struct Member {
-    name: String,
-    leads: bool,
-}
-
-#[derive(Deserialize)]
-struct Processes {
-    registry: Vec<RegistryProcess>,
-}
-
-#[derive(Deserialize)]
-struct RegistryProcess {
-    url: String,
-}
-
-impl<'a> Cluster<'a> {
-    pub fn new(programs: &Programs, script: &'a Path, parent_directory: &Path) -> Result<Self> {
-        let roadstead = std::path::absolute(&programs.roadstead)?;
-        Ok(Self { script, roadstead, directory: parent_directory.join("cluster") })
-    }
-
-    /// Returns the addresses of the registry processes.
-    pub async fn start(&self, registries: usize, settings: &[String]) -> Result<Vec<Endpoint>> {
-        let mut up = Command::new(self.script);
-        up.args(["up", "--nodes", &NODES.to_string(), "--registries", &registries.to_string(), "--dir"])
-            .arg(&self.directory);
-        up.args(settings.iter().flat_map(|setting| ["--set", setting]));
-        up.args(["--set", "log.filter=error"]).env("BINARY", &self.roadstead).stdin(Stdio::null());
-        // The processes of the cluster inherit its output, so a pipe would never close.
-        let log_path = self.directory.join("up.log");
-        std::fs::create_dir_all(&self.directory)?;
-        let file = std::fs::File::create(&log_path)?;
-        let status = up.stdout(file.try_clone()?).stderr(file).status().await?;
-        let text = std::fs::read_to_string(&log_path)?;
-        ensure!(status.success(), "could not start the cluster: {text}");
-        let processes: Processes = serde_json::from_slice(&std::fs::read(self.directory.join("cluster.json"))?)?;
-        let endpoint = |process: RegistryProcess| {
-            Ok(Endpoint { address: process.url.trim_start_matches("http://").parse()?, tls: None })
-        };
-        processes.registry.into_iter().map(endpoint).collect()
-    }
-
-    async fn leader(&self) -> Result<u32> {
-        let mut command = Command::new(&self.roadstead);
-        command.args(["index", "status", "--json", "--config"]).arg(self.directory.join("admin.toml"));
-        let status: Status = serde_json::from_slice(&command.output().await?.stdout)?;
-        let leader = status.members.into_iter().find(|member| member.leads).context("the index has no leader")?;
-        let node = leader.name.split(':').next().unwrap_or_default().to_owned();
-        Ok(std::fs::read_to_string(self.directory.join(format!("{node}.pid")))?.trim().parse()?)
-    }
-}
-
 async fn measure_roadstead(
     programs: &Programs,
     script: &Path,
@@ -218,12 +144,6 @@ async fn measure_roadstead(
     let many = put(CLIENTS, plan.time, None).await?;
     let killed = put(CLIENTS, kill_run_time(plan), Some(leader)).await?;
     Ok(figures(one, many, killed))
-}
-
-fn kill_process(process: u32) -> Result<()> {
-    let status = std::process::Command::new("kill").args(["-9", &process.to_string()]).status()?;
-    ensure!(status.success(), "could not kill {process}");
-    Ok(())
 }
 
 async fn measure_etcd(etcd: &Path, plan: &Plan, parent_directory: &Path) -> Result<Figures> {

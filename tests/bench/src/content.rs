@@ -53,6 +53,15 @@ impl Content {
         })
     }
 
+    /// The content and the position of bytes that begin with a block. The size is unknown.
+    pub fn recognize(bytes: &[u8]) -> Option<(Self, u64)> {
+        let (seed, rest) = bytes.split_first_chunk()?;
+        let (block, rest) = rest.split_first_chunk()?;
+        let content = Self { seed: u64::from_le_bytes(*seed), size: u64::MAX };
+        let start = u64::from(u32::try_from(u64::from_le_bytes(*block)).ok()?) * BLOCK as u64;
+        (!rest.is_empty() && content.is_at(start, bytes)).then_some((content, start))
+    }
+
     fn header(self, block: u64) -> Bytes {
         let mut header = [0; BLOCK_HEADER_SIZE];
         header[..8].copy_from_slice(&self.seed.to_le_bytes());

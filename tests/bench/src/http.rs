@@ -86,11 +86,12 @@ pub struct RequestSpec<'a> {
     pub content_type: Option<&'a str>,
     pub accept: Option<&'a str>,
     pub content_range: Option<String>,
+    pub range: Option<String>,
 }
 
 impl<'a> RequestSpec<'a> {
     pub const fn new(method: Method, path: &'a str) -> Self {
-        Self { method, path, content_type: None, accept: None, content_range: None }
+        Self { method, path, content_type: None, accept: None, content_range: None, range: None }
     }
 
     pub const fn get(path: &'a str) -> Self {
@@ -114,6 +115,9 @@ impl Connection {
         }
         if let Some(text) = &spec.content_range {
             request = request.header("content-range", text);
+        }
+        if let Some(text) = &spec.range {
+            request = request.header("range", text);
         }
         self.sender.ready().await?;
         Ok(self.sender.send_request(request.body(body)?).await?)

@@ -4,6 +4,7 @@
 
 #![allow(clippy::print_stdout, missing_debug_implementations)]
 
+mod bucket;
 mod calibrate;
 mod cases;
 mod clusters;
@@ -14,6 +15,7 @@ mod load;
 mod mirrors;
 mod oci_client;
 mod page;
+mod production;
 mod runner;
 mod s3;
 mod server;
@@ -50,9 +52,12 @@ struct Arguments {
     /// JSON file with all results. Cases that are not measured keep their results there.
     #[arg(long)]
     results: PathBuf,
-    /// Page to write from the results. Its plots go into a directory of the same name next to it.
+    /// Page to write from the results of P32. Its plots go into a directory of the same name next to it.
     #[arg(long)]
     page: Option<PathBuf>,
+    /// File to write with all figures and targets.
+    #[arg(long)]
+    report: Option<PathBuf>,
 }
 
 impl Arguments {
@@ -83,6 +88,10 @@ fn main() -> Result<()> {
     let results = runtime.block_on(measure(&arguments))?;
     if let Some(path) = &arguments.page {
         page::write(path, &results)?;
+        println!("{}", path.display());
+    }
+    if let Some(path) = &arguments.report {
+        std::fs::write(path, page::report::render(&results)?)?;
         println!("{}", path.display());
     }
     let failed: Vec<&str> =

@@ -7,11 +7,10 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 
 use crate::cases::{Case, Needs, Plan, Work, figures};
-use crate::clusters::Cluster;
 use crate::figure::{Baseline, Better, CaseResult, Figures, Target};
 use crate::http::{Connection, Endpoint};
 use crate::load::{Until, run};
-use crate::server::{MIRROR, Product, Programs, Server, ServerSettings, mirror_settings};
+use crate::server::{Cluster, MIRROR, Product, Programs, Server, ServerSettings, mirror_settings};
 use crate::steal_time::least_disturbed;
 use crate::upstream::{Image, Upstream};
 
@@ -126,7 +125,7 @@ impl Run<'_> {
     }
 
     async fn warm(&self, server: &Server, image: &Image) -> Result<Figures> {
-        let (mut connections, (digest, content)) = (server.endpoint.connect_many(32).await?, &image.layers[0]);
+        let (mut connections, (digest, content)) = (server.endpoint.connect_many(1).await?, &image.layers[0]);
         let mut subjects = vec![(self.repository(), image.manifest.clone(), (digest.clone(), *content))];
         if self.product == Product::Roadstead {
             let (manifest, other) =
@@ -136,6 +135,8 @@ impl Run<'_> {
             connections[0].push(REPOSITORY, other, &digest).await?;
             subjects.push((REPOSITORY.to_owned(), manifest, (digest, other)));
         }
+        // A server closes connections that wait long for their first request.
+        connections = server.endpoint.connect_many(32).await?;
         let mut all = Figures::new();
         // The first round fills the caches.
         for round in 0..=ROUNDS {

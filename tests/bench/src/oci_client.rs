@@ -1,5 +1,6 @@
 //! Client operations of the OCI distribution specification. Each operation checks the status and all bytes of the response.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -8,11 +9,12 @@ use http::{Method, StatusCode};
 use http_body_util::BodyExt as _;
 
 use crate::content::{Content, digest};
-use crate::http::{Connection, FullResponse, RequestSpec, read_response, stream_body};
+use crate::http::{Connection, FullResponse, RequestSpec, full_body, read_response, stream_body};
 
 pub const MANIFEST_MEDIA_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG_MEDIA_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER_MEDIA_TYPE: &str = "application/vnd.oci.image.layer.v1.tar";
+const SLOW_BYTES_PER_SECOND: f64 = 200e3;
 
 /// A blob as a manifest describes it.
 #[derive(Clone, Debug)]
@@ -56,7 +58,7 @@ pub struct Pushed {
 }
 
 impl Connection {
-    async fn start_upload(&mut self, repository: &str) -> Result<String> {
+    pub async fn start_upload(&mut self, repository: &str) -> Result<String> {
         let path = format!("/v2/{repository}/blobs/uploads/");
         self.call(RequestSpec::new(Method::POST, &path), Bytes::new()).await?.expect(StatusCode::ACCEPTED)?.location()
     }
@@ -91,22 +93,35 @@ impl Connection {
     ) -> Result<Pushed> {
         let started_at = Instant::now();
         let mut at = self.start_upload(repository).await?;
-        let mut start = 0;
-        while start < content.size {
-            let length = chunk.min(content.size - start);
-            let spec = RequestSpec {
-                content_type: Some("application/octet-stream"),
-                content_range: Some(format!("{start}-{}", start + length - 1)),
-                ..RequestSpec::new(Method::PATCH, &at)
-            };
-            let response = self.send(spec, length, stream_body(content.pieces(start, length))).await?;
-            at = read_response(response).await?.expect(StatusCode::ACCEPTED)?.location()?;
-            start += length;
+        for start in (0..content.size).step_by(chunk as usize) {
+            at = self.push_chunk(&at, content, start..content.size.min(start + chunk)).await?;
         }
         let last = Instant::now();
-        let path = with_digest(&at, digest);
-        self.call(RequestSpec::new(Method::PUT, &path), Bytes::new()).await?.expect(StatusCode::CREATED)?;
+        self.finish_upload(&at, digest).await?;
         Ok(Pushed { took: started_at.elapsed(), finish: last.elapsed() })
+    }
+
+    /// Sends one PATCH, and returns the new location of the upload.
+    pub async fn push_chunk(&mut self, at: &str, content: Content, Range { start, end }: Range<u64>) -> Result<String> {
+        let spec = RequestSpec {
+            content_type: Some("application/octet-stream"),
+            content_range: Some(format!("{start}-{}", end - 1)),
+            ..RequestSpec::new(Method::PATCH, at)
+        };
+        let response = self.send(spec, end - start, stream_body(content.pieces(start, end - start))).await?;
+        read_response(response).await?.expect(StatusCode::ACCEPTED)?.location()
+    }
+
+    /// Where an upload that is not empty continues.
+    pub async fn uploaded_bytes(&mut self, at: &str) -> Result<u64> {
+        let response = self.get(at).await?.expect(StatusCode::NO_CONTENT)?;
+        let last = response.header("range").and_then(|range| range.strip_prefix("0-"));
+        Ok(last.context("the response has no Range header")?.parse::<u64>()? + 1)
+    }
+
+    pub async fn finish_upload(&mut self, at: &str, digest: &str) -> Result<()> {
+        let path = with_digest(at, digest);
+        self.call(RequestSpec::new(Method::PUT, &path), Bytes::new()).await?.expect(StatusCode::CREATED).map(drop)
     }
 
     /// Pushes a small blob.
@@ -163,17 +178,54 @@ impl Connection {
 
     /// Like [`Self::get_blob`]. Returns the time until the first byte of the body.
     pub async fn time_first_byte(&mut self, repository: &str, digest: &str, content: Content) -> Result<Duration> {
-        let (path, began, mut first) = (format!("/v2/{repository}/blobs/{digest}"), Instant::now(), None);
-        let response = self.send(RequestSpec::get(&path), 0, crate::http::full_body(Bytes::new())).await?;
-        ensure!(response.status() == StatusCode::OK, "{path}: {}", response.status());
-        let (mut body, mut at) = (response.into_body(), 0);
+        self.download(&blob_path(repository, digest), content, None, None).await
+    }
+
+    pub async fn get_range(
+        &mut self,
+        repository: &str,
+        digest: &str,
+        content: Content,
+        range: Range<u64>,
+    ) -> Result<()> {
+        self.download(&blob_path(repository, digest), content, Some(range), None).await.map(drop)
+    }
+
+    /// Like [`Self::get_blob`], but reads slowly until a time.
+    pub async fn get_blob_slowly(
+        &mut self,
+        repository: &str,
+        digest: &str,
+        content: Content,
+        until: Instant,
+    ) -> Result<()> {
+        self.download(&blob_path(repository, digest), content, None, Some(until)).await.map(drop)
+    }
+
+    async fn download(
+        &mut self,
+        path: &str,
+        content: Content,
+        range: Option<Range<u64>>,
+        slow_until: Option<Instant>,
+    ) -> Result<Duration> {
+        let (began, mut first) = (Instant::now(), None);
+        let status = if range.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
+        let header = range.as_ref().map(|range| format!("bytes={}-{}", range.start, range.end - 1));
+        let response =
+            self.send(RequestSpec { range: header, ..RequestSpec::get(path) }, 0, full_body(Bytes::new())).await?;
+        ensure!(response.status() == status, "{path}: {}", response.status());
+        let (mut body, Range { start: mut at, end }) = (response.into_body(), range.unwrap_or(0..content.size));
         while let Some(frame) = body.frame().await {
             let Ok(data) = frame?.into_data() else { continue };
             ensure!(content.is_at(at, &data), "{path}: the bytes differ after offset {at}");
             at += data.len() as u64;
             first.get_or_insert_with(|| began.elapsed());
+            if slow_until.is_some_and(|until| Instant::now() < until) {
+                tokio::time::sleep(Duration::from_secs_f64(data.len() as f64 / SLOW_BYTES_PER_SECOND)).await;
+            }
         }
-        ensure!(at == content.size, "{path}: got {at} bytes instead of {}", content.size);
+        ensure!(at == end, "{path}: ended at {at} instead of {end}");
         Ok(first.unwrap_or_default())
     }
 
@@ -190,6 +242,10 @@ pub fn items(response: &FullResponse, field: &str) -> Result<Vec<String>> {
     let mut value: serde_json::Value = serde_json::from_slice(&response.body)?;
     // Some registries return `null` at the end of a list.
     Ok(serde_json::from_value::<Option<_>>(value[field].take())?.unwrap_or_default())
+}
+
+fn blob_path(repository: &str, digest: &str) -> String {
+    format!("/v2/{repository}/blobs/{digest}")
 }
 
 fn with_digest(at: &str, digest: &str) -> String {

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::calibrate::{calibrate, wait_for_disk};
 use crate::cases::{Case, Plan, Work, Workload};
 use crate::clusters;
-use crate::figure::{CaseResult, Figures, Spread};
+use crate::figure::{CaseResult, Figures};
+use crate::production;
 use crate::server::{Product, Programs, Server, ServerSettings, taskset};
 use crate::steal_time::{CpuTicks, least_disturbed};
 use crate::tls::Certificate;
@@ -69,13 +70,6 @@ impl Results {
         self.rows.iter().find(|row| row.measured.id == id)
     }
 
-    /// The median of a calibration figure over all cases.
-    pub fn calibrated(&self, figure: &str) -> Option<f64> {
-        let calibrations = self.rows.iter().flat_map(|row| &row.calibration);
-        let values: Vec<f64> = calibrations.filter_map(|figures| figures.get(figure).copied()).collect();
-        Spread::of(&values).map(|spread| spread.median)
-    }
-
     /// Adds the results of a case and replaces its earlier ones.
     pub fn insert(&mut self, row: Row, programs: &Programs) {
         let before = std::mem::replace(&mut self.machine, machine());
@@ -118,6 +112,7 @@ pub async fn measure_case(
         Work::Registries(new) => new,
         Work::Clusters => return clusters::measure_case(programs, plan, data).await,
         Work::Mirrors => return Box::pin(crate::mirrors::measure_case(programs, plan, data)).await,
+        Work::Production(measure) => return production::measure_case(case, measure, programs, plan, data).await,
     };
     let directory = tempfile::tempdir_in(data)?;
     let certificate = case.needs.tls.then(|| Certificate::new(directory.path())).transpose()?;

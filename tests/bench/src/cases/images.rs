@@ -33,7 +33,7 @@ pub const SMALL: Case = Case {
 
 struct Images;
 
-async fn push(connection: &mut Connection, repository: &str, tag: &str) -> Result<()> {
+pub async fn push(connection: &mut Connection, repository: &str, tag: &str) -> Result<()> {
     let layer = Content::unique(LAYER);
     let bytes: Vec<u8> = layer.all().flatten().collect();
     let layer = connection.push_bytes(repository, bytes.into()).await?;

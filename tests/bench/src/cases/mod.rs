@@ -1,4 +1,4 @@
-//! The benchmark cases P1 to P31: what each does, its figures and its targets.
+//! The benchmark cases P1 to P35: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
@@ -7,7 +7,7 @@ mod deletions;
 mod events;
 pub mod fill;
 mod growth;
-mod images;
+pub mod images;
 mod layers;
 mod leaving;
 mod manifests;
@@ -27,6 +27,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 
 use crate::figure::{Figures, Target};
+use crate::production;
 use crate::server::{Product, Server};
 
 /// The size of a benchmark run.
@@ -102,6 +103,8 @@ pub enum Work {
     Clusters,
     /// See [`crate::mirrors`].
     Mirrors,
+    /// See [`crate::production`].
+    Production(production::Measure),
 }
 
 /// The workload of a case on one registry.
@@ -146,6 +149,10 @@ pub fn all() -> Vec<Case> {
         deletions::DELETIONS,
         leaving::LEAVING,
         retention::RETENTION,
+        production::rollout::CASE,
+        production::crowds::CASE,
+        production::model::GENERATED,
+        production::model::STORED,
     ]
 }
 

@@ -1,4 +1,4 @@
-//! What limits the cases by design. The page shows it for cases that miss a target.
+//! What limits the cases by design. The report shows it for cases that miss a target.
 
 /// The limit of a case, if it is known. It must hold for every run, so it has no measured figures.
 pub fn design_limit(id: &str) -> Option<&'static str> {

@@ -1,7 +1,8 @@
-//! Writes the benchmark page: a table, a plot and the results of the targets for each case.
+//! Writes the page of benchmarks from one run of P32.
 
 mod limits;
 mod plot;
+pub mod report;
 mod table;
 
 use std::fmt::Write as _;
@@ -9,193 +10,113 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::cases::{self, Case};
-use crate::figure::{Baseline, Better, Spread, Target, Verdict};
+use crate::figure::Spread;
+use crate::production::rollout::{self, CASE};
 use crate::runner::{Results, Row};
 use crate::server::Product;
 
-use table::{Line, Table};
+/// A group of figures, each with its words on the page.
+struct Section {
+    title: &'static str,
+    plot: &'static str,
+    text: &'static str,
+    figures: &'static [(&'static str, &'static str)],
+}
 
-/// Writes the page, and the plots into a directory of the same name next to it. If this directory has an `elsewhere.json` with results of a
-/// second machine, the page compares them.
+const SECTIONS: [Section; 4] = [
+    Section {
+        title: "A large layer",
+        plot: "layer",
+        text: "One client pulls a layer of 512 MiB from a process that has just started with an empty disk.",
+        figures: &[
+            (rollout::COLD, "speed, MB/s"),
+            (rollout::FIRST_BYTE, "time to the first byte, ms"),
+            (rollout::SLOW, "speed if one connection to the bucket in twenty has 2 MB/s, MB/s"),
+            (rollout::RANGES, "speed in ranges of 8 MiB over eight connections, MB/s"),
+        ],
+    },
+    Section {
+        title: "A rollout",
+        plot: "rollout",
+        text: "40 nodes pull an image of 101 MiB at once from two processes with empty disks. Then one more node pulls it.",
+        figures: &[
+            (rollout::ROLLOUT, "time until all 40 nodes have the image, s"),
+            (rollout::ROLLOUT_READ, "copies of the image that the bucket sends"),
+            (rollout::ROLLOUT_MEMORY, "peak memory of a process, MiB"),
+            (rollout::NEXT_NODE, "time for the next node, s"),
+        ],
+    },
+    Section {
+        title: "Pushes",
+        plot: "pushes",
+        text: "The large layer is pushed in one request. A small image has a layer of 64 KiB, a config and a new tag.",
+        figures: &[
+            (rollout::PUSH, "speed of the large layer, MB/s"),
+            (rollout::SMALL_IMAGE, "time for one small image, ms"),
+            (rollout::SMALL_IMAGES, "small images a second, from 32 clients"),
+        ],
+    },
+    Section {
+        title: "Manifests",
+        plot: "manifests",
+        text: "32 clients pull a manifest by its tag. Roadstead confirms with its leader that the tag is current.",
+        figures: &[(rollout::MANIFESTS, "manifests a second")],
+    },
+];
+
+const HEAD: &str = "# Benchmarks
+
+These figures come from one run of `make bench`, which writes this page. Each product has two registry processes on one bucket, and serves TLS. Roadstead also has three index nodes, and checks a robot's token on each request; the others check none. Settings are the defaults, except that logs are off and no product redirects clients to the bucket.
+
+The bucket is a model of a hosted one. A request waits 30 ms, and then moves 90 MB/s down or 45 MB/s up. Any number of requests run at once. Clients, processes and bucket share one machine, and the clients compare every byte.
+";
+
+const TARGETS: &str = "They were set before the first measurement. Where the CPUs limit a pull, it is also compared with a pull from Roadstead on a local directory.";
+
+const TAIL: &str = "## Repeat it
+
+`make bench` takes some minutes after its build. `ZOT=/path/to/zot make bench` includes zot, which is not available as a package. Rounds in which the host of a virtual machine takes more than 10 % of the CPU time are repeated. [CONTRIBUTING](../../CONTRIBUTING.md#benchmarks) describes the other cases, which check for regressions.
+";
+
+/// Writes the page, and the plots into a directory of the same name next to it.
 pub fn write(path: &Path, results: &Results) -> Result<()> {
     let name = path.file_stem().and_then(|name| name.to_str()).context("the page has no file name")?;
-    let plots = path.with_file_name(name);
+    let row = results.row(CASE.id).with_context(|| format!("the page needs the results of {}", CASE.id))?;
+    let (plots, products) = (path.with_file_name(name), row.measured.products());
     std::fs::create_dir_all(&plots)?;
-    for (case, row) in rows(results) {
-        std::fs::write(plots.join(format!("{}.svg", case.id)), plot::bars(&Table::of(&case, &row.measured)))?;
-    }
-    let elsewhere = Results::read(&plots.join("elsewhere.json"))?;
-    std::fs::write(path, render(results, &elsewhere, name)?)?;
-    Ok(())
-}
-
-fn rows(results: &Results) -> impl Iterator<Item = (Case, &Row)> {
-    cases::all().into_iter().filter_map(|case| results.row(case.id).map(|row| (case, row)))
-}
-
-fn render(results: &Results, elsewhere: &Results, plots: &str) -> Result<String> {
-    let mut page = String::from(HEAD);
-    writeln!(page, "\nMachine: {}.\n", results.machine)?;
-    writeln!(page, "| product | version | durability of an acknowledged write |\n|---|---|---|")?;
-    for (product, version) in &results.versions {
-        writeln!(page, "| {} | {version} | {} |", product.name(), product.durability())?;
-    }
-    if !results.versions.iter().any(|(product, _)| *product == Product::Zot) {
-        writeln!(
-            page,
-            "\nzot is not included, because it is not available as a package. `ZOT=/path/to/zot make bench` includes it."
-        )?;
-    }
-    write_targets(&mut page, results, elsewhere)?;
-    for (case, row) in rows(results) {
-        write_section(&mut page, &case, row, plots, &results.machine)?;
-    }
-    Ok(page)
-}
-
-/// Lists all targets with their results, also of the second machine if there is one.
-fn write_targets(page: &mut String, results: &Results, elsewhere: &Results) -> Result<()> {
-    writeln!(page, "\n## All targets\n")?;
-    let compares = !elsewhere.rows.is_empty();
-    if compares {
-        writeln!(page, "Second machine: {} (`benchmarks/elsewhere.json`).\n", elsewhere.machine)?;
-        if let (Some(first), Some(second)) = (results.calibrated(SHA256), elsewhere.calibrated(SHA256)) {
-            let (first, second) = (format_number(first), format_number(second));
-            writeln!(
-                page,
-                "One core computes SHA-256 at {first} GB/s on the first machine and at {second} GB/s on the second."
-            )?;
-            writeln!(page, "Large pushes (P6 and P7) cannot be faster than that.\n")?;
+    let mut page = format!("{HEAD}\n{}\n", describe_run(results, row));
+    let names: Vec<_> = products.iter().map(|product| product.name()).collect();
+    for Section { title, plot, text, figures } in SECTIONS {
+        std::fs::write(plots.join(format!("{plot}.svg")), plot::bars(figures, &row.measured))?;
+        writeln!(page, "\n## {title}\n\n{text}\n\n![{title}]({name}/{plot}.svg)\n")?;
+        writeln!(page, "| | {} |\n|---|{}", names.join(" | "), "---|".repeat(names.len()))?;
+        for (figure, words) in figures {
+            let cell = |product: &Product| row.measured.spread(*product, figure).map_or("–".to_owned(), format_spread);
+            writeln!(page, "| {words} | {} |", products.iter().map(cell).collect::<Vec<_>>().join(" | "))?;
         }
     }
-    let more = if compares { (" second machine | result |", "---|---|") } else { ("", "") };
-    writeln!(page, "| case | target | measured | result |{}\n|---|---|---|---|{}", more.0, more.1)?;
-    for (case, row) in rows(results) {
-        let second = elsewhere.row(case.id);
-        for target in case.targets {
-            let quick = if row.is_quick { " (quick)" } else { "" };
-            let (id, anchor, title, requirement) = (case.id, anchor(&case), case.title, describe_target(target));
-            write!(page, "| [{id}](#{anchor}){quick} {title} | {requirement} |{}", result_cells(target, Some(row)))?;
-            writeln!(page, "{}", if compares { result_cells(target, second) } else { String::new() })?;
-        }
+    writeln!(page, "\n## Our targets\n\n{TARGETS}\n\n| target | measured | result |\n|---|---|---|")?;
+    for target in CASE.targets {
+        writeln!(page, "| {} |{}", report::describe_target(target), report::result_cells(target, row))?;
     }
-    Ok(())
-}
-
-/// The two cells of a target: the ratio and the result.
-fn result_cells(target: &Target, row: Option<&Row>) -> String {
-    match row.and_then(|row| target.judge(&row.measured)) {
-        Some(verdict) => format!(" {} | {} |", format_ratio(target, verdict.ratio), result_text(&verdict)),
-        None => " – | not measured |".to_owned(),
-    }
-}
-
-const fn result_text(verdict: &Verdict) -> &'static str {
-    if verdict.is_met { "met" } else { "**missed**" }
-}
-
-fn write_section(page: &mut String, case: &Case, row: &Row, plots: &str, machine: &str) -> Result<()> {
-    let measured = &row.measured;
-    writeln!(
-        page,
-        "\n## {}: {}\n\n{}{}.",
-        case.id,
-        case.title,
-        case.description[..1].to_uppercase(),
-        &case.description[1..]
-    )?;
-    let pinned = if case.needs.pinned { " The server runs on one CPU and the clients on another." } else { "" };
-    let runs = measured.runs.iter().filter(|(product, _)| *product == Product::Roadstead).count();
-    let quick = if row.is_quick { " **Quick run: a tenth of the sizes.**" } else { "" };
-    let waits_for_disk = if case.needs.waits_for_disk {
-        " Each run waits first until the disk has recovered its write speed."
-    } else {
-        ""
-    };
-    let elsewhere = if row.machine.is_empty() || row.machine == machine {
-        String::new()
-    } else {
-        format!(" on another machine ({})", row.machine)
-    };
-    let stolen = row.stolen.map_or(String::new(), |share| format!(" CPU steal: {:.0} %.", 100.0 * share));
-    writeln!(
-        page,
-        "Interleaved runs: {runs}.{pinned}{waits_for_disk}{quick} Measured {}{elsewhere}.{stolen}\n",
-        row.time
-    )?;
-    writeln!(page, "![{}]({plots}/{}.svg)\n", case.title, case.id)?;
-    let table = Table::of(case, measured);
-    writeln!(page, "| | {} |", table.columns.join(" | "))?;
-    writeln!(page, "|---|{}", "---|".repeat(table.columns.len()))?;
-    for Line { name, cells, .. } in table.rows {
-        let cells = cells.into_iter().map(|spread| spread.map_or("–".to_owned(), format_spread));
-        writeln!(page, "| {name} | {} |", cells.collect::<Vec<_>>().join(" | "))?;
-    }
-    let mut is_missed = false;
-    for target in case.targets {
-        if let Some(verdict) = target.judge(measured) {
-            is_missed |= !verdict.is_met;
-            let with = verdict.with.map_or(String::new(), |product| format!(" ({})", product.name()));
-            writeln!(
-                page,
-                "\nTarget: {}. Measured: {}{with}: {}.",
-                describe_target(target),
-                format_ratio(target, verdict.ratio),
-                result_text(&verdict)
-            )?;
-        }
-    }
-    if let Some((figure, limit_figure)) = case.limit
-        && let (Some(ours), [before, after]) = (measured.spread(Product::Roadstead, figure), &row.calibration)
-        && let (Some(before), Some(after)) = (before.get(limit_figure), after.get(limit_figure))
-    {
-        let share = 100.0 * ours.median / f64::midpoint(*before, *after);
-        writeln!(
-            page,
-            "\nShare of the machine's limit: {share:.0} % ({limit_figure}: {} before, {} after).",
-            format_number(*before),
-            format_number(*after)
-        )?;
-    }
-    if let Some(limit) = limits::design_limit(case.id).filter(|_| is_missed) {
-        writeln!(page, "\n{limit}")?;
-    }
-    for note in &measured.notes {
-        writeln!(page, "\n{note}.")?;
-    }
-    for (product, error) in &measured.missing {
+    for (product, error) in &row.measured.missing {
         writeln!(page, "\n{} could not be measured: {error}.", product.name())?;
     }
-    Ok(())
+    Ok(std::fs::write(path, format!("{page}\n{TAIL}"))?)
 }
 
-fn anchor(case: &Case) -> String {
-    let text = format!("{}: {}", case.id, case.title).to_lowercase();
-    let allowed = text.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-'));
-    allowed.map(|c| if c == ' ' { '-' } else { c }).collect()
-}
-
-fn describe_target(target: &Target) -> String {
-    let word = match target.better {
-        Better::Higher => "at least",
-        Better::Lower => "at most",
-    };
-    let baseline = match target.baseline {
-        Baseline::BestOther => " the best other product",
-        Baseline::Distribution => " distribution",
-        Baseline::ZotCommit => " zot with commit",
-        Baseline::Etcd => " etcd",
-        Baseline::Absolute => return format!("{} {word} {}", target.figure, format_number(target.ratio)),
-        Baseline::OwnFigure(other) => {
-            return format!("{} {word} {} × {other}", target.figure, format_number(target.ratio));
-        }
-    };
-    format!("{} {word} {} ×{baseline}", target.figure, format_number(target.ratio))
-}
-
-fn format_ratio(target: &Target, ratio: f64) -> String {
-    if target.baseline == Baseline::Absolute { format_number(ratio) } else { format!("{} ×", format_number(ratio)) }
+fn describe_run(results: &Results, row: &Row) -> String {
+    let products = row.measured.products();
+    let versions = results.versions.iter().filter(|(product, _)| products.contains(product));
+    let versions: Vec<_> = versions.map(|(_, version)| &**version).collect();
+    let rounds = row.measured.runs.iter().filter(|(product, _)| *product == Product::Roadstead).count();
+    format!(
+        "Machine: {}. Versions: {}. Measured {}, in {rounds} rounds in which the products take turns. A figure is the median, with the \
+         minimum and the maximum in parentheses.",
+        results.machine,
+        versions.join(", "),
+        row.time
+    )
 }
 
 fn format_spread(spread: Spread) -> String {
@@ -228,31 +149,10 @@ pub fn format_number(value: f64) -> String {
     grouped
 }
 
-/// The calibration figure that limits large pushes.
-const SHA256: &str = "SHA-256 of a core, GB/s";
-
-const HEAD: &str = "# Benchmarks
-
-This page compares roadstead with other registries, and its index with etcd. All products run on one machine and are measured in
-interleaved runs (A, B, A, B …) by the same clients. The clients follow the OCI distribution specification and compare every byte that
-they pull with what was pushed. Logs are off. Each figure is the median of the runs, with the minimum and the maximum in parentheses.
-
-`make bench` writes this page and `benchmarks/results.json`. `make bench ONLY=P9` measures one case again. `make bench QUICK=1` runs all
-cases in some minutes, with a tenth of the sizes, and does not change this page.
-
-CPU steal is the share of the wanted CPU time that the host of a virtual machine gave to other guests. Rounds with more than 10 % are
-measured again, up to half as many rounds more. The least disturbed rounds count.
-
-The targets state how much better roadstead must be to justify a migration. They were set before the first measurement. \"The best other
-product\" is the best of those that were measured. \"zot with commit\" syncs data before it acknowledges a push, as the others do. \"Share
-of the machine's limit\" compares a figure with what the machine itself could do directly before and after the case.
-";
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::figure::{CaseResult, Figures};
 
     #[test]
     fn numbers_have_three_significant_digits() {
@@ -269,57 +169,14 @@ mod tests {
     }
 
     #[test]
-    fn the_page_shows_met_missed_and_unmeasured_targets() {
-        let run = |product, rate: f64| {
-            let figures: Figures =
-                [("GET/s", rate), ("p50, µs", 10.0), ("p99, µs", 20.0)].map(|(n, v)| (n.to_owned(), v)).into();
-            (product, figures)
-        };
-        let measured = |id: &str, ours: f64| CaseResult {
-            id: id.to_owned(),
-            runs: vec![run(Product::Roadstead, ours), run(Product::Distribution, 10.0)],
-            missing: vec![(Product::Zot, "it crashed".to_owned())],
-            notes: vec!["distribution: only 7 of 10 tags".to_owned()],
-        };
-        let row = |measured, machine: &str| Row {
-            measured,
-            is_quick: true,
-            calibration: Default::default(),
-            time: "now".to_owned(),
-            machine: machine.to_owned(),
-            stolen: Some(0.07),
-        };
-        let results = Results {
-            machine: "one".to_owned(),
-            versions: vec![(Product::Roadstead, "1".to_owned())],
-            rows: vec![row(measured("P1", 50.0), "one"), row(measured("P2", 30.0), "two")],
-        };
-        let elsewhere =
-            Results { machine: "three".to_owned(), rows: vec![row(measured("P1", 20.0), "three")], ..results.clone() };
+    fn the_published_page_is_written_from_the_published_results() {
+        let published = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("benchmarks.md");
-        write(&path, &results).unwrap();
-        let alone = std::fs::read_to_string(&path).unwrap();
-        assert!(!alone.contains("econd machine"), "{alone}");
-        elsewhere.write(&directory.path().join("benchmarks/elsewhere.json")).unwrap();
-        write(&path, &results).unwrap();
-        let page = std::fs::read_to_string(&path).unwrap();
-        for expected in [
-            "Second machine: three (`benchmarks/elsewhere.json`).",
-            "| GET/s at least 4.00 × the best other product | 5.00 × | met | 2.00 × | **missed** |",
-            "| GET/s at least 4.00 × distribution | 3.00 × | **missed** | – | not measured |",
-            "| GET/s at least 20.0 × zot with commit | – | not measured | – | not measured |",
-            "zot could not be measured: it crashed.",
-            "distribution: only 7 of 10 tags.",
-            "zot is not included",
-            "Quick",
-            "Measured now.",
-            "Measured now on another machine (two).",
-            "CPU steal: 7 %.",
-        ] {
-            assert!(page.contains(expected), "{expected}: {page}");
+        let results = Results::read(&published.join("benchmarks/results.json")).unwrap();
+        write(&directory.path().join("benchmarks.md"), &results).unwrap();
+        for file in ["benchmarks.md", "benchmarks/layer.svg"] {
+            let read = |directory: &Path| std::fs::read_to_string(directory.join(file)).unwrap();
+            assert_eq!(read(directory.path()), read(&published), "run make bench ONLY=page");
         }
-        let plot = std::fs::read_to_string(directory.path().join("benchmarks/P1.svg")).unwrap();
-        assert!(plot.contains("roadstead") && plot.contains("GET/s"));
     }
 }

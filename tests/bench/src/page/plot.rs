@@ -1,13 +1,13 @@
-//! Bar charts as SVG: a group of bars for each column of a table, with a bar for each row.
+//! Bar charts as SVG: a group of bars for each figure, with a bar for each product.
 
 use std::fmt::Write as _;
 
 use super::format_number;
-use super::table::Table;
+use crate::figure::CaseResult;
 use crate::server::Product;
 
 const WIDTH: f64 = 720.0;
-const LABEL_WIDTH: f64 = 190.0;
+const LABEL_WIDTH: f64 = 90.0;
 const VALUE_WIDTH: f64 = 120.0;
 const BAR_HEIGHT: f64 = 18.0;
 const GAP: f64 = 6.0;
@@ -23,24 +23,25 @@ const fn color(product: Product) -> &'static str {
 }
 
 /// Draws the medians as bars, each with a line from the minimum to the maximum.
-pub fn bars(table: &Table) -> String {
+pub fn bars(figures: &[(&str, &str)], measured: &CaseResult) -> String {
     let (mut body, mut y) = (String::new(), GAP);
-    for (at, figure) in table.columns.iter().enumerate() {
-        let lines: Vec<_> = table.rows.iter().filter_map(|row| Some((row, row.cells[at]?))).collect();
+    for (figure, words) in figures {
+        let lines: Vec<_> =
+            Product::ALL.into_iter().filter_map(|product| Some((product, measured.spread(product, figure)?))).collect();
         let longest = lines.iter().map(|(_, spread)| spread.max).fold(f64::MIN_POSITIVE, f64::max);
         let scale = |value: f64| (WIDTH - LABEL_WIDTH - VALUE_WIDTH) * value.max(0.0) / longest;
-        let _ = writeln!(body, "<text x=\"0\" y=\"{}\" class=\"figure\">{}</text>", y + 13.0, escaped(figure));
+        let _ = writeln!(body, "<text x=\"0\" y=\"{}\" class=\"figure\">{}</text>", y + 13.0, escaped(words));
         y += BAR_HEIGHT + 2.0;
-        for (row, spread) in lines {
+        for (product, spread) in lines {
             let (middle, end) = (y + BAR_HEIGHT / 2.0, LABEL_WIDTH + scale(spread.median));
             let _ = writeln!(
                 body,
                 "<text x=\"0\" y=\"{}\">{}</text><rect x=\"{LABEL_WIDTH}\" y=\"{y}\" width=\"{:.1}\" height=\"{BAR_HEIGHT}\" fill=\"{}\"/>\
                  <line x1=\"{:.1}\" x2=\"{:.1}\" y1=\"{middle}\" y2=\"{middle}\"/><text x=\"{:.1}\" y=\"{}\">{}</text>",
                 y + 13.0,
-                escaped(&row.name),
+                product.name(),
                 scale(spread.median).max(1.0),
-                color(row.product),
+                color(product),
                 LABEL_WIDTH + scale(spread.min),
                 LABEL_WIDTH + scale(spread.max),
                 end.max(LABEL_WIDTH + scale(spread.max)) + 6.0,

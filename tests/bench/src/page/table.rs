@@ -1,8 +1,7 @@
-//! The table of a case, for the page and the plot: a row for each product, or for each step of the case.
+//! The table of a case, for the report: a row for each product, or for each step of the case.
 
 use crate::cases::Case;
 use crate::figure::{CaseResult, Spread};
-use crate::server::Product;
 
 /// Separates the name of a figure from its step.
 const STEP_SEPARATOR: &str = " · ";
@@ -14,7 +13,6 @@ pub struct Table {
 
 pub struct Line {
     pub name: String,
-    pub product: Product,
     /// One cell for each column.
     pub cells: Vec<Option<Spread>>,
 }
@@ -44,7 +42,7 @@ impl Table {
                 };
                 let figure = |what: &str| step.map_or(what.to_owned(), |step| format!("{what}{STEP_SEPARATOR}{step}"));
                 let cells = columns.iter().map(|what| measured.spread(*product, &figure(what))).collect();
-                rows.push(Line { name, product: *product, cells });
+                rows.push(Line { name, cells });
             }
         }
         Self { columns, rows }
@@ -57,6 +55,7 @@ mod tests {
     use super::*;
     use crate::cases;
     use crate::figure::Figures;
+    use crate::server::Product;
 
     #[test]
     fn each_step_has_a_row() {

@@ -1,5 +1,6 @@
 //! The products that are compared: how to start each of them, on a directory or on S3.
 
+mod cluster;
 mod distribution;
 mod process;
 mod roadstead;
@@ -20,8 +21,9 @@ use crate::http::Endpoint;
 use crate::s3::Store;
 use crate::tls::Certificate;
 
-pub use process::{Process, taskset};
-pub use roadstead::{MIRROR, mirror_settings};
+pub use cluster::{Cluster, NODES};
+pub use process::{Process, kill_process, peak_memory, taskset};
+pub use roadstead::{MIRROR, mirror_settings, roadstead_settings};
 
 /// A product, with its durability settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -116,6 +118,8 @@ pub struct ServerSettings {
     pub certificate: Option<Certificate>,
     /// Stores blobs on an S3 server of its own, with this added latency.
     pub s3: Option<Duration>,
+    /// Stores blobs in this bucket, which several processes may share.
+    pub bucket: Option<S3>,
     /// The server runs on the first CPU only, and the clients on the others.
     pub is_pinned: bool,
     /// Collects garbage continuously, in products that support it.
@@ -166,7 +170,7 @@ impl Server {
             data,
             port: address.port(),
             settings: settings.clone(),
-            s3: store.as_ref().map(|store| store.access.clone()),
+            s3: store.as_ref().map(|store| store.access.clone()).or_else(|| settings.bucket.clone()),
         };
         let process = start.process(product)?;
         let mut server = Self { product, endpoint, process, store, start };

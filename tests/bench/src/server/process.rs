@@ -38,22 +38,14 @@ impl Process {
         Ok(self.child.kill().await?)
     }
 
-    fn status(&self, field: &str) -> Result<u64> {
-        let text = std::fs::read_to_string(format!("/proc/{}/status", self.id))?;
-        let line =
-            text.lines().find_map(|line| line.strip_prefix(field)).context("/proc/<pid>/status has no such field")?;
-        let kib: u64 = line.trim_matches([':', ' ', '\t', 'k', 'B']).parse()?;
-        Ok(kib << 10)
-    }
-
     /// Resident memory in bytes.
     pub fn resident_memory(&self) -> Result<u64> {
-        self.status("VmRSS")
+        memory(self.id, "VmRSS")
     }
 
     /// Peak resident memory in bytes since [`Self::reset_peak_memory`].
     pub fn peak_memory(&self) -> Result<u64> {
-        self.status("VmHWM")
+        peak_memory(self.id)
     }
 
     pub fn reset_peak_memory(&self) -> Result<()> {
@@ -73,10 +65,29 @@ impl Process {
     }
 }
 
+fn memory(id: u32, field: &str) -> Result<u64> {
+    let text = std::fs::read_to_string(format!("/proc/{id}/status"))?;
+    let line =
+        text.lines().find_map(|line| line.strip_prefix(field)).context("/proc/<pid>/status has no such field")?;
+    let kib: u64 = line.trim_matches([':', ' ', '\t', 'k', 'B']).parse()?;
+    Ok(kib << 10)
+}
+
+/// The peak of the resident memory of any process, in bytes.
+pub fn peak_memory(id: u32) -> Result<u64> {
+    memory(id, "VmHWM")
+}
+
 /// Restricts a process and all its threads to some CPUs.
 pub fn taskset(id: u32, processors: &str) -> Result<()> {
     let output = std::process::Command::new("taskset").args(["-a", "-p", "-c", processors, &id.to_string()]).output();
     let output = output.context("could not run taskset; install util-linux")?;
     ensure!(output.status.success(), "taskset failed: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+pub fn kill_process(process: u32) -> Result<()> {
+    let status = std::process::Command::new("kill").args(["-9", &process.to_string()]).status()?;
+    ensure!(status.success(), "could not kill {process}");
     Ok(())
 }

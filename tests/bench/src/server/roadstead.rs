@@ -6,7 +6,8 @@ use std::path::Path;
 use anyhow::Result;
 use tokio::process::Command;
 
-use super::StartOptions;
+use super::{S3, StartOptions};
+use crate::tls::Certificate;
 
 /// The name of the mirror.
 pub const MIRROR: &str = "upstream";
@@ -18,27 +19,36 @@ pub fn mirror_settings(directory: &Path, upstream: SocketAddr) -> Result<Vec<Str
     Ok(vec![format!("mirrors.file={}", file.display()), format!("mirrors.private={upstream}")])
 }
 
+/// The settings for TLS and for a bucket.
+pub fn roadstead_settings(certificate: Option<&Certificate>, bucket: Option<&S3>) -> Vec<String> {
+    let tls = certificate.map(|Certificate { path, key_path, .. }| {
+        [format!("tls.certificate={}", path.display()), format!("tls.key={}", key_path.display())]
+    });
+    let storage = bucket.map(|S3 { endpoint, bucket, access_key, secret_key }| {
+        [
+            "storage.kind=s3".to_owned(),
+            format!("storage.s3.endpoint={endpoint}"),
+            format!("storage.s3.bucket={bucket}"),
+            "storage.s3.prefix=roadstead".to_owned(),
+            "storage.s3.region=us-east-1".to_owned(),
+            "storage.s3.path_style=true".to_owned(),
+            format!("storage.s3.access_key_id={access_key}"),
+            format!("storage.s3.secret_access_key={secret_key}"),
+        ]
+    });
+    tls.into_iter().flatten().chain(storage.into_iter().flatten()).collect()
+}
+
 pub fn command(start: &StartOptions) -> Result<Command> {
     let mut command = Command::new(&start.program);
     command.arg("serve").arg("--data").arg(&start.data).args(["--listen", &format!("127.0.0.1:{}", start.port)]);
     command.args(["--admin-listen", "127.0.0.1:0", "--set", "log.filter=error"]);
+    for setting in roadstead_settings(start.settings.certificate.as_ref(), start.s3.as_ref()) {
+        command.args(["--set", &setting]);
+    }
     let mut set = |key: &str, value: &str| {
         command.arg("--set").arg(format!("{key}={value}"));
     };
-    if let Some(certificate) = &start.settings.certificate {
-        set("tls.certificate", &certificate.path.to_string_lossy());
-        set("tls.key", &certificate.key_path.to_string_lossy());
-    }
-    if let Some(s3) = &start.s3 {
-        set("storage.kind", "s3");
-        set("storage.s3.endpoint", &s3.endpoint);
-        set("storage.s3.bucket", &s3.bucket);
-        set("storage.s3.prefix", "roadstead");
-        set("storage.s3.region", "us-east-1");
-        set("storage.s3.path_style", "true");
-        set("storage.s3.access_key_id", &s3.access_key);
-        set("storage.s3.secret_access_key", &s3.secret_key);
-    }
     if start.settings.needs_accounts {
         set("access.anonymous", "nothing");
     }
