@@ -104,6 +104,7 @@ impl<'a> Cluster<'a> {
         // Waits for its end.
         run("stop").await?;
         std::fs::remove_dir_all(self.directory.join(&name))?;
+        std::fs::create_dir(self.directory.join(&name))?;
         run("start").await
     }
 
