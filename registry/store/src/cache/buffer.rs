@@ -60,6 +60,10 @@ impl Slot {
         self.result.get()
     }
 
+    pub fn waits_for_memory(&self) -> bool {
+        self.memory.get().is_none() && self.result().is_none()
+    }
+
     /// Only the first result counts.
     pub fn finish(&self, result: Result<Bytes, Failure>) {
         if self.result.set(result).is_ok() {

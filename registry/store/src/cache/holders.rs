@@ -42,6 +42,10 @@ impl Held {
             self.window.collapse();
             self.active = None;
         }
+        if self.claims.front().is_some_and(|claim| claim.slot.waits_for_memory()) {
+            // The memory that it waits for may be that of its later chunks.
+            self.claims.truncate(1);
+        }
         while self.own() > share {
             self.claims.pop_back();
         }

@@ -1,6 +1,6 @@
 //! The cache in front of a store in memory that is as slow as a hosted bucket. Tests without a disk run in simulated time.
 
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod bucket;
 mod disk;
@@ -58,11 +58,21 @@ impl World {
 
     /// Reads a range and compares each piece. Returns the first error.
     async fn try_read(&self, blob: &Blob, range: Range<u64>) -> Result<(), ReadError> {
+        self.try_read_with_pauses(blob, range, Duration::ZERO).await
+    }
+
+    /// Pauses after each chunk.
+    async fn try_read_with_pauses(&self, blob: &Blob, range: Range<u64>, pause: Duration) -> Result<(), ReadError> {
         let (mut stream, mut at) = (self.cache.read(blob.segments.clone(), range.clone()), range.start as usize);
-        while let Some(piece) = stream.next().await {
+        while let Some(piece) =
+            tokio::time::timeout(Duration::from_mins(2), stream.next()).await.expect("the download is stuck")
+        {
             let piece = piece?;
             assert!(piece == blob.content[at..at + piece.len()], "wrong bytes at {at}");
             at += piece.len();
+            if !pause.is_zero() && at.is_multiple_of(MIB) {
+                tokio::time::sleep(pause).await;
+            }
         }
         assert_eq!(at as u64, range.end);
         Ok(())

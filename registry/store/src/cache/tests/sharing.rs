@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures::future::join_all;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::bucket::{content, segment};
 use super::*;
@@ -50,6 +52,37 @@ async fn stalled_clients_give_their_memory_to_others_and_continue_later() {
         assert!(all == small.content);
     };
     join_all(stalled.into_iter().map(finish)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_that_waits_for_memory_gives_up_its_later_chunks() {
+    let world = World::new(CacheOptions { read_ahead_bytes: CHUNK, ..options(0) }).await;
+    let blob = world.bucket.add(2 * MIB);
+    let (second_chunk, ()) = tokio::join!(biased; world.try_read(&blob, CHUNK..2 * CHUNK), world.pull(&blob));
+    second_chunk.unwrap();
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 40, rng_seed: RngSeed::Fixed(60), ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_download_ends_however_short_the_memory_is(
+        // The blob, the first chunk, and in milliseconds the start and the pauses.
+        clients in prop::collection::vec((0..2_usize, 0..8_u64, 0..200_u64, prop_oneof![Just(0), 0..400_u64]), 2..10),
+        memory in prop_oneof![Just(0), Just(4_u64)],
+        budget in 1..12_u64,
+    ) {
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(async {
+            let world = World::new(CacheOptions { read_ahead_bytes: budget * CHUNK, ..options(memory) }).await;
+            let first = world.bucket.add(8 * MIB);
+            let blobs = [world.bucket.copy(&first), first];
+            let download = async |(blob, chunk, start, pause): (usize, u64, u64, u64)| {
+                tokio::time::sleep(Duration::from_millis(start)).await;
+                world.try_read_with_pauses(&blobs[blob], chunk * CHUNK..8 * CHUNK, Duration::from_millis(pause)).await.unwrap();
+            };
+            join_all(clients.into_iter().map(download)).await;
+        });
+    }
 }
 
 #[tokio::test(start_paused = true)]
