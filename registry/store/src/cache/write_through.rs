@@ -49,13 +49,14 @@ struct Copy {
 }
 
 impl Copy {
-    fn append(&mut self, mut bytes: &[u8]) {
+    fn append(&mut self, mut bytes: Bytes) {
+        if self.chunk.is_empty() && bytes.len() == CHUNK_BYTES {
+            return self.keep(bytes);
+        }
         while !bytes.is_empty() {
             let missing = CHUNK_BYTES - self.chunk.len();
-            let (piece, rest) = bytes.split_at(bytes.len().min(missing));
             self.chunk.reserve(missing);
-            self.chunk.extend_from_slice(piece);
-            bytes = rest;
+            self.chunk.extend_from_slice(&bytes.split_to(bytes.len().min(missing)));
             if self.chunk.len() == CHUNK_BYTES {
                 let chunk = std::mem::take(&mut self.chunk).freeze();
                 self.keep(chunk);
@@ -83,7 +84,7 @@ impl Drop for Copy {
 impl ObjectWriter for CachingWriter {
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         self.writer.write(bytes.clone()).await?;
-        self.copy.append(&bytes);
+        self.copy.append(bytes);
         Ok(())
     }
 

@@ -15,7 +15,7 @@ use http_body_util::StreamBody;
 use super::*;
 use crate::push::resumable_hash::Hasher;
 use roadstead_store::Store;
-use roadstead_types::checksum::Checksums;
+use roadstead_types::checksum::{CHUNK_BYTES, Checksums};
 use roadstead_types::digest::{Algorithm, Digest};
 
 const INLINE: u64 = 1000;
@@ -208,23 +208,37 @@ fn slow(parts: usize, length: usize) -> RequestBody {
     RequestBody::new(StreamBody::new(frames))
 }
 
+/// The lengths of the buffers of a body. The first `wanted` of them are wanted at once, the others only when they are full.
+async fn buffers(body: RequestBody, wanted: usize) -> Vec<usize> {
+    let (mut source, mut lengths) = (BodyReader::new(body), Vec::new());
+    source.begin_object(u64::MAX);
+    loop {
+        let is_wanted = CancellationToken::new();
+        if lengths.len() < wanted {
+            is_wanted.cancel();
+        }
+        let filled = source.fill(MIN_PARTIAL_BUFFER_BYTES, &is_wanted).await;
+        lengths.push(filled.buffer.bytes.len());
+        if filled.ending.is_some() {
+            return lengths;
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_slow_body_uses_little_memory_and_a_fast_one_fills_its_buffers() {
-    let largest = |body| async {
-        let mut source = BodyReader { room: u64::MAX, ..BodyReader::new(body) };
-        let (mut largest, mut total) = (0, 0);
-        loop {
-            let filled = source.fill(MIN_PARTIAL_BUFFER_BYTES).await;
-            largest = filled.bytes.len().max(largest);
-            total += filled.bytes.len();
-            if filled.ending.is_some() {
-                return (largest, total);
-            }
-        }
-    };
-    assert_eq!(largest(slow(3000, 1000)).await, (17_000, 3_000_000));
-    assert_eq!(largest(body(&content(3 * CHUNK_BYTES), 100_000, false)).await, (CHUNK_BYTES, 3 * CHUNK_BYTES));
-    assert_eq!(largest(body(&content(3 * CHUNK_BYTES), 4 * CHUNK_BYTES, false)).await, (CHUNK_BYTES, 3 * CHUNK_BYTES));
+    let lengths = buffers(slow(3000, 1000), usize::MAX).await;
+    assert_eq!((lengths.iter().max(), lengths.iter().sum()), (Some(&17_000), 3_000_000_usize));
+    for frame in [100_000, 4 * CHUNK_BYTES] {
+        let lengths = buffers(body(&content(2 * CHUNK_BYTES + 5), frame, false), usize::MAX).await;
+        assert_eq!(lengths, [CHUNK_BYTES, CHUNK_BYTES, 5]);
+    }
+}
+
+#[tokio::test]
+async fn while_the_hash_is_busy_a_buffer_grows_to_the_end_of_its_chunk() {
+    let lengths = buffers(slow(3000, 1000), 1).await;
+    assert_eq!(lengths, [17_000, CHUNK_BYTES - 17_000, CHUNK_BYTES, 3_000_000 - 2 * CHUNK_BYTES]);
 }
 
 #[tokio::test]

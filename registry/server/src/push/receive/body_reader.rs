@@ -1,0 +1,124 @@
+//! Splits a body into buffers.
+//!
+//! A body that is faster than its hash or the store gets buffers of a MiB, as long as their total is below a limit. They are the chunks of
+//! the object, so the store and the cache keep them without a copy. A slow body gets small buffers, so that thousands of slow uploads use
+//! little memory.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use http_body_util::BodyExt;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{BodyEnd, RequestBody};
+use roadstead_store::buffer_pool::PooledBuffer;
+use roadstead_types::checksum::CHUNK_BYTES;
+
+/// The size of a buffer when no large one is available.
+const SMALL_BUFFER_BYTES: usize = 64 << 10;
+/// Limits the buffers of a MiB of all bodies together. A body that gets none continues with smaller ones, so it never waits.
+static LARGE_BUFFERS: Semaphore = Semaphore::const_new(64);
+
+/// A body, split into buffers of up to a MiB.
+#[derive(Debug)]
+pub struct BodyReader {
+    body: RequestBody,
+    /// The part of the last frame that did not fit into the last buffer.
+    rest: Bytes,
+    /// The length of the object, and the number of bytes that still fit into it.
+    length: u64,
+    room: u64,
+    /// See [`Self::limit_next_object`].
+    next_limit: Option<u64>,
+    deadline: Option<Instant>,
+}
+
+#[derive(Clone)]
+pub(super) struct Buffer {
+    pub bytes: Bytes,
+    /// The permit of a large buffer, held until it is hashed and stored.
+    _permit: Option<Arc<SemaphorePermit<'static>>>,
+}
+
+/// A buffer. If the body or the object ended with it, also how.
+pub(super) struct FilledBuffer {
+    pub buffer: Buffer,
+    pub ending: Option<BodyEnd>,
+}
+
+impl BodyReader {
+    pub const fn new(body: RequestBody) -> Self {
+        Self { body, rest: Bytes::new(), length: 0, room: 0, next_limit: None, deadline: None }
+    }
+
+    /// Ends the next object after this many bytes, or with the first buffer after the deadline.
+    pub const fn limit_next_object(&mut self, bytes: u64, deadline: Instant) {
+        (self.next_limit, self.deadline) = (Some(bytes), Some(deadline));
+    }
+
+    pub(super) fn begin_object(&mut self, max_bytes: u64) {
+        (self.length, self.room) = (0, max_bytes.min(self.next_limit.take().unwrap_or(u64::MAX)));
+    }
+
+    /// Fills a buffer, at most to the end of a chunk, the object or the body. Stops earlier if the buffer has `enough` bytes, no more are
+    /// available right now, and `is_wanted` is cancelled.
+    pub(super) async fn fill(&mut self, enough: usize, is_wanted: &CancellationToken) -> FilledBuffer {
+        let most = self.room.min(CHUNK_BYTES as u64 - self.length % CHUNK_BYTES as u64) as usize;
+        let filled = self.fill_within(enough, most, is_wanted).await;
+        let (length, is_late) =
+            (filled.buffer.bytes.len() as u64, self.deadline.is_some_and(|at| at <= Instant::now()));
+        (self.length, self.room) = (self.length + length, if is_late { 0 } else { self.room - length });
+        filled
+    }
+
+    async fn fill_within(&mut self, enough: usize, most: usize, is_wanted: &CancellationToken) -> FilledBuffer {
+        if most == 0 {
+            return FilledBuffer { buffer: Buffer { bytes: Bytes::new(), _permit: None }, ending: Some(BodyEnd::Full) };
+        }
+        let (size, mut small) = (SMALL_BUFFER_BYTES.max(enough).min(most), BytesMut::new());
+        let ending = self.take(size, enough, is_wanted, |piece| small.extend_from_slice(piece)).await;
+        let may_grow = ending.is_none() && small.len() == size && size < most;
+        let Some(permit) = may_grow.then(|| LARGE_BUFFERS.try_acquire().ok()).flatten() else {
+            return FilledBuffer { buffer: Buffer { bytes: small.freeze(), _permit: None }, ending };
+        };
+        let (mut large, mut filled) = (PooledBuffer::acquire(), 0);
+        let mut append = |piece: &[u8]| {
+            large.as_mut()[filled..filled + piece.len()].copy_from_slice(piece);
+            filled += piece.len();
+        };
+        append(&small);
+        let ending = self.take(most - size, 0, is_wanted, append).await;
+        FilledBuffer { buffer: Buffer { bytes: large.share(filled), _permit: Some(Arc::new(permit)) }, ending }
+    }
+
+    /// Passes at most `most` bytes to `to`. It stops earlier as [`Self::fill`] does.
+    async fn take(
+        &mut self,
+        most: usize,
+        enough: usize,
+        is_wanted: &CancellationToken,
+        mut to: impl FnMut(&[u8]),
+    ) -> Option<BodyEnd> {
+        let mut taken = 0;
+        loop {
+            let piece = self.rest.split_to(self.rest.len().min(most - taken));
+            to(&piece);
+            taken += piece.len();
+            if taken == most {
+                return None;
+            }
+            let next = tokio::select! {
+                biased;
+                next = self.body.frame() => next,
+                () = is_wanted.cancelled(), if taken >= enough => return None,
+            };
+            match next {
+                Some(Ok(frame)) => self.rest = frame.into_data().unwrap_or_default(),
+                Some(Err(error)) => return Some(BodyEnd::Broken(error)),
+                None => return Some(BodyEnd::Complete),
+            }
+        }
+    }
+}
