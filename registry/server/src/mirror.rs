@@ -19,6 +19,7 @@ mod pass_through;
 mod prefetch;
 mod progress;
 mod pull_limit;
+mod recent;
 mod single_flight;
 mod sources;
 mod transfer;

@@ -90,7 +90,7 @@ impl Download<'_> {
     /// The body from the upstream. Its bytes also go to the readers of this process. It ends early when the process stops.
     fn reader(&self, body: UpstreamBody, status: Arc<Mutex<BodyStatus>>) -> BodyReader {
         let transfers = self.transfer.transfers();
-        let shared = (self.transfer.progress.clone(), Arc::clone(&transfers.memory), status);
+        let shared = (self.transfer.progress.clone(), transfers.memory.clone(), status);
         let frames = stream::unfold((body, shared), |(mut body, shared)| async move {
             let (offset, (progress, memory, status)) = (body.offset, &shared);
             let next = body.next().await;
@@ -101,7 +101,7 @@ impl Download<'_> {
             let bytes = next.ok()??;
             if progress.receiver_count() > 0 {
                 // A copy, since a frame keeps the whole buffer of its connection alive.
-                progress.send_modify(|progress| progress.add_recent(offset, Bytes::copy_from_slice(&bytes), memory));
+                progress.send_modify(|progress| progress.recent.add(offset, Bytes::copy_from_slice(&bytes), memory));
             }
             Some((Ok(Frame::data(bytes)), (body, shared)))
         });

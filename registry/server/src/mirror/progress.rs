@@ -3,22 +3,20 @@
 //! A reader takes the newest bytes from memory if this process downloads them. One that is slower, or in another process, reads the
 //! recorded segments from the store. The download never waits for a reader. No reader gets the last byte before the digest is verified.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 
 use super::MirrorError;
+use super::recent::Recent;
 use roadstead_store::blob_reader;
 use roadstead_store::cache::BlobCache;
 use roadstead_types::segment::Segment;
-
-/// The newest bytes of one download that stay in memory.
-const MAX_RECENT_BYTES: usize = 8 << 20;
 
 /// Why a reader does not get the rest of a blob.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -33,22 +31,13 @@ pub enum TransferError {
     Interrupted,
 }
 
-#[derive(Debug)]
-struct RecentChunk {
-    offset: u64,
-    bytes: Bytes,
-    _memory: OwnedSemaphorePermit,
-}
-
 #[derive(Debug, Default)]
 pub struct Progress {
     size: u64,
     segments: Vec<Segment>,
     /// The length of the segments.
     recorded: u64,
-    /// In order, possibly with gaps.
-    recent: VecDeque<RecentChunk>,
-    recent_bytes: usize,
+    pub recent: Recent,
     is_verified: bool,
     /// Set when nothing more arrives.
     end: Option<TransferError>,
@@ -83,21 +72,6 @@ impl Progress {
         }
     }
 
-    /// Keeps received bytes for readers, as far as `memory` allows. It has a permit for each KiB.
-    pub fn add_recent(&mut self, offset: u64, bytes: Bytes, memory: &Arc<Semaphore>) {
-        let permits = u32::try_from(bytes.len().div_ceil(1024)).unwrap_or(u32::MAX);
-        loop {
-            if self.recent_bytes < MAX_RECENT_BYTES
-                && let Ok(permit) = Arc::clone(memory).try_acquire_many_owned(permits)
-            {
-                self.recent_bytes += bytes.len();
-                return self.recent.push_back(RecentChunk { offset, bytes, _memory: permit });
-            }
-            let Some(oldest) = self.recent.pop_front() else { return };
-            self.recent_bytes -= oldest.bytes.len();
-        }
-    }
-
     /// Releases the last byte.
     pub const fn set_verified(&mut self) {
         self.is_verified = true;
@@ -124,10 +98,8 @@ impl Progress {
         let end = wanted.end.min(if self.is_verified { self.size } else { self.size.saturating_sub(1) });
         let (position, is_failed) = (wanted.start, self.end.is_some() && !self.is_verified);
         if position < end && !is_failed {
-            let next = self.recent.partition_point(|chunk| chunk.offset + chunk.bytes.len() as u64 <= position);
-            if let Some(chunk) = self.recent.get(next).filter(|chunk| chunk.offset <= position) {
-                let to = (end - chunk.offset).min(chunk.bytes.len() as u64);
-                return Step::Send(chunk.bytes.slice((position - chunk.offset) as usize..to as usize));
+            if let Some(bytes) = self.recent.get(position..end) {
+                return Step::Send(bytes);
             }
             if position < self.recorded {
                 let (mut first, mut begin) = (0, 0);
@@ -146,6 +118,8 @@ struct Reader {
     progress: watch::Receiver<Progress>,
     cache: BlobCache,
     wanted: Range<u64>,
+    /// See [`Recent::add_reader`].
+    position: Arc<AtomicU64>,
     stored: BoxStream<'static, Result<Bytes, blob_reader::ReadError>>,
 }
 
@@ -180,13 +154,15 @@ pub fn read(
     cache: BlobCache,
     wanted: Range<u64>,
 ) -> BoxStream<'static, Result<Bytes, TransferError>> {
-    let reader = Reader { progress, cache, wanted, stored: stream::empty().boxed() };
+    let position = progress.borrow().recent.add_reader(wanted.start);
+    let reader = Reader { progress, cache, wanted, position, stored: stream::empty().boxed() };
     let next = |mut reader: Reader| async move {
         if reader.wanted.is_empty() {
             return Ok(None);
         }
         let bytes = reader.next().await?;
         reader.wanted.start += bytes.len() as u64;
+        reader.position.store(reader.wanted.start, Ordering::Relaxed);
         Ok(Some((bytes, reader)))
     };
     stream::try_unfold(reader, next).boxed()

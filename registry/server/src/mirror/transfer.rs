@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use super::download::Download;
 use super::progress::{Progress, TransferError};
+use super::recent::RecentMemory;
 use super::{MirrorError, MirroredRepository};
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Outcome;
@@ -35,8 +36,7 @@ pub struct Transfers {
     running: Mutex<HashMap<TransferKey, watch::Sender<Progress>>>,
     /// A permit for each download.
     downloads: Semaphore,
-    /// A permit for each KiB of recent bytes.
-    pub memory: Arc<Semaphore>,
+    pub memory: RecentMemory,
     /// Set while the store fails: when a download has last tried it.
     store_failure: Mutex<Option<Instant>>,
     pub stopping: CancellationToken,
@@ -48,7 +48,7 @@ impl Transfers {
         Self {
             running: Mutex::default(),
             downloads: Semaphore::new(config.downloads as usize),
-            memory: Arc::new(Semaphore::new((config.buffer_bytes >> 10).min(u32::MAX.into()) as usize)),
+            memory: RecentMemory::new(config.buffer_bytes),
             store_failure: Mutex::default(),
             stopping: CancellationToken::new(),
             tasks: TaskTracker::new(),
