@@ -16,6 +16,7 @@ mod mirrors;
 mod oci_client;
 mod page;
 mod production;
+mod remote;
 mod runner;
 mod s3;
 mod server;

@@ -7,11 +7,11 @@ use anyhow::{Context, Result};
 use futures::future::try_join_all;
 
 use crate::cases::{Case, Needs, Plan, Work, figures};
-use crate::figure::{Baseline, Better, CaseResult, Figures, Target};
+use crate::figure::{Baseline, Better, Figures, Target};
 use crate::http::{Connection, Endpoint};
 use crate::load::{Until, run};
+use crate::production;
 use crate::server::{Cluster, MIRROR, Product, Programs, Server, ServerSettings, mirror_settings};
-use crate::steal_time::least_disturbed;
 use crate::upstream::{Image, Upstream};
 
 const REPOSITORY: &str = "bench/app";
@@ -55,28 +55,11 @@ pub const CASE: Case = Case {
         as_fast(BLOB),
     ],
     limit: None,
-    work: Work::Mirrors,
+    work: Work::Production(|run| Box::pin(measure(run))),
 };
 
-/// Each run starts with new, empty registries.
-pub async fn measure_case(programs: &Programs, plan: &Plan, data: &Path) -> Result<CaseResult> {
-    let mut measured = CaseResult { id: CASE.id.to_owned(), ..CaseResult::default() };
-    let rounds = least_disturbed(plan.runs, async |_| {
-        let mut round = Vec::new();
-        for product in CASE.products.iter().copied().filter(|product| programs.of(*product).is_some()) {
-            let (upstream, directory) = (Upstream::start()?, tempfile::tempdir_in(data)?);
-            match (Run { product, programs, plan, upstream, directory: directory.path() }).measure().await {
-                Ok(figures) => {
-                    println!("{}", CASE.line(product, &figures));
-                    round.push((product, figures));
-                }
-                Err(error) => measured.record_failure(product, &error),
-            }
-        }
-        Ok(round)
-    });
-    measured.runs = rounds.await?.into_iter().flatten().collect();
-    Ok(measured)
+async fn measure(production::Run { product, programs, plan, directory }: production::Run<'_>) -> Result<Figures> {
+    Run { product, programs, plan, upstream: Upstream::start()?, directory }.measure().await
 }
 
 /// Pulls the manifest by its tag, and one layer. Returns the whole time, and that from the request of the layer to its first byte.

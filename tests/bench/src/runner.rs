@@ -111,7 +111,6 @@ pub async fn measure_case(
     let new = match case.work {
         Work::Registries(new) => new,
         Work::Clusters => return clusters::measure_case(programs, plan, data).await,
-        Work::Mirrors => return Box::pin(crate::mirrors::measure_case(programs, plan, data)).await,
         Work::Production(measure) => return production::measure_case(case, measure, programs, plan, data).await,
     };
     let directory = tempfile::tempdir_in(data)?;

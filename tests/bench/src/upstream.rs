@@ -2,30 +2,25 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryFutureExt, stream};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper_util::rt::TokioIo;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::content::Content;
 use crate::http::{Body, Endpoint, full_body};
 use crate::oci_client::{Blob, MANIFEST_MEDIA_TYPE, Manifest};
+use crate::remote::{Pace, RemoteServer};
 
 const BYTES_PER_SECOND: f64 = 100e6;
 const DELAY: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 256 << 10;
-/// How far a late sender may catch up. Without it, every delay of a timer would lower the rate.
-const BURST: Duration = Duration::from_millis(10);
 
 /// An image, which every repository of the upstream has under its digest and under the hex part of that as a tag.
 pub struct Image {
@@ -36,8 +31,7 @@ pub struct Image {
 struct Shared {
     manifests: Mutex<HashMap<String, Manifest>>,
     blobs: Mutex<HashMap<String, Content>>,
-    /// When the line has sent all that was given to it.
-    line: Mutex<Instant>,
+    line: Mutex<Pace>,
     sent: AtomicU64,
 }
 
@@ -45,7 +39,7 @@ struct Shared {
 pub struct Upstream {
     pub endpoint: Endpoint,
     shared: Arc<Shared>,
-    _stop: oneshot::Sender<()>,
+    _server: RemoteServer,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
@@ -53,18 +47,15 @@ fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 impl Upstream {
-    /// Runs on a thread of its own, so that busy clients do not slow it down.
     pub fn start() -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let endpoint = Endpoint { address: listener.local_addr()?, tls: None };
-        let (manifests, blobs, line) = (Mutex::default(), Mutex::default(), Mutex::new(Instant::now()));
+        let (manifests, blobs, line) = (Mutex::default(), Mutex::default(), Mutex::new(Pace::new(BYTES_PER_SECOND)));
         let shared = Arc::new(Shared { manifests, blobs, line, sent: AtomicU64::new(0) });
-        let (runtime, (stop, stopped)) =
-            (tokio::runtime::Builder::new_current_thread().enable_all().build()?, oneshot::channel());
-        runtime.spawn(serve(listener, Arc::clone(&shared)));
-        std::thread::spawn(move || runtime.block_on(stopped));
-        Ok(Self { endpoint, shared, _stop: stop })
+        let served = Arc::clone(&shared);
+        let server = RemoteServer::start(move || {
+            let shared = Arc::clone(&served);
+            move |request| answer(Arc::clone(&shared), request).err_into()
+        })?;
+        Ok(Self { endpoint: Endpoint { address: server.address, tls: None }, shared, _server: server })
     }
 
     pub fn add_image(&self, layers: usize, size: u64) -> Image {
@@ -84,16 +75,6 @@ impl Upstream {
     /// The bytes of blobs that were sent since the last call.
     pub fn take_sent(&self) -> u64 {
         self.shared.sent.swap(0, Ordering::Relaxed)
-    }
-}
-
-async fn serve(listener: TcpListener, shared: Arc<Shared>) -> Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener)?;
-    loop {
-        let (socket, shared) = (listener.accept().await?.0, Arc::clone(&shared));
-        socket.set_nodelay(true)?;
-        let service = hyper::service::service_fn(move |request| answer(Arc::clone(&shared), request));
-        tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(socket), service));
     }
 }
 
@@ -119,15 +100,8 @@ async fn answer(shared: Arc<Shared>, request: Request<Incoming>) -> Result<Respo
 
 /// Waits until the line is free.
 async fn send(shared: Arc<Shared>, piece: Bytes) -> Result<Frame<Bytes>, Infallible> {
-    let turn = {
-        let mut line = locked(&shared.line);
-        let turn = Instant::now().checked_sub(BURST).map_or(*line, |earliest| earliest.max(*line));
-        *line = turn + Duration::from_secs_f64(piece.len() as f64 / BYTES_PER_SECOND);
-        turn
-    };
-    if turn > Instant::now() {
-        tokio::time::sleep_until(turn).await;
-    }
+    let arrival = locked(&shared.line).pass(piece.len());
+    arrival.await;
     shared.sent.fetch_add(piece.len() as u64, Ordering::Relaxed);
     Ok(Frame::data(piece))
 }

@@ -6,7 +6,6 @@
 mod api;
 mod object;
 
-use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -16,11 +15,9 @@ use futures::{StreamExt, stream};
 use http::{Method, Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper_util::rt::TokioIo;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::http::Body;
+use crate::remote::{Pace, RemoteServer};
 use crate::server::S3;
 use api::Objects;
 use object::Object;
@@ -33,8 +30,6 @@ const SLOW_BYTES_PER_SECOND: f64 = 2e6;
 const SLOW_ONE_IN: u64 = 20;
 /// The number of the first slow connection. It is low, so that every parallel download meets one.
 const FIRST_SLOW: u64 = 3;
-/// How far a late transfer may catch up. Without it, every delay of a timer would lower the rate.
-const BURST: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 struct Shared {
@@ -49,25 +44,24 @@ struct Shared {
 pub struct Bucket {
     pub access: S3,
     shared: Arc<Shared>,
-    _stop: oneshot::Sender<()>,
+    _server: RemoteServer,
 }
 
 impl Bucket {
-    /// Runs on a thread of its own, so that busy clients do not slow it down.
     pub fn start() -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
+        let shared = Arc::<Shared>::default();
+        let served = Arc::clone(&shared);
+        let server = RemoteServer::start(move || {
+            let (shared, number) = (Arc::clone(&served), Arc::default());
+            move |request| answer(Arc::clone(&shared), Arc::clone(&number), request)
+        })?;
         let access = S3 {
-            endpoint: format!("http://{}", listener.local_addr()?),
+            endpoint: format!("http://{}", server.address),
             bucket: "bench".to_owned(),
             access_key: "any".to_owned(),
             secret_key: "anything".to_owned(),
         };
-        let (shared, (stop, stopped)) = (Arc::<Shared>::default(), oneshot::channel());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.spawn(serve(listener, Arc::clone(&shared)));
-        std::thread::spawn(move || runtime.block_on(stopped));
-        Ok(Self { access, shared, _stop: stop })
+        Ok(Self { access, shared, _server: server })
     }
 
     /// The bytes of objects that were sent since the last call.
@@ -81,17 +75,6 @@ impl Bucket {
     }
 }
 
-async fn serve(listener: TcpListener, shared: Arc<Shared>) -> Result<()> {
-    let listener = tokio::net::TcpListener::from_std(listener)?;
-    loop {
-        let (socket, shared, number) = (listener.accept().await?.0, Arc::clone(&shared), Arc::default());
-        socket.set_nodelay(true)?;
-        let service =
-            hyper::service::service_fn(move |request| answer(Arc::clone(&shared), Arc::clone(&number), request));
-        tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(socket), service));
-    }
-}
-
 async fn answer(
     shared: Arc<Shared>,
     connection: Arc<OnceLock<u64>>,
@@ -102,7 +85,7 @@ async fn answer(
     while let Some(frame) = body.frame().await {
         let Ok(bytes) = frame?.into_data() else { continue };
         received.append(&bytes);
-        tokio::time::sleep_until(pace.after(bytes.len())).await;
+        pace.pass(bytes.len()).await;
     }
     tokio::time::sleep(FIRST_BYTE_DELAY).await;
     let response = shared.objects.lock().unwrap_or_else(PoisonError::into_inner).answer(&request, received)?;
@@ -115,33 +98,12 @@ async fn answer(
         && connection.get_or_init(|| shared.numbered.fetch_add(1, Ordering::Relaxed)) % SLOW_ONE_IN == FIRST_SLOW;
     let mut pace = Pace::new(if is_slow { SLOW_BYTES_PER_SECOND } else { DOWNLOAD_BYTES_PER_SECOND });
     let frames = stream::iter(content.into_pieces()).then(move |piece| {
-        let (arrival, shared) = (pace.after(piece.len()), Arc::clone(&shared));
+        let (arrival, shared) = (pace.pass(piece.len()), Arc::clone(&shared));
         async move {
-            if arrival > Instant::now() {
-                tokio::time::sleep_until(arrival).await;
-            }
+            arrival.await;
             shared.sent.fetch_add(if is_object { piece.len() as u64 } else { 0 }, Ordering::Relaxed);
             Ok(Frame::data(piece))
         }
     });
     Ok(Response::from_parts(response, StreamBody::new(frames).boxed_unsync()))
-}
-
-/// The speed limit of one transfer.
-struct Pace {
-    bytes_per_second: f64,
-    reached: Instant,
-}
-
-impl Pace {
-    fn new(bytes_per_second: f64) -> Self {
-        Self { bytes_per_second, reached: Instant::now() }
-    }
-
-    /// When this many more bytes have passed.
-    fn after(&mut self, bytes: usize) -> Instant {
-        let start = Instant::now().checked_sub(BURST).map_or(self.reached, |earliest| earliest.max(self.reached));
-        self.reached = start + Duration::from_secs_f64(bytes as f64 / self.bytes_per_second);
-        self.reached
-    }
 }

@@ -101,9 +101,7 @@ pub enum Work {
     Registries(fn() -> Box<dyn Workload>),
     /// See [`crate::clusters`].
     Clusters,
-    /// See [`crate::mirrors`].
-    Mirrors,
-    /// See [`crate::production`].
+    /// Starts its own processes for each run: see [`crate::production`].
     Production(production::Measure),
 }
 

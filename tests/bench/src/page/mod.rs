@@ -96,8 +96,8 @@ pub fn write(path: &Path, results: &Results) -> Result<()> {
         }
     }
     writeln!(page, "\n## Our targets\n\n{TARGETS}\n\n| target | measured | result |\n|---|---|---|")?;
-    for target in CASE.targets {
-        writeln!(page, "| {} |{}", report::describe_target(target), report::result_cells(target, row))?;
+    for (target, words) in CASE.targets.iter().zip(rollout::TARGET_WORDS) {
+        writeln!(page, "| {words} |{}", report::result_cells(target, row))?;
     }
     for (product, error) in &row.measured.missing {
         writeln!(page, "\n{} could not be measured: {error}.", product.name())?;

@@ -126,7 +126,7 @@ fn write_section(page: &mut String, case: &Case, row: &Row, machine: &str) -> Re
     Ok(())
 }
 
-pub fn describe_target(target: &Target) -> String {
+fn describe_target(target: &Target) -> String {
     let word = match target.better {
         Better::Higher => "at least",
         Better::Lower => "at most",

@@ -26,10 +26,10 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 /// One run of a case on one product.
 #[derive(Clone, Copy)]
 pub struct Run<'r> {
-    product: Product,
-    programs: &'r Programs,
-    plan: &'r Plan,
-    directory: &'r Path,
+    pub product: Product,
+    pub programs: &'r Programs,
+    pub plan: &'r Plan,
+    pub directory: &'r Path,
 }
 
 pub type Measure = for<'r> fn(Run<'r>) -> LocalBoxFuture<'r, Result<Figures>>;

@@ -1,33 +1,18 @@
 //! In a cluster, a change of accounts or policies applies to the next request on every process, and survives the loss
 //! of the leader.
 
-use std::io::Write;
-use std::process::Stdio;
-
 use serde_json::{Value, json};
 
 use super::{api, bearer};
-use crate::support::cluster::{Cluster, text};
-use crate::support::server::roadstead;
+use crate::support::cluster::Cluster;
 use crate::support::wait::eventually;
-
-/// Runs a command as an administrator of the cluster with one line of input, and returns its output.
-pub fn administer(cluster: &Cluster, arguments: &[&str], input: &str) -> String {
-    let mut command = roadstead();
-    command.args(arguments).arg("--config").arg(cluster.path().join("admin.toml"));
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    writeln!(child.stdin.take().unwrap(), "{input}").unwrap();
-    let output = child.wait_with_output().unwrap();
-    assert!(output.status.success(), "{arguments:?}: {}", text(&output));
-    String::from_utf8(output.stdout).unwrap()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_acknowledged_change_applies_on_every_process_and_survives_the_leader() {
     let cluster = Cluster::up(3, 3, &["access.anonymous=nothing"]);
-    administer(&cluster, &["user", "create", "root", "--administrator"], "the administrator's");
-    administer(&cluster, &["user", "create", "bob"], "password 0");
-    let token = administer(&cluster, &["robot", "create", "ci", "--allow", "team/**=push"], "");
+    cluster.administer_with_input(&["user", "create", "root", "--administrator"], "the administrator's");
+    cluster.administer_with_input(&["user", "create", "bob"], "password 0");
+    let token = cluster.administer(&["robot", "create", "ci", "--allow", "team/**=push"]);
     let clients = cluster.clients();
     let root = clients[0].as_user("root", "the administrator's");
     let policy = json!({ "rules": [{ "subjects": ["user:bob"], "repositories": ["team/**"], "role": "delete" }] });
@@ -64,7 +49,7 @@ async fn an_acknowledged_change_applies_on_every_process_and_survives_the_leader
         client.as_user("ci", token.trim()).get("/v2/team/app/manifests/v1").await.expect(200);
         client.as_user("bob", "password 5").get("/v2/").await.expect_error(401, "UNAUTHORIZED");
     }
-    let listed: Value = serde_json::from_str(&administer(&cluster, &["user", "list", "--json"], "")).unwrap();
+    let listed: Value = serde_json::from_str(&cluster.administer(&["user", "list", "--json"])).unwrap();
     let names: Vec<_> = listed.as_array().unwrap().iter().map(|user| user["name"].as_str().unwrap()).collect();
     assert_eq!(names, ["bob", "root"]);
 }

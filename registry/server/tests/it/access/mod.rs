@@ -4,7 +4,7 @@
 mod admin_api;
 mod anonymous;
 mod client_urls;
-pub mod cluster;
+mod cluster;
 mod cors;
 mod credentials;
 mod hidden_repositories;

@@ -5,7 +5,6 @@ use roadstead_types::digest::Digest;
 use serde_json::{Value, json};
 
 use super::api;
-use super::cluster::administer;
 use crate::support::client::Client;
 use crate::support::cluster::Cluster;
 use crate::support::wait::{WAIT_TIMEOUT, within};
@@ -34,8 +33,8 @@ async fn pull(client: &Client, repository: &str, image: &Digest) {
 #[tokio::test(flavor = "multi_thread")]
 async fn known_and_anonymous_callers_get_tokens_to_pull_by_digest() {
     let cluster = Cluster::up(3, 2, &["access.anonymous=nothing"]);
-    administer(&cluster, &["user", "create", "root", "--administrator"], ROOT);
-    let ci = administer(&cluster, &["robot", "create", "ci", "--allow", "team/**=push"], "");
+    cluster.administer_with_input(&["user", "create", "root", "--administrator"], ROOT);
+    let ci = cluster.administer(&["robot", "create", "ci", "--allow", "team/**=push"]);
     let (client, other_client) = (cluster.client(0), cluster.client(1));
     let root = client.as_user("root", ROOT);
     let rules = json!({ "rules": [{ "subjects": ["anonymous"], "repositories": ["public/**"], "role": "pull" }] });

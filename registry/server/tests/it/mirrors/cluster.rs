@@ -7,8 +7,7 @@ use roadstead::push::fail_points::FILL_FAIL_POINTS;
 use serde_json::Value;
 
 use super::*;
-use crate::support::cluster::{Cluster, text};
-use crate::support::server::roadstead;
+use crate::support::cluster::Cluster;
 use crate::support::upstream::content;
 use crate::support::wait::eventually;
 
@@ -38,12 +37,7 @@ impl MirrorCluster {
     }
 
     fn listed(&self) -> Value {
-        let output = roadstead()
-            .args(["mirror", "list", "--json", "--config"])
-            .arg(self.cluster.path().join("admin.toml"))
-            .output();
-        let output = output.unwrap();
-        serde_json::from_slice::<Value>(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)))[0].take()
+        serde_json::from_str::<Value>(&self.cluster.administer(&["mirror", "list", "--json"])).unwrap()[0].take()
     }
 }
 

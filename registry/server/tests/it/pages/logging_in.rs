@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use super::{Browser, text};
-use crate::access::cluster::administer;
 use crate::access::{BOB, ROOT, Team, api, policy};
 use crate::support::cluster::Cluster;
 
@@ -51,8 +50,8 @@ async fn logout_and_a_new_password_end_sessions_with_the_next_click() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_logout_a_lost_group_and_a_new_password_count_on_every_process_with_the_next_click() {
     let cluster = Cluster::up(3, 2, &["access.anonymous=nothing"]);
-    administer(&cluster, &["user", "create", "root", "--administrator"], ROOT);
-    administer(&cluster, &["user", "create", "bob", "--group", "dev"], BOB);
+    cluster.administer_with_input(&["user", "create", "root", "--administrator"], ROOT);
+    cluster.administer_with_input(&["user", "create", "bob", "--group", "dev"], BOB);
     let clients = cluster.clients();
     let root = clients[0].as_user("root", ROOT);
     api(&root, "PUT", "policies/team", &json!(policy())).await.expect(200);
@@ -72,7 +71,7 @@ async fn a_logout_a_lost_group_and_a_new_password_count_on_every_process_with_th
     browser.log_in("bob", BOB).await;
     let cookie = browser.cookie();
     everywhere(&cookie, "/team/app", 200).await;
-    administer(&cluster, &["group", "remove", "dev", "bob"], "");
+    cluster.administer(&["group", "remove", "dev", "bob"]);
     everywhere(&cookie, "/team/app", 404).await;
     everywhere(&cookie, "/-/account", 200).await;
     browser.post("/-/logout", &[]).await.expect(303);

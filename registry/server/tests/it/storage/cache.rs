@@ -10,9 +10,9 @@ use http::Method;
 use serde_json::Value;
 
 use crate::support::cli::admin;
-use crate::support::cluster::{Cluster, text};
+use crate::support::cluster::Cluster;
 use crate::support::s3::{FakeS3, Fault, cached_settings, short_store_timeouts};
-use crate::support::server::{Options, Server, roadstead};
+use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
 use crate::support::{Answer, Client};
 use roadstead_types::digest::Digest;
@@ -32,12 +32,6 @@ fn settings(store: &FakeS3, more: &[&str]) -> Vec<String> {
 
 fn cluster(store: &FakeS3, more: &[&str]) -> Cluster {
     Cluster::up(1, 2, &settings(store, more).iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-fn administer(cluster: &Cluster, arguments: &[&str]) -> String {
-    let output = roadstead().args(arguments).arg("--config").arg(cluster.path().join("admin.toml")).output().unwrap();
-    assert!(output.status.success(), "{arguments:?}: {}", text(&output));
-    String::from_utf8(output.stdout).unwrap()
 }
 
 async fn get(client: &Client, content: &str) -> Answer {
@@ -80,13 +74,12 @@ async fn each_process_reads_a_layer_once_and_serves_it_while_the_bucket_is_down(
     assert_eq!(reads.load(Ordering::Relaxed), 0, "the push has filled this cache");
     join_all((0..9).map(|_| pull(&clients[1], &content))).await;
 
-    let cache =
-        || serde_json::from_str::<Value>(&administer(&cluster, &["status", "--json"])).unwrap()["cache"].clone();
+    let cache = || serde_json::from_str::<Value>(&cluster.administer(&["status", "--json"])).unwrap()["cache"].clone();
     eventually("both processes have reported", async || cache()["sentBytes"] == 60 * MIB).await;
     // More only if a slow request was repeated.
     let fetched = cache()["fetchedBytes"].as_u64().unwrap() as usize;
     assert!((6 * MIB..12 * MIB).contains(&fetched), "{fetched}");
-    assert!(administer(&cluster, &["status"]).contains(&format!("{} % hits", cache()["hitPercent"])));
+    assert!(cluster.administer(&["status"]).contains(&format!("{} % hits", cache()["hitPercent"])));
 
     store.inject_faults(|_, _| Some(Fault::Status(503)));
     join_all(clients.iter().map(|client| pull(client, &content))).await;
@@ -97,7 +90,7 @@ async fn each_process_reads_a_layer_once_and_serves_it_while_the_bucket_is_down(
 async fn the_index_decides_about_cached_layers_and_a_permanent_deletion_purges_every_process() {
     let store = FakeS3::start().await;
     let cluster = cluster(&store, &["access.anonymous=nothing", "reclaim.interval_seconds=1"]);
-    let token = administer(&cluster, &["robot", "create", "ci", "--allow", "**=push"]);
+    let token = cluster.administer(&["robot", "create", "ci", "--allow", "**=push"]);
     let robots: Vec<_> = cluster.clients().iter().map(|client| client.as_user("ci", token.trim())).collect();
     let (secret, kept, restorable) = (layer("secret", 3), layer("kept", 2), layer("undone", 1));
     for (tag, content) in [("secret", &secret), ("kept", &kept), ("restorable", &restorable)] {
@@ -110,14 +103,14 @@ async fn the_index_decides_about_cached_layers_and_a_permanent_deletion_purges_e
 
     // One process misses the deletion.
     cluster.kill("registry-2");
-    administer(&cluster, &["image", "delete", "app:restorable"]);
-    administer(&cluster, &["image", "delete", "app:secret", "--now"]);
+    cluster.administer(&["image", "delete", "app:restorable"]);
+    cluster.administer(&["image", "delete", "app:secret", "--now"]);
     cluster.start("registry-2");
     join_all(directories.iter().map(|data| wait_for_mebibytes(data, 3))).await;
     get(&robots[0], &secret).await.expect(404);
 
     pull(&robots[0], &kept).await;
-    administer(&cluster, &["robot", "delete", "ci"]);
+    cluster.administer(&["robot", "delete", "ci"]);
     get(&robots[0], &kept).await.expect(401);
 }
 

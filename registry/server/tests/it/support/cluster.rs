@@ -1,9 +1,10 @@
 //! A cluster of real processes that `tests/local-cluster` starts. Tests can kill, pause, wipe and restart each index
 //! node and registry process. All of them stop when the cluster is dropped.
 
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -180,7 +181,20 @@ impl Cluster {
 
     /// Runs [`Self::admin`], which must succeed, and returns its stdout.
     pub fn admin_ok(&self, arguments: &[&str]) -> String {
-        let output = self.admin(arguments);
+        self.administer(&[&["index"], arguments].concat())
+    }
+
+    /// Runs any command with the certificate of the administrator. It must succeed. Returns its stdout.
+    pub fn administer(&self, arguments: &[&str]) -> String {
+        self.administer_with_input(arguments, "")
+    }
+
+    pub fn administer_with_input(&self, arguments: &[&str], input: &str) -> String {
+        let mut command = roadstead();
+        command.args(arguments).arg("--config").arg(self.path().join("admin.toml"));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
         assert!(output.status.success(), "{arguments:?}: {}", text(&output));
         String::from_utf8(output.stdout).unwrap()
     }
