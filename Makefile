@@ -66,7 +66,7 @@ dist:
 # Generate the custom resource definitions, their reference, and the RBAC rules of the chart.
 generate:
 	$(build) roadstead-operator && $(built)/roadstead-operator crd --dir crds
-	$(built)/roadstead-operator crd --reference > docs/reference/kinds.md
+	$(built)/roadstead-operator crd --reference > docs/reference/custom-resources.md
 	cp crds/*.yaml charts/roadstead/files/crds/
 	$(built)/roadstead-operator rights > charts/roadstead/templates/_rules.tpl
 

@@ -1,4 +1,4 @@
-//! Generates `docs/reference/kinds.md`, the reference of the custom resources, from the same types as the schema. Pure.
+//! Generates `docs/reference/custom-resources.md`, the reference of the custom resources, from the same types as the schema. Pure.
 
 use std::fmt::Write;
 
