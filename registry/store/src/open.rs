@@ -48,12 +48,9 @@ pub async fn open_cache(config: &Config, store: Arc<dyn Store>, metrics: CacheMe
     let disk = cache.disk(&config.server.data, is_in_pod).map(|(directory, max_bytes)| DiskOptions {
         directory,
         max_bytes,
-        // An index on the same volume refuses writes below `server.min_free_bytes`.
-        min_free_bytes: if config.server.role == Role::All {
-            config.server.min_free_bytes.saturating_mul(4)
-        } else {
-            0
-        },
+        // An index refuses writes below `server.min_free_bytes`.
+        index: (config.server.role == Role::All)
+            .then(|| (config.server.data.clone(), config.server.min_free_bytes.saturating_mul(4))),
         min_free_percent: if is_in_pod { MIN_FREE_PERCENT_IN_POD } else { MIN_FREE_PERCENT },
     });
     let options = CacheOptions { memory_bytes: cache.memory_bytes, read_ahead_bytes: cache.read_ahead_bytes, disk };

@@ -34,9 +34,10 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct DiskOptions {
     pub directory: PathBuf,
     pub max_bytes: u64,
-    /// The cache shrinks to leave this much of its volume free, whichever is more.
-    pub min_free_bytes: u64,
+    /// The cache shrinks to leave this much of its volume free.
     pub min_free_percent: u64,
+    /// The directory of an index, and the bytes that the cache leaves free if that is on the same volume.
+    pub index: Option<(PathBuf, u64)>,
 }
 
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -76,6 +76,11 @@ impl Directory {
             Ok(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// True also if that cannot be told.
+    pub fn shares_volume_with(&self, other: &Path) -> bool {
+        self.0.metadata().and_then(|own| Ok(own.dev() == other.metadata()?.dev())).unwrap_or(true)
     }
 
     /// The free bytes of the volume and its size, as `df` counts them.

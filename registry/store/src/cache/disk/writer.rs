@@ -29,10 +29,9 @@ const fn weight(length: u64) -> u64 {
     length.next_multiple_of(BLOCK_BYTES) + BLOCK_BYTES
 }
 
-/// How large the tier may be, if it has `used` bytes of a volume with `free` of `size` bytes. Pure.
-fn allowed_bytes(options: &DiskOptions, used: u64, (free, size): (u64, u64)) -> u64 {
-    let reserve = options.min_free_bytes.max(size / 100 * options.min_free_percent);
-    (used.saturating_add(free).saturating_sub(reserve) / CHUNK * CHUNK).min(options.max_bytes)
+/// How large the tier may be, if it has `used` bytes of a volume, and `reserve` of the `free` bytes must stay free. Pure.
+fn allowed_bytes(max_bytes: u64, used: u64, free: u64, reserve: u64) -> u64 {
+    (used.saturating_add(free).saturating_sub(reserve) / CHUNK * CHUNK).min(max_bytes)
 }
 
 struct Writer<'a> {
@@ -83,13 +82,18 @@ impl Writer<'_> {
             self.claim = Some(claim);
         }
         self.clean()?;
-        let allowed = allowed_bytes(self.options, tier.weight(), directory.space()?);
+        let (free, size) = directory.space()?;
+        let index = self.options.index.as_ref().filter(|(index, _)| directory.shares_volume_with(index));
+        let reserve = index.map_or(0, |(_, bytes)| *bytes).max(size / 100 * self.options.min_free_percent);
+        let allowed = allowed_bytes(self.options.max_bytes, tier.weight(), free, reserve);
         if allowed.max(MIN_CAPACITY) != tier.capacity() {
             tier.set_capacity(allowed);
         }
         let Job::Write { id, blob_bytes } = job else { return self.clean() };
         if allowed < MIN_CAPACITY {
-            return self.clean().and(Err(io::Error::other("its volume has too little free space")));
+            let reason =
+                format!("the cache leaves {} MiB of its volume free, and finds no room beyond that", reserve / CHUNK);
+            return self.clean().and(Err(io::Error::other(reason)));
         }
         let bytes = lock(queued).get(id).map(|(bytes, _)| bytes.clone());
         let Some(bytes) = bytes.filter(|_| !tier.contains(id)) else { return self.clean() };
@@ -116,16 +120,7 @@ mod tests {
 
     #[test]
     fn the_tier_gives_way_when_its_volume_fills() {
-        let options = |min_free_bytes, min_free_percent| DiskOptions {
-            directory: "cache".into(),
-            max_bytes: 500 * CHUNK,
-            min_free_bytes,
-            min_free_percent,
-        };
-        let allowed = |options, free| allowed_bytes(&options, 100 * CHUNK, (free * CHUNK, 1000 * CHUNK)) / CHUNK;
-        assert_eq!(allowed(options(50 * CHUNK, 0), 900), 500);
-        assert_eq!(allowed(options(50 * CHUNK, 0), 20), 70);
-        assert_eq!(allowed(options(50 * CHUNK, 15), 100), 50);
-        assert_eq!(allowed(options(50 * CHUNK, 15), 0), 0);
+        let allowed = |free, reserve| allowed_bytes(500 * CHUNK, 100 * CHUNK, free * CHUNK, reserve * CHUNK) / CHUNK;
+        assert_eq!([allowed(900, 50), allowed(20, 50), allowed(100, 150), allowed(0, 150)], [500, 70, 50, 0]);
     }
 }

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use super::*;
 
 fn on_disk(directory: &Path, chunks: u64) -> CacheOptions {
-    let disk =
-        DiskOptions { directory: directory.into(), max_bytes: chunks * CHUNK, min_free_bytes: 0, min_free_percent: 0 };
+    let disk = DiskOptions { directory: directory.into(), max_bytes: chunks * CHUNK, min_free_percent: 0, index: None };
     CacheOptions { disk: Some(disk), ..options(0) }
 }
 
@@ -79,9 +78,10 @@ async fn a_directory_that_is_unusable_taken_or_full_fails_no_download() {
     let path = |name| directory.path().join(name);
     fs::write(path("file"), b"").unwrap();
     let _other = World::new(on_disk(&path("taken"), 64)).await;
-    let mut full = on_disk(&path("full"), 64);
-    full.disk.as_mut().unwrap().min_free_bytes = u64::MAX;
-    for options in [on_disk(&path("file"), 64), on_disk(&path("taken"), 64), full] {
+    let (mut full, mut next_to_an_index) = (on_disk(&path("full"), 64), on_disk(&path("shared"), 64));
+    full.disk.as_mut().unwrap().min_free_percent = 100;
+    next_to_an_index.disk.as_mut().unwrap().index = Some((directory.path().into(), u64::MAX));
+    for options in [on_disk(&path("file"), 64), on_disk(&path("taken"), 64), full, next_to_an_index] {
         let (directory, world) = (options.disk.clone().unwrap().directory, World::new(options).await);
         let blob = world.bucket.add(5 * MIB);
         world.pull(&blob).await;
@@ -89,6 +89,17 @@ async fn a_directory_that_is_unusable_taken_or_full_fails_no_download() {
         world.pull(&blob).await;
         assert_eq!(bytes(&directory), 0);
     }
+}
+
+#[tokio::test]
+async fn no_space_is_left_free_for_an_index_on_another_volume() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = on_disk(directory.path(), 64);
+    options.disk.as_mut().unwrap().index = Some(("/dev".into(), u64::MAX));
+    let world = World::new(options).await;
+    let blob = world.bucket.add(5 * MIB);
+    world.pull(&blob).await;
+    written(&world, directory.path(), &blob).await;
 }
 
 #[tokio::test]
