@@ -40,7 +40,7 @@ pub fn all(
     let quorum = found.view.map(quorum);
     let mut conditions = vec![
         ready(registry, observed, found, quorum.as_ref(), context),
-        progressing(registry, observed, found),
+        progressing(registry, observed, found, context.now),
         match found.problems.first() {
             Some(Problem { reason, .. }) => {
                 let all: Vec<&str> = found.problems.iter().map(|problem| problem.message.as_str()).collect();
@@ -118,12 +118,13 @@ fn ready(
     }
 }
 
-fn progressing(registry: &Registry, observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
+fn progressing(registry: &Registry, observed: &Observed, found: &Findings<'_>, now: &Time) -> ConditionDraft {
     let kind = "Progressing";
     let steps = found.plan.step.iter().map(ToString::to_string).chain(found.plan.waiting.iter().cloned());
     let changed = found.is_changed.then(|| "objects were updated to match the spec".to_owned());
     let recent = found.recent_problems.iter().map(|problem| problem.message.clone());
-    let all: Vec<String> = steps.chain(describe_rollout(registry, observed)).chain(recent).chain(changed).collect();
+    let rollout = describe_rollout(registry, observed).or_else(|| describe_stopping_pod(registry, observed, now));
+    let all: Vec<String> = steps.chain(rollout).chain(recent).chain(changed).collect();
     let blocked = "changes are blocked until this is fixed";
     match (found.validation_errors.first(), &found.certificates) {
         _ if registry.spec.paused => {
@@ -278,4 +279,13 @@ fn describe_rollout(registry: &Registry, observed: &Observed) -> Option<String> 
     let is_complete = is_observed && updated == wanted && available == wanted && total == wanted;
     (!is_complete)
         .then(|| format!("pods that serve clients: {updated} of {wanted} are up to date, {available} available"))
+}
+
+/// A terminating pod still answers with its old settings, although its Deployment no longer counts it. Its `deletionTimestamp` is the end
+/// of its grace period, after which only a pod on a lost node remains.
+fn describe_stopping_pod(registry: &Registry, observed: &Observed, now: &Time) -> Option<String> {
+    let names = Names::of(registry);
+    let is_stopping = |pod: &&Pod| pod.metadata.deletion_timestamp.as_ref().is_some_and(|end| end > now);
+    let pod = observed.pods_of(&names, Component::Registry).find(is_stopping)?;
+    Some(format!("pods that serve clients: {} is stopping", pod.metadata.name.as_ref()?))
 }

@@ -115,6 +115,17 @@ fn an_invalid_spec_does_not_make_a_working_registry_unready() {
 }
 
 #[test]
+fn a_rollout_lasts_until_its_old_pods_are_gone_or_their_grace_period_is_over() {
+    let registry = registry(&json!({ "storage": { "s3": { "bucket": "b" } } }));
+    for (seconds_left, progress) in [(30, "True Working"), (-1, "False AtRest")] {
+        let mut old = pod(Component::Registry, None);
+        old.metadata.deletion_timestamp = Some(Time(Timestamp::from_second(NOW + seconds_left).unwrap()));
+        let observed = observed(&[pod(Component::Registry, None), old], &workload("Deployment", 1, &json!([])));
+        assert_eq!(condition(&registry, &observed, &Findings::default(), "Progressing"), progress);
+    }
+}
+
+#[test]
 fn blocked_plans_do_not_count_as_progress() {
     let plan = || Plan { waiting: vec!["node 1 to catch up".into()], ..Plan::default() };
     let problems = [ValidationError { reason: "ForbiddenPods", message: "root".into() }];
