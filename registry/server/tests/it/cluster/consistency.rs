@@ -48,6 +48,7 @@ async fn every_process_serves_acknowledged_pushes_while_one_node_is_killed_pause
     cluster.wipe(&victim);
     cluster.start(&victim);
     check("the leader is wiped").await;
+    cluster.wait_until_empty(&victim).await;
     let address = cluster.address(&victim);
     cluster.admin_ok(&["add", &address, "--replace", &victim]);
     cluster.wait_until_caught_up(&victim).await;

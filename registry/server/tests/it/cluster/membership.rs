@@ -38,10 +38,7 @@ async fn members_are_removed_and_added_one_by_one() {
     .await;
     cluster.wipe("index-3");
     cluster.start("index-3");
-    within(WAIT_TIMEOUT, "the empty node responds", async || {
-        cluster.status()["members"].as_array().unwrap().iter().any(|member| member["role"] == "empty")
-    })
-    .await;
+    cluster.wait_until_empty("index-3").await;
     cluster.admin_ok(&["add", &removed]);
     let status = cluster.status();
     let learner = status["members"].as_array().unwrap().iter().find(|member| member["role"] == "learner").cloned();

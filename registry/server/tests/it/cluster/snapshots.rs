@@ -31,11 +31,7 @@ async fn a_node_that_receives_a_snapshot_slowly_joins_during_many_writes() {
     cluster.wipe(&victim);
     cluster.use_binary(&next);
     cluster.start_with(&victim, &[("FAILPOINTS", &format!("{SLOW_RECEIVE_POINT}=sleep(3000)"))]);
-    within(WAIT_TIMEOUT, "the empty node responds", async || {
-        let members = cluster.status()["members"].as_array().cloned().unwrap_or_default();
-        members.iter().any(|member| member["role"] == "empty")
-    })
-    .await;
+    cluster.wait_until_empty(&victim).await;
 
     let (done, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let writers = [1, 2, 3, 4].map(|writer| {
@@ -101,12 +97,7 @@ async fn a_node_that_crashes_while_receiving_a_snapshot_still_joins() {
         cluster.use_binary(&next);
         cluster.start_with(&victim, &[("FAILPOINTS", &format!("{point}={action}"))]);
         let address = cluster.address(&victim);
-        within(WAIT_TIMEOUT, "the empty node responds", async || {
-            let status = cluster.status();
-            let members = status["members"].as_array().cloned().unwrap_or_default();
-            members.iter().any(|member| member["role"] == "empty")
-        })
-        .await;
+        cluster.wait_until_empty(&victim).await;
         std::thread::scope(|scope| {
             let adding = scope.spawn(|| cluster.admin_ok(&["add", &address, "--replace", &victim]));
             let deadline = std::time::Instant::now() + WAIT_TIMEOUT;

@@ -218,6 +218,17 @@ impl Cluster {
         leader_name.unwrap()
     }
 
+    /// Waits until a node that was started without data responds, so that it can be added.
+    pub async fn wait_until_empty(&self, name: &str) {
+        let address = self.address(name);
+        within(WAIT_TIMEOUT, format!("{name} responds as an empty node"), async || {
+            assert!(self.is_running(name), "{name} has exited: {}", self.log(name));
+            let members = self.status()["members"].as_array().cloned().unwrap_or_default();
+            members.iter().any(|member| member["name"] == address.as_str() && member["role"] == "empty")
+        })
+        .await;
+    }
+
     /// Waits until a node has applied all entries of the leader.
     pub async fn wait_until_caught_up(&self, name: &str) {
         let address = self.address(name);
