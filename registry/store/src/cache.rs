@@ -28,7 +28,7 @@ use crate::blob_reader::{self, ReadError};
 use crate::{ObjectWriter, Store, StoreError};
 use buffer::Buffer;
 use disk::Disk;
-pub use disk::DiskOptions;
+pub use disk::{DiskOptions, IndexReserve};
 use hedging::Hedging;
 use holders::Holders;
 use layout::ChunkId;

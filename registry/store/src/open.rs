@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::cache::{BlobCache, CacheMetrics, CacheOptions, DiskOptions};
+use super::cache::{BlobCache, CacheMetrics, CacheOptions, DiskOptions, IndexReserve};
 use super::filesystem::FilesystemStore;
 use super::instrumented::{InstrumentedStore, StoreMetrics};
 use super::s3::S3;
@@ -49,8 +49,10 @@ pub async fn open_cache(config: &Config, store: Arc<dyn Store>, metrics: CacheMe
         directory,
         max_bytes,
         // An index refuses writes below `server.min_free_bytes`.
-        index: (config.server.role == Role::All)
-            .then(|| (config.server.data.clone(), config.server.min_free_bytes.saturating_mul(4))),
+        index: (config.server.role == Role::All).then(|| IndexReserve {
+            directory: config.server.data.clone(),
+            bytes: config.server.min_free_bytes.saturating_mul(4),
+        }),
         min_free_percent: if is_in_pod { MIN_FREE_PERCENT_IN_POD } else { MIN_FREE_PERCENT },
     });
     let options = CacheOptions { memory_bytes: cache.memory_bytes, read_ahead_bytes: cache.read_ahead_bytes, disk };

@@ -53,7 +53,7 @@ async fn status(peer: &Peer) -> Option<NodeStatus> {
         match peer.call(STATUS_PATH, &(), REJOIN_STATUS_TIMEOUT).await {
             Ok(status) => return Some(status),
             // The member was too busy even for a handshake.
-            Err(CallError::Unreachable { source, .. }) if source.kind() == io::ErrorKind::TimedOut => {}
+            Err(CallError::Unreachable { reason, .. }) if reason.kind() == io::ErrorKind::TimedOut => {}
             Err(_) => return None,
         }
     }

@@ -211,7 +211,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 fn no_peers_configured(address: &str) -> CallError {
-    CallError::Unreachable { address: address.to_owned(), source: io::Error::other(NO_PEERS_CONFIGURED) }
+    CallError::Unreachable { address: address.to_owned(), reason: io::Error::other(NO_PEERS_CONFIGURED) }
 }
 
 /// The RPC client for one member.

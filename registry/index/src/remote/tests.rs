@@ -47,7 +47,7 @@ async fn result_after(tries: Vec<Result<Result<u8, Fault>, CallError>>) -> Resul
 async fn full_is_reported_only_when_no_earlier_attempt_may_have_taken_effect() {
     let address = || "index-1:5001".to_owned();
     let unanswered = CallError::Unanswered { address: address(), reason: "killed".into() };
-    let unreachable = CallError::Unreachable { address: address(), source: std::io::ErrorKind::NotConnected.into() };
+    let unreachable = CallError::Unreachable { address: address(), reason: std::io::ErrorKind::NotConnected.into() };
     let full = || Ok(Err(Fault::Full));
     assert_eq!(result_after(vec![full()]).await, Err(CallFailure::Full));
     assert_eq!(result_after(vec![Err(unreachable), full()]).await, Err(CallFailure::Full));

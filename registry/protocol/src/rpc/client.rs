@@ -42,8 +42,8 @@ pub type CallBody = UnsyncBoxBody<Bytes, io::Error>;
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The call was never sent.
-    #[error("could not reach {address}: {source}")]
-    Unreachable { address: String, source: io::Error },
+    #[error("could not reach {address}: {reason}")]
+    Unreachable { address: String, reason: io::Error },
     /// The call was sent; whether it took effect is not known.
     #[error("the call to {address} was not answered: {reason}")]
     Unanswered { address: String, reason: String },
@@ -148,7 +148,7 @@ impl Peer {
         let address = || self.inner.address.clone();
         let unanswered = |reason: String| CallError::Unanswered { address: address(), reason };
         let mut channel =
-            self.channel().await.map_err(|source| CallError::Unreachable { address: address(), source })?;
+            self.channel().await.map_err(|reason| CallError::Unreachable { address: address(), reason })?;
         let request =
             Request::post(format!("http://index{path}")).body(body).map_err(|error| unanswered(error.to_string()))?;
         let response = channel.sender.send_request(request).await.map_err(|error| unanswered(causes(&error)))?;

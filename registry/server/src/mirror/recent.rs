@@ -26,7 +26,7 @@ impl RecentMemory {
     }
 
     /// Only a quarter of the memory keeps bytes for readers that may still come.
-    fn is_crowded(&self) -> bool {
+    fn is_under_pressure(&self) -> bool {
         self.kibibytes - self.free.available_permits() > self.kibibytes / 4
     }
 }
@@ -64,7 +64,7 @@ impl Recent {
 
     /// Keeps received bytes, as far as `memory` allows.
     pub fn add(&mut self, offset: u64, bytes: Bytes, memory: &RecentMemory) {
-        if memory.is_crowded() {
+        if memory.is_under_pressure() {
             let readers = self.readers.get_mut().unwrap_or_else(PoisonError::into_inner).iter();
             let slowest = readers.filter_map(Weak::upgrade).map(|position| position.load(Ordering::Relaxed)).min();
             while self.pieces.front().is_some_and(|piece| Some(piece.end()) <= slowest) {

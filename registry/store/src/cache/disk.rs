@@ -36,8 +36,14 @@ pub struct DiskOptions {
     pub max_bytes: u64,
     /// The cache shrinks to leave this much of its volume free.
     pub min_free_percent: u64,
-    /// The directory of an index, and the bytes that the cache leaves free if that is on the same volume.
-    pub index: Option<(PathBuf, u64)>,
+    pub index: Option<IndexReserve>,
+}
+
+/// What the cache leaves free for an index, if that is on the same volume.
+#[derive(Clone, Debug)]
+pub struct IndexReserve {
+    pub directory: PathBuf,
+    pub bytes: u64,
 }
 
 #[derive(Debug)]

@@ -29,6 +29,11 @@ const fn weight(length: u64) -> u64 {
     length.next_multiple_of(BLOCK_BYTES) + BLOCK_BYTES
 }
 
+/// What must stay free on a volume of `size` bytes. Pure.
+fn reserved_bytes(size: u64, min_free_percent: u64, index_bytes: u64) -> u64 {
+    index_bytes.max(size / 100 * min_free_percent)
+}
+
 /// How large the tier may be, if it has `used` bytes of a volume, and `reserve` of the `free` bytes must stay free. Pure.
 fn allowed_bytes(max_bytes: u64, used: u64, free: u64, reserve: u64) -> u64 {
     (used.saturating_add(free).saturating_sub(reserve) / CHUNK * CHUNK).min(max_bytes)
@@ -39,11 +44,13 @@ struct Writer<'a> {
     options: &'a DiskOptions,
     /// The lock on the directory. `None` until it can be used.
     claim: Option<File>,
+    /// The reserve of an index on the volume of the claimed directory.
+    index_bytes: u64,
 }
 
 /// Works until the sender of the jobs is dropped.
 pub(super) fn run(files: &Files, options: &DiskOptions, jobs: &Receiver<Job>, opened: oneshot::Sender<()>) {
-    let mut writer = Writer { files, options, claim: None };
+    let mut writer = Writer { files, options, claim: None, index_bytes: 0 };
     writer.work(&Job::Clean);
     drop(opened);
     loop {
@@ -79,20 +86,22 @@ impl Writer<'_> {
             let claim = directory.claim().inspect_err(|_| tier.set_capacity(0))?;
             tier.set_capacity(self.options.max_bytes);
             directory.list()?.for_each(|(id, length)| tier.insert(id, (), weight(length), 0));
-            self.claim = Some(claim);
+            let index = self.options.index.as_ref().filter(|index| directory.shares_volume_with(&index.directory));
+            (self.claim, self.index_bytes) = (Some(claim), index.map_or(0, |index| index.bytes));
         }
         self.clean()?;
         let (free, size) = directory.space()?;
-        let index = self.options.index.as_ref().filter(|(index, _)| directory.shares_volume_with(index));
-        let reserve = index.map_or(0, |(_, bytes)| *bytes).max(size / 100 * self.options.min_free_percent);
+        let reserve = reserved_bytes(size, self.options.min_free_percent, self.index_bytes);
         let allowed = allowed_bytes(self.options.max_bytes, tier.weight(), free, reserve);
         if allowed.max(MIN_CAPACITY) != tier.capacity() {
             tier.set_capacity(allowed);
         }
         let Job::Write { id, blob_bytes } = job else { return self.clean() };
         if allowed < MIN_CAPACITY {
-            let reason =
-                format!("the cache leaves {} MiB of its volume free, and finds no room beyond that", reserve / CHUNK);
+            let reason = format!(
+                "its volume needs more than {} MiB of free space; free some, or move cache.directory",
+                reserve / CHUNK
+            );
             return self.clean().and(Err(io::Error::other(reason)));
         }
         let bytes = lock(queued).get(id).map(|(bytes, _)| bytes.clone());
@@ -122,5 +131,10 @@ mod tests {
     fn the_tier_gives_way_when_its_volume_fills() {
         let allowed = |free, reserve| allowed_bytes(500 * CHUNK, 100 * CHUNK, free * CHUNK, reserve * CHUNK) / CHUNK;
         assert_eq!([allowed(900, 50), allowed(20, 50), allowed(100, 150), allowed(0, 150)], [500, 70, 50, 0]);
+    }
+
+    #[test]
+    fn the_larger_of_the_two_reserves_stays_free() {
+        assert_eq!([reserved_bytes(1000, 10, 30), reserved_bytes(1000, 10, 300)], [100, 300]);
     }
 }

@@ -80,7 +80,8 @@ async fn a_directory_that_is_unusable_taken_or_full_fails_no_download() {
     let _other = World::new(on_disk(&path("taken"), 64)).await;
     let (mut full, mut next_to_an_index) = (on_disk(&path("full"), 64), on_disk(&path("shared"), 64));
     full.disk.as_mut().unwrap().min_free_percent = 100;
-    next_to_an_index.disk.as_mut().unwrap().index = Some((directory.path().into(), u64::MAX));
+    next_to_an_index.disk.as_mut().unwrap().index =
+        Some(IndexReserve { directory: directory.path().into(), bytes: u64::MAX });
     for options in [on_disk(&path("file"), 64), on_disk(&path("taken"), 64), full, next_to_an_index] {
         let (directory, world) = (options.disk.clone().unwrap().directory, World::new(options).await);
         let blob = world.bucket.add(5 * MIB);
@@ -95,7 +96,7 @@ async fn a_directory_that_is_unusable_taken_or_full_fails_no_download() {
 async fn no_space_is_left_free_for_an_index_on_another_volume() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = on_disk(directory.path(), 64);
-    options.disk.as_mut().unwrap().index = Some(("/dev".into(), u64::MAX));
+    options.disk.as_mut().unwrap().index = Some(IndexReserve { directory: "/dev".into(), bytes: u64::MAX });
     let world = World::new(options).await;
     let blob = world.bucket.add(5 * MIB);
     world.pull(&blob).await;
