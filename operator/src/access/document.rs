@@ -1,6 +1,7 @@
 //! What quotas, issuers, retentions and webhooks have in common: each is one named document in the registry, which is put as a whole.
 
 use kube::ResourceExt;
+use roadstead_api::resource::Resource;
 use roadstead_config::input::document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -39,9 +40,10 @@ pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]
 
 /// Implements the methods of [`AccessResource`] that only return a field.
 macro_rules! document_fields {
-    ($watch:literal) => {
+    ($kind:ident) => {
         type Status = crate::crd::access::DocumentStatus;
-        const WATCH: &'static str = $watch;
+        const KIND: roadstead_protocol::access::managed_by::ManagedKind =
+            roadstead_protocol::access::managed_by::ManagedKind::$kind;
 
         fn registry(&self) -> &str {
             &self.spec.registry
@@ -55,31 +57,21 @@ macro_rules! document_fields {
 pub(super) use document_fields;
 
 impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
-    /// The path of the document in the API.
-    pub(super) fn path(&self) -> String {
-        format!("{}/{}", K::WATCH, self.object.name_any())
-    }
-
-    /// Such as `quota`.
-    fn noun() -> &'static str {
-        K::WATCH.trim_end_matches('s')
-    }
-
     /// Makes the registry have the document. `version` stands for its content in the status, so it must have no secret.
-    pub(super) async fn put_document(
+    pub(super) async fn put_document<R: Resource>(
         &mut self,
         admin_client: &AdminClient,
         found: Found,
-        (wanted, version): (&(impl Serialize + Sync), &(impl Serialize + Sync)),
+        (wanted, version): (&R::Spec, &(impl Serialize + Sync)),
     ) -> Result<(), ReconcileError> {
-        let (name, noun) = (self.object.name_any(), Self::noun());
+        let (name, noun) = (self.object.name_any(), R::NOUN);
         if self.ownership(&name, found != Found::Nothing, found == Found::Same) == Ownership::Unmanaged {
             return Err(self.already_exists(noun, &name));
         }
         self.record_name(&name).await?;
         // The registry does not return secrets, so only the record tells whether they have changed.
         if found != Found::Same || !self.is_applied(&name, version) {
-            admin_client.send("PUT", &self.path(), wanted).await?.check()?;
+            admin_client.send(R::put(&name), wanted).await?;
             if found == Found::Nothing {
                 self.publish_change("Created", &format!("the {noun} {name} of {}", self.object.registry())).await;
             } else {
@@ -91,15 +83,18 @@ impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
     }
 
     /// Deletes the document that this object has put.
-    pub(super) async fn delete_document(&self, admin_client: Option<&AdminClient>) -> Result<(), ReconcileError> {
+    pub(super) async fn delete_document<R: Resource>(
+        &self,
+        admin_client: Option<&AdminClient>,
+    ) -> Result<(), ReconcileError> {
         // Without a checksum, the creation was never confirmed. If it was refused, a document of this name is not that of the object.
         let is_refused =
             self.status.conditions.iter().any(|ready| matches!(ready.reason.as_str(), "Refused" | "Exists"));
         if let (Some(admin_client), Some(Applied { name, sum })) = (admin_client, &self.status.applied)
             && (sum.is_some() || !is_refused)
-            && admin_client.delete(&self.path()).await?
+            && admin_client.call(R::delete(&self.object.name_any())).await?.is_some()
         {
-            self.publish_change("Deleted", &format!("the {} {name} of {}", Self::noun(), self.object.registry())).await;
+            self.publish_change("Deleted", &format!("the {} {name} of {}", R::NOUN, self.object.registry())).await;
         }
         Ok(())
     }

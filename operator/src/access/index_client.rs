@@ -6,12 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use roadstead_api::call;
+use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::API_RPC_PATH;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::ReconcileError;
 
@@ -41,13 +40,6 @@ impl fmt::Debug for AdminClient {
     }
 }
 
-/// The response of the registry.
-#[derive(Clone, Debug)]
-pub struct ApiResponse {
-    pub status: u16,
-    body: Vec<u8>,
-}
-
 impl AdminClient {
     /// Connects to the leader.
     pub fn to_leader(leader: Peer, hostname: &str, level: u32) -> Self {
@@ -71,14 +63,15 @@ impl AdminClient {
         self.broken.load(Ordering::Relaxed)
     }
 
-    async fn call(&self, method: &str, path: &str, body: Vec<u8>) -> Result<ApiResponse, ReconcileError> {
-        let call = ApiCall { method: method.into(), path: path.into(), query: None, body: body.into() };
+    /// The status and the body of a response, unless the registry has failed.
+    async fn exchange<E: Endpoint>(&self, request: &E, body: &E::Body) -> Result<ApiReply, ReconcileError> {
+        let call = call::encode(request, body).map_err(|error| ReconcileError::new("Refused", error.to_string()))?;
         match (self.transport)(call).await {
-            Ok(ApiReply { status, body }) if status < 500 => Ok(ApiResponse { status, body: body.to_vec() }),
-            Ok(ApiReply { status, body }) => {
-                let message = ApiResponse { status, body: body.to_vec() }.message();
-                Err(ReconcileError::new("RegistryNotReady", format!("the registry is unavailable: {message}")))
-            }
+            Ok(reply) if reply.status < 500 => Ok(reply),
+            Ok(reply) => Err(ReconcileError::new(
+                "RegistryNotReady",
+                format!("the registry is unavailable: {}", message(&reply)),
+            )),
             Err(error) => {
                 self.broken.store(true, Ordering::Relaxed);
                 Err(ReconcileError::new("RegistryNotReady", format!("could not reach the registry: {error}")))
@@ -86,44 +79,27 @@ impl AdminClient {
         }
     }
 
-    /// Reads a resource. `None` means that it does not exist.
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, ReconcileError> {
-        let response = self.call("GET", path, Vec::new()).await?;
-        if response.status == 404 { Ok(None) } else { response.read().map(Some) }
+    pub async fn send<E: Endpoint>(&self, request: E, body: &E::Body) -> Result<E::Response, ReconcileError> {
+        read(&self.exchange(&request, body).await?)
     }
 
-    pub async fn send(&self, method: &str, path: &str, body: &impl Serialize) -> Result<ApiResponse, ReconcileError> {
-        let body = serde_json::to_vec(body).map_err(|error| ReconcileError::new("Refused", error.to_string()))?;
-        self.call(method, path, body).await
-    }
-
-    /// Deletes a resource. Returns whether it existed.
-    pub async fn delete(&self, path: &str) -> Result<bool, ReconcileError> {
-        let response = self.call("DELETE", path, Vec::new()).await?;
-        if response.status == 404 { Ok(false) } else { response.check().map(|()| true) }
+    /// Reads or deletes something. `None` means that it does not exist.
+    pub async fn call<E: Endpoint<Body = ()>>(&self, request: E) -> Result<Option<E::Response>, ReconcileError> {
+        let reply = self.exchange(&request, &()).await?;
+        if reply.status == 404 { Ok(None) } else { read(&reply).map(Some) }
     }
 }
 
-impl ApiResponse {
-    /// Checks that the request succeeded.
-    pub fn check(self) -> Result<(), ReconcileError> {
-        if self.status < 300 { Ok(()) } else { Err(ReconcileError::new("Refused", self.message())) }
+fn read<D: Document>(reply: &ApiReply) -> Result<D, ReconcileError> {
+    if reply.status >= 300 {
+        return Err(ReconcileError::new("Refused", message(reply)));
     }
+    D::from_bytes(&reply.body).map_err(|error| {
+        ReconcileError::new("RegistryNotReady", format!("could not read the response of the registry: {error}"))
+    })
+}
 
-    pub fn read<T: DeserializeOwned>(self) -> Result<T, ReconcileError> {
-        if self.status >= 300 {
-            return Err(ReconcileError::new("Refused", self.message()));
-        }
-        serde_json::from_slice(&self.body).map_err(|error| {
-            ReconcileError::new("RegistryNotReady", format!("could not read the response of the registry: {error}"))
-        })
-    }
-
-    /// The error message of the registry.
-    pub fn message(&self) -> String {
-        let response: Option<Value> = serde_json::from_slice(&self.body).ok();
-        let message =
-            response.as_ref().and_then(|response| response.pointer("/errors/0/message")).and_then(Value::as_str);
-        message.map_or_else(|| format!("{}: {}", self.status, String::from_utf8_lossy(&self.body)), str::to_owned)
-    }
+/// The error message of the registry.
+fn message(ApiReply { status, body }: &ApiReply) -> String {
+    call::error_message(body).unwrap_or_else(|| format!("{status}: {}", String::from_utf8_lossy(body)))
 }

@@ -1,9 +1,10 @@
 //! Reconciles a RegistryIssuer: a trusted issuer with the same name in the registry.
 
 use kube::ResourceExt;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::resource::Resource;
 use roadstead_config::input::pem;
 use roadstead_protocol::access::issuer::Issuer;
-use roadstead_protocol::admin_api::NamedIssuer;
 
 use super::document::{Found, document_fields, read_spec, refused};
 use super::index_client::AdminClient;
@@ -12,7 +13,7 @@ use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryIssuer;
 
 impl AccessResource for RegistryIssuer {
-    document_fields!("issuers");
+    document_fields!(Issuers);
 
     async fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
@@ -22,8 +23,10 @@ impl AccessResource for RegistryIssuer {
         // In the form that the registry stores.
         let ca = wanted.ca.map(|ca| pem::inline_certificates(&ca).map_err(|why| refused(format!("spec.ca: {why}"))));
         wanted.ca = ca.transpose()?;
-        let found = admin_client.get::<NamedIssuer>(&reconciliation.path()).await?.map(|found| found.issuer);
-        reconciliation.put_document(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted)).await?;
+        let found = admin_client.call(Issuers::get(&reconciliation.object.name_any())).await?.map(Issuers::spec);
+        reconciliation
+            .put_document::<Issuers>(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted))
+            .await?;
         Ok(Reconciled::new(format!("the issuer {} is trusted", reconciliation.object.name_any())))
     }
 
@@ -31,6 +34,6 @@ impl AccessResource for RegistryIssuer {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document(admin_client).await
+        reconciliation.delete_document::<Issuers>(admin_client).await
     }
 }

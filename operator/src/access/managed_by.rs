@@ -10,12 +10,12 @@ use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, ReconcileError};
+use roadstead_api::managed_by::{DeleteManagedBy, GetManagedBy, PutManagedBy};
 
 impl<K: AccessResource> Reconciliation<'_, K> {
-    /// The path of the record in the API. `None` if the feature level of the registry has no records.
-    fn managed_by_path(&self, admin_client: &AdminClient) -> Option<String> {
-        (admin_client.level >= DRAFT_LEVEL)
-            .then(|| format!("managed-by/{}/{}", K::WATCH, self.object.name_in_registry()))
+    /// What the record is about. `None` if the feature level of the registry has no records.
+    fn managed_name(&self, admin_client: &AdminClient) -> Option<String> {
+        (admin_client.level >= DRAFT_LEVEL).then(|| self.object.name_in_registry())
     }
 
     fn as_manager(&self) -> ManagedBy {
@@ -31,21 +31,21 @@ impl<K: AccessResource> Reconciliation<'_, K> {
         &self,
         admin_client: &AdminClient,
     ) -> Result<Option<ManagedBy>, ReconcileError> {
-        let Some(path) = self.managed_by_path(admin_client) else { return Ok(None) };
-        admin_client.get(&path).await
+        let Some(name) = self.managed_name(admin_client) else { return Ok(None) };
+        admin_client.call(GetManagedBy { kind: K::KIND, name }).await
     }
 
     pub(super) async fn write_managed_by(&self, admin_client: &AdminClient) -> Result<(), ReconcileError> {
         let wanted = self.as_manager();
-        let path = self.managed_by_path(admin_client).filter(|_| self.managed_by.as_ref() != Some(&wanted));
-        let Some(path) = path else { return Ok(()) };
-        admin_client.send("PUT", &path, &wanted).await?.check()
+        let name = self.managed_name(admin_client).filter(|_| self.managed_by.as_ref() != Some(&wanted));
+        let Some(name) = name else { return Ok(()) };
+        admin_client.send(PutManagedBy { kind: K::KIND, name }, &wanted).await
     }
 
     /// Removes a record that no deletion in the registry takes with it.
     pub(super) async fn delete_managed_by(&self, admin_client: Option<&AdminClient>) -> Result<(), ReconcileError> {
         let Some(admin_client) = admin_client else { return Ok(()) };
-        let Some(path) = self.managed_by_path(admin_client) else { return Ok(()) };
-        admin_client.delete(&path).await.map(drop)
+        let Some(name) = self.managed_name(admin_client) else { return Ok(()) };
+        admin_client.call(DeleteManagedBy { kind: K::KIND, name }).await.map(drop)
     }
 }

@@ -33,6 +33,7 @@ use kube::runtime::events::EventType;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Config, watcher};
 use kube::{Api, Resource, ResourceExt};
+use roadstead_protocol::access::managed_by::ManagedKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -71,8 +72,8 @@ pub trait AccessResource:
     + 'static
 {
     type Status: AccessStatus;
-    /// The value of the label `watch` in metrics, and the kind in paths of the API.
-    const WATCH: &'static str;
+    /// Its name is also the value of the label `watch` in metrics.
+    const KIND: ManagedKind;
 
     fn registry(&self) -> &str;
     fn status(&self) -> Option<&Self::Status>;
@@ -249,7 +250,7 @@ async fn run_controller<K: AccessResource>(
     configure: impl FnOnce(Controller<Watched<K>>) -> Controller<Watched<K>>,
 ) {
     let operator = &context.operator;
-    let watches = WatchErrors::new(K::WATCH, &operator.metrics);
+    let watches = WatchErrors::new(K::KIND.as_str(), &operator.metrics);
     let controller = Controller::new(
         api::<Watched<K>>(&operator.client, namespace),
         watcher::Config::default().page_size(WATCH_PAGE_SIZE),

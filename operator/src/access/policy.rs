@@ -2,11 +2,13 @@
 
 use kube::ResourceExt;
 use kube::runtime::events::EventType;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::policies::Policies;
+use roadstead_api::resource::Resource;
 use roadstead_protocol::access::issuer::Issuer;
+use roadstead_protocol::access::managed_by::ManagedKind;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
-use roadstead_protocol::admin_api::{NamedIssuer, NamedPolicy};
-use serde::Deserialize;
 
 use super::document::read_spec;
 use super::index_client::AdminClient;
@@ -18,7 +20,7 @@ use crate::runtime::progress::SETTLE_TIME;
 
 impl AccessResource for RegistryPolicy {
     type Status = RegistryPolicyStatus;
-    const WATCH: &'static str = "policies";
+    const KIND: ManagedKind = ManagedKind::Policies;
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -34,8 +36,7 @@ impl AccessResource for RegistryPolicy {
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.name_any();
         let wanted = read(&reconciliation.object.spec).map_err(|why| ReconcileError::new("Refused", why))?;
-        let path = format!("policies/{name}");
-        let found = admin_client.get::<NamedPolicy>(&path).await?.map(|found| found.policy);
+        let found = admin_client.call(Policies::get(&name)).await?.map(|found| found.policy);
         // A policy that is already applied stays valid, whatever names it contains.
         if found.as_ref() != Some(&wanted) {
             let problems = policy_name_problems(&wanted, &assigned_groups(&issuers(admin_client).await?));
@@ -49,7 +50,7 @@ impl AccessResource for RegistryPolicy {
         }
         reconciliation.record_name(&name).await?;
         if found.as_ref() != Some(&wanted) {
-            let applied: NamedPolicy = admin_client.send("PUT", &path, &wanted).await?.read()?;
+            let applied = admin_client.send(Policies::put(&name), &wanted).await?;
             for warning in &applied.warnings {
                 reconciliation.publish_event(EventType::Warning, "Doubtful", warning).await;
             }
@@ -74,15 +75,14 @@ impl AccessResource for RegistryPolicy {
         else {
             return Ok(());
         };
-        let path = format!("policies/{name}");
         if sum.is_none() {
             // The creation was never confirmed: the existing policy may not belong to this object.
-            let found = admin_client.get::<NamedPolicy>(&path).await?;
+            let found = admin_client.call(Policies::get(&name)).await?;
             if found.map(|found| found.policy) != read(&reconciliation.object.spec).ok() {
                 return Ok(());
             }
         }
-        if admin_client.delete(&path).await? {
+        if admin_client.call(Policies::delete(&name)).await?.is_some() {
             reconciliation
                 .publish_change("Deleted", &format!("the policy {name} of {}", reconciliation.object.spec.registry))
                 .await;
@@ -93,13 +93,9 @@ impl AccessResource for RegistryPolicy {
 
 /// The token issuers that a registry trusts.
 async fn issuers(admin_client: &AdminClient) -> Result<Vec<Issuer>, ReconcileError> {
-    #[derive(Deserialize)]
-    struct Listed {
-        issuers: Vec<NamedIssuer>,
-    }
     // An older version without support for issuers has none.
-    let listed = admin_client.get::<Listed>("issuers").await?;
-    Ok(listed.into_iter().flat_map(|listed| listed.issuers).map(|named| named.issuer).collect())
+    let listed = admin_client.call(Issuers::list()).await?;
+    Ok(listed.into_iter().flat_map(|listed| listed.0).map(Issuers::spec).collect())
 }
 
 /// Converts the spec into a policy of the registry. Pure.

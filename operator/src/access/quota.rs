@@ -1,8 +1,8 @@
 //! Reconciles a RegistryQuota: a quota with the same name in the registry.
 
 use kube::ResourceExt;
-use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
-use serde::Deserialize;
+use roadstead_api::quotas::{QuotaBody, Quotas};
+use roadstead_api::resource::Resource;
 
 use super::document::{Found, document_fields, read_spec, refused};
 use super::index_client::AdminClient;
@@ -11,13 +11,8 @@ use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryQuota;
 use crate::kubernetes::quantity;
 
-#[derive(Deserialize)]
-struct Listed {
-    quotas: Vec<NamedQuota>,
-}
-
 impl AccessResource for RegistryQuota {
-    document_fields!("quotas");
+    document_fields!(Quotas);
 
     async fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
@@ -27,10 +22,12 @@ impl AccessResource for RegistryQuota {
         let bytes =
             spec.bytes.value().map(|size| quantity::size(size).map_err(|why| refused(format!("spec.bytes: {why}"))));
         let wanted = QuotaBody { bytes: bytes.transpose()?, ..read_spec(spec, &["bytes"])? };
-        let listed = admin_client.get::<Listed>("quotas").await?.into_iter().flat_map(|listed| listed.quotas);
-        let found = listed.into_iter().find(|quota| quota.name == name);
-        let found = found.map(|NamedQuota { repositories, bytes, tags, .. }| QuotaBody { repositories, bytes, tags });
-        reconciliation.put_document(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted)).await?;
+        // Versions before 0.3 return only the list.
+        let listed = admin_client.call(Quotas::list()).await?.into_iter().flat_map(|listed| listed.0);
+        let found = listed.into_iter().find(|quota| quota.name == name).map(Quotas::spec);
+        reconciliation
+            .put_document::<Quotas>(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted))
+            .await?;
         Ok(Reconciled::new(format!("the quota {name} is applied")))
     }
 
@@ -38,6 +35,6 @@ impl AccessResource for RegistryQuota {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document(admin_client).await
+        reconciliation.delete_document::<Quotas>(admin_client).await
     }
 }

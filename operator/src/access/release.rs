@@ -1,8 +1,7 @@
 //! Reconciles a RegistryRelease. It is made once for each spec, so the operator does not revert a later push or an undo.
 
 use kube::ResourceExt;
-use roadstead_protocol::admin_api::images::Changes;
-use roadstead_protocol::admin_api::releases::ReleaseBody;
+use roadstead_api::releases::{Release, ReleaseBody};
 use serde_json::json;
 
 use super::document::{document_fields, read_spec};
@@ -12,7 +11,7 @@ use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryRelease;
 
 impl AccessResource for RegistryRelease {
-    document_fields!("releases");
+    document_fields!(Releases);
 
     fn recorded_checksum(status: &Self::Status) -> Option<String> {
         status.applied.as_ref()?.sum.clone()
@@ -30,7 +29,7 @@ impl AccessResource for RegistryRelease {
         let was_made = recorded.is_some_and(|recorded| recorded.checksum == applied(&name, &release).sum);
         if !was_made && !reconciliation.is_applied(&name, &release) {
             // If the reply is lost, the next attempt finds the release in place.
-            let changes: Changes = admin_client.send("POST", "releases", &release).await?.read()?;
+            let changes = admin_client.send(Release {}, &release).await?;
             reconciliation.status.position =
                 changes.positions.first().and_then(|position| i64::try_from(*position).ok());
             reconciliation.publish_change("Released", &format!("the release {name} of {}", spec.registry)).await;

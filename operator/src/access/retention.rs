@@ -1,7 +1,8 @@
 //! Reconciles a RegistryRetention: a retention with the same name in the registry. Its condition tells when it has stopped.
 
 use kube::ResourceExt;
-use roadstead_protocol::admin_api::retention::{NamedRetention, RetentionBody};
+use roadstead_api::resource::Resource;
+use roadstead_api::retention::{ConfirmRetention, NamedRetention, OnlyRepository, RetentionBody, Retentions};
 use roadstead_protocol::retention::Mode;
 
 use super::document::{Found, document_fields, read_spec, refused};
@@ -13,28 +14,28 @@ use crate::crd::RegistryRetention;
 const CONFIRM_ANNOTATION: &str = "roadstead.dev/confirm";
 
 impl AccessResource for RegistryRetention {
-    document_fields!("retentions");
+    document_fields!(Retentions);
 
     async fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
-        let (name, path) = (reconciliation.object.name_any(), reconciliation.path());
+        let name = reconciliation.object.name_any();
         let body: RetentionBody = read_spec(&reconciliation.object.spec, &[])?;
         // In the form that the registry returns.
         let wanted = RetentionBody::of(&body.parse(true).map_err(refused)?);
-        let before = admin_client.get::<NamedRetention>(&path).await?;
+        let before = admin_client.call(Retentions::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
         if reconciliation.status.applied.is_none() {
             // An object that is applied again may still have the confirmation of an earlier brake.
             reconciliation.status.request = reconciliation.object.annotations().get(CONFIRM_ANNOTATION).cloned();
         }
-        reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
+        reconciliation.put_document::<Retentions>(admin_client, found, (&wanted, &wanted)).await?;
         let is_confirmed = reconciliation.take_request(CONFIRM_ANNOTATION).await?;
         // A brake from before a change is about other rules.
         let mut state = before.filter(|_| found == Found::Same);
         if let Some(braked) = state.as_mut().filter(|state| is_confirmed && state.braked > 0) {
-            admin_client.send("POST", &format!("{path}/confirm"), &()).await?.check()?;
+            admin_client.send(ConfirmRetention { name: name.clone(), only: OnlyRepository(None) }, &()).await?;
             reconciliation.publish_change("Confirmed", &braked.brake_text().unwrap_or_default()).await;
             braked.brakes.clear();
         }
@@ -56,6 +57,6 @@ impl AccessResource for RegistryRetention {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document(admin_client).await
+        reconciliation.delete_document::<Retentions>(admin_client).await
     }
 }

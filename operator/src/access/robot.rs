@@ -6,8 +6,11 @@ use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
-use roadstead_protocol::admin_api::{ChangeAccountFields, GrantBody, IssuedToken, NewAccount, NewToken, Token};
-use serde::Deserialize;
+use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, NewAccount};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken, Token};
+use roadstead_protocol::access::managed_by::ManagedKind;
+use roadstead_protocol::access::messages::AccountKind::Robot;
 
 use super::index_client::AdminClient;
 use super::pull_secret::{self, DesiredPullSecret};
@@ -20,7 +23,7 @@ use crate::runtime::operator::RESYNC_INTERVAL;
 
 impl AccessResource for RegistryRobot {
     type Status = RegistryRobotStatus;
-    const WATCH: &'static str = "robots";
+    const KIND: ManagedKind = ManagedKind::Robots;
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -41,12 +44,12 @@ impl AccessResource for RegistryRobot {
         let name = reconciliation.object.robot_name();
         let fields = fields(reconciliation.object, &reconciliation.title())
             .map_err(|why| ReconcileError::new("Refused", why))?;
-        if let Some(existing) = user::find_account(reconciliation, admin_client, "robot", &name, &fields).await? {
-            user::update_account(reconciliation, admin_client, "robot", &existing, &fields).await?;
+        if let Some(existing) = user::find_account(reconciliation, admin_client, Robot, &name, &fields).await? {
+            user::update_account(reconciliation, admin_client, Robot, &existing, &fields).await?;
         } else {
             reconciliation.record_name(&name).await?;
             let new = NewAccount { name: name.clone(), password: None, change: fields.clone() };
-            admin_client.send("POST", "robots", &new).await?.check()?;
+            admin_client.send(CreateAccount { kind: Robot }, &new).await?;
             reconciliation.record_applied(&name, &fields);
             reconciliation
                 .publish_change("Created", &format!("the robot {name} of {}", reconciliation.object.spec.registry))
@@ -70,7 +73,7 @@ impl AccessResource for RegistryRobot {
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
         merge_errors(delete_pull_secrets(reconciliation, |_| true).await)?;
-        user::delete_account(reconciliation, admin_client, "robot").await
+        user::delete_account(reconciliation, admin_client, Robot).await
     }
 }
 
@@ -79,7 +82,7 @@ fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, Str
     let grants: Vec<Grant> = robot.spec.grants.iter().flat_map(Grant::split).collect();
     let grants = serde_json::to_value(grants).map_err(|error| error.to_string())?;
     let grants: Vec<GrantBody> = serde_json::from_value(grants).map_err(|error| error.to_string())?;
-    roadstead_protocol::admin_api::grants(&grants)?;
+    roadstead_api::grants::grants(&grants)?;
     Ok(ChangeAccountFields {
         description: Some(title.to_owned()),
         disabled: Some(robot.spec.disabled),
@@ -285,15 +288,15 @@ impl TokenRotation<'_, '_> {
                 Ok(errors)
             }
             TokenAction::Issue(why) => {
-                let path = format!("robots/{}/tokens", self.name);
+                let request = CreateToken { kind: Robot, name: self.name.clone() };
                 let new = NewToken { description: self.reconciliation.title(), ..NewToken::default() };
-                let issued: IssuedToken = self.admin_client.send("POST", &path, &new).await?.read()?;
+                let issued = self.admin_client.send(request, &new).await?;
                 let (written, errors) = self
                     .write_pull_secrets(targets, secret, &issued.token, token_rotation::rotation_time(now, period))
                     .await;
                 if written == 0 {
                     // No Secret has the token, so the previous one must stay valid.
-                    self.admin_client.delete(&format!("{path}/{}", issued.id)).await?;
+                    self.admin_client.call(DeleteToken { kind: Robot, name: self.name.clone(), id: issued.id }).await?;
                     return Ok(errors);
                 }
                 let previous = recorded.map(|token| token.id).filter(|id| valid.contains(id));
@@ -347,11 +350,7 @@ impl TokenRotation<'_, '_> {
 
     /// The tokens that were issued for pull secrets.
     async fn tokens(&self) -> Result<Vec<Token>, ReconcileError> {
-        #[derive(Deserialize)]
-        struct Tokens {
-            tokens: Vec<Token>,
-        }
-        let tokens = self.admin_client.get::<Tokens>(&format!("robots/{}/tokens", self.name)).await?;
+        let tokens = self.admin_client.call(ListTokens { kind: Robot, name: self.name.clone() }).await?;
         let mut tokens = tokens.map(|tokens| tokens.tokens).unwrap_or_default();
         tokens.retain(|token| token.description == self.reconciliation.title());
         Ok(tokens)
@@ -360,7 +359,7 @@ impl TokenRotation<'_, '_> {
     /// Deletes all other tokens.
     async fn delete_other_tokens(&self, tokens: &[Token], kept: &[String]) -> Result<(), ReconcileError> {
         for token in tokens.iter().filter(|token| !kept.contains(&token.id)) {
-            self.admin_client.delete(&format!("robots/{}/tokens/{}", self.name, token.id)).await?;
+            self.admin_client.call(DeleteToken { kind: Robot, name: self.name.clone(), id: token.id.clone() }).await?;
         }
         Ok(())
     }

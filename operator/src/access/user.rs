@@ -2,8 +2,14 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
+use roadstead_api::accounts::{
+    Account, ChangeAccount, ChangeAccountFields, CreateAccount, DeleteAccount, GetAccount, NewAccount, NewPassword,
+    SetPassword,
+};
+use roadstead_api::grants::grants;
 use roadstead_config::input::secret::strip_line_end;
-use roadstead_protocol::admin_api::{Account, ChangeAccountFields, NewAccount, NewPassword};
+use roadstead_protocol::access::managed_by::ManagedKind;
+use roadstead_protocol::access::messages::AccountKind;
 
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
@@ -16,7 +22,7 @@ use crate::registry::validate::{FORBIDDEN_SECRET_TYPES, TLS_SECRET_TYPE};
 
 impl AccessResource for RegistryUser {
     type Status = RegistryUserStatus;
-    const WATCH: &'static str = "users";
+    const KIND: ManagedKind = ManagedKind::Users;
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -37,12 +43,12 @@ impl AccessResource for RegistryUser {
         let name = reconciliation.object.username();
         let fields = fields(reconciliation.object, &reconciliation.title());
         let password = password(reconciliation).await;
-        let found = find_account(reconciliation, admin_client, "user", &name, &fields).await?;
+        let found = find_account(reconciliation, admin_client, AccountKind::User, &name, &fields).await?;
         let Some(found) = found else {
             let (password, version) = password?;
             reconciliation.record_name(&name).await?;
             let new = NewAccount { name: name.clone(), password: Some(password), change: fields.clone() };
-            admin_client.send("POST", "users", &new).await?.check()?;
+            admin_client.send(CreateAccount { kind: AccountKind::User }, &new).await?;
             reconciliation.status.password = Some(version);
             reconciliation.record_applied(&name, &fields);
             reconciliation
@@ -51,10 +57,10 @@ impl AccessResource for RegistryUser {
             return Ok(reconciled(&name));
         };
         // Permissions do not depend on the password: an account can be disabled even if its Secret is missing.
-        update_account(reconciliation, admin_client, "user", &found, &fields).await?;
+        update_account(reconciliation, admin_client, AccountKind::User, &found, &fields).await?;
         let (password, version) = password?;
         if reconciliation.status.password.as_ref() != Some(&version) || !found.has_password {
-            admin_client.send("PUT", &format!("users/{name}/password"), &NewPassword { password }).await?.check()?;
+            admin_client.send(SetPassword { name: name.clone() }, &NewPassword { password }).await?;
             reconciliation.status.password = Some(version);
             reconciliation.publish_change("PasswordSet", &format!("the password of the user {name}")).await;
         }
@@ -65,7 +71,7 @@ impl AccessResource for RegistryUser {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        delete_account(reconciliation, admin_client, "user").await
+        delete_account(reconciliation, admin_client, AccountKind::User).await
     }
 }
 
@@ -124,26 +130,30 @@ fn read(wanted: &PasswordSecret, secret: Option<&Secret>) -> Result<String, Reco
 pub(super) async fn find_account<K: AccessResource>(
     reconciliation: &mut Reconciliation<'_, K>,
     admin_client: &AdminClient,
-    kind: &str,
+    kind: AccountKind,
     name: &str,
     fields: &ChangeAccountFields,
 ) -> Result<Option<Account>, ReconcileError> {
-    let found: Option<Account> = admin_client.get(&format!("{kind}s/{name}")).await?;
+    let found = admin_client.call(GetAccount { kind, name: name.to_owned() }).await?;
     let looks_ours = found.as_ref().is_some_and(|found| Some(&found.description) == fields.description.as_ref());
     match reconciliation.ownership(name, found.is_some(), looks_ours) {
         Ownership::Managed => {
             reconciliation.record_name(name).await?;
             Ok(found)
         }
-        Ownership::Unmanaged => Err(reconciliation.already_exists(kind, name)),
+        Ownership::Unmanaged => Err(reconciliation.already_exists(kind.as_str(), name)),
         Ownership::Absent => {
             // Users and robots share one namespace for names.
-            let other = if kind == "user" { "robot" } else { "user" };
-            match admin_client.get::<Account>(&format!("{other}s/{name}")).await? {
+            let other = if kind == AccountKind::User { AccountKind::Robot } else { AccountKind::User };
+            match admin_client.call(GetAccount { kind: other, name: name.to_owned() }).await? {
                 None => Ok(None),
                 Some(_) => Err(ReconcileError::new(
                     "Exists",
-                    format!("the registry already has a {other} {name}: choose another name for this {kind}"),
+                    format!(
+                        "the registry already has a {} {name}: choose another name for this {}",
+                        other.as_str(),
+                        kind.as_str()
+                    ),
                 )),
             }
         }
@@ -154,14 +164,14 @@ pub(super) async fn find_account<K: AccessResource>(
 pub(super) async fn update_account<K: AccessResource>(
     reconciliation: &mut Reconciliation<'_, K>,
     admin_client: &AdminClient,
-    kind: &str,
+    kind: AccountKind,
     found: &Account,
     wanted: &ChangeAccountFields,
 ) -> Result<(), ReconcileError> {
     let name = found.name.clone();
     if !matches_settings(found, wanted) {
-        admin_client.send("PATCH", &format!("{kind}s/{name}"), wanted).await?.check()?;
-        reconciliation.record_updated(kind, &name, wanted).await;
+        admin_client.send(ChangeAccount { kind, name: name.clone() }, wanted).await?;
+        reconciliation.record_updated(kind.as_str(), &name, wanted).await;
     }
     reconciliation.record_applied(&name, wanted);
     Ok(())
@@ -169,7 +179,6 @@ pub(super) async fn update_account<K: AccessResource>(
 
 /// Whether an account matches the desired settings. Pure.
 fn matches_settings(found: &Account, wanted: &ChangeAccountFields) -> bool {
-    let grants = |bodies: &[roadstead_protocol::admin_api::GrantBody]| roadstead_protocol::admin_api::grants(bodies);
     wanted.description.as_ref().is_none_or(|text| *text == found.description)
         && wanted.disabled.is_none_or(|wanted| wanted == found.disabled)
         && wanted.administrator.is_none_or(|wanted| wanted == found.administrator)
@@ -182,21 +191,20 @@ fn matches_settings(found: &Account, wanted: &ChangeAccountFields) -> bool {
 pub(super) async fn delete_account<K: AccessResource>(
     reconciliation: &mut Reconciliation<'_, K>,
     admin_client: Option<&AdminClient>,
-    kind: &str,
+    kind: AccountKind,
 ) -> Result<(), ReconcileError> {
     let recorded: Option<Applied> = super::AccessStatus::applied(&reconciliation.status).cloned();
     let (Some(admin_client), Some(Applied { name, sum })) = (admin_client, recorded) else { return Ok(()) };
-    let path = format!("{kind}s/{name}");
     if sum.is_none() {
         // The creation was never confirmed: the existing account may not belong to this object.
-        let found: Option<Account> = admin_client.get(&path).await?;
+        let found = admin_client.call(GetAccount { kind, name: name.clone() }).await?;
         if found.is_none_or(|found| found.description != reconciliation.title()) {
             return Ok(());
         }
     }
-    if admin_client.delete(&path).await? {
+    if admin_client.call(DeleteAccount { kind, name: name.clone() }).await?.is_some() {
         reconciliation
-            .publish_change("Deleted", &format!("the {kind} {name} of {}", reconciliation.object.registry()))
+            .publish_change("Deleted", &format!("the {} {name} of {}", kind.as_str(), reconciliation.object.registry()))
             .await;
     }
     Ok(())

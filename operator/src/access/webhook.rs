@@ -2,8 +2,9 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
+use roadstead_api::resource::Resource;
+use roadstead_api::webhooks::{ResendWebhook, WebhookBody, Webhooks};
 use roadstead_config::input::secret::strip_line_end;
-use roadstead_protocol::admin_api::webhooks::{NamedWebhook, WebhookBody};
 use roadstead_protocol::webhook::StoredSecrets;
 
 use super::document::{Found, document_fields, read_spec, refused};
@@ -17,13 +18,13 @@ const RESEND_ANNOTATION: &str = "roadstead.dev/resend";
 const WEBHOOK_SECRET_LABEL: &str = "roadstead.dev/webhook";
 
 impl AccessResource for RegistryWebhook {
-    document_fields!("webhooks");
+    document_fields!(Webhooks);
 
     async fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
-        let (name, path, spec) = (reconciliation.object.name_any(), reconciliation.path(), &reconciliation.object.spec);
+        let (name, spec) = (reconciliation.object.name_any(), &reconciliation.object.spec);
         let mut wanted: WebhookBody = read_spec(spec, &["secretName"])?;
         let own_url = || format!("https://{}", admin_client.hostname);
         let registry_url = wanted.registry_url.get_or_insert_with(own_url).clone();
@@ -33,13 +34,13 @@ impl AccessResource for RegistryWebhook {
         };
         let shown =
             WebhookBody::of(&wanted.parse(String::new(), StoredSecrets::default(), registry_url).map_err(refused)?);
-        let before = admin_client.get::<NamedWebhook>(&path).await?;
+        let before = admin_client.call(Webhooks::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &shown);
         let version = (spec, &shown, secret_version);
         let state = before.filter(|_| found == Found::Same && reconciliation.is_applied(&name, &version));
-        reconciliation.put_document(admin_client, found, (&wanted, &version)).await?;
+        reconciliation.put_document::<Webhooks>(admin_client, found, (&wanted, &version)).await?;
         if reconciliation.take_request(RESEND_ANNOTATION).await? {
-            admin_client.send("POST", &format!("{path}/resend"), &()).await?.check()?;
+            admin_client.send(ResendWebhook { name: name.clone(), id: None }, &()).await?;
         } else if let Some(state) = state {
             let given_up = (state.failures > 0).then(|| format!("{} events were given up", state.failures));
             if let Some(why) = state.problem().or(given_up) {
@@ -57,7 +58,7 @@ impl AccessResource for RegistryWebhook {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document(admin_client).await
+        reconciliation.delete_document::<Webhooks>(admin_client).await
     }
 }
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::no_value::Nullable;
 use crate::kubernetes::quantity;
+use roadstead_api::mirrors::{MirrorBody, SourceBody, TagsBody};
 use roadstead_config::input::quantities::{format_bytes, parse_bytes};
-use roadstead_protocol::admin_api::mirrors::{MirrorBody, SourceBody, TagsBody};
 
 /// A pull-through cache of another registry. Durations are written as `90s`, `5m`, `7d` or `forever`.
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]

@@ -55,7 +55,7 @@ impl FromStr for NodeMirror {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (upstream, name) = text.split_once('=').unwrap_or((text, text));
-        roadstead_protocol::admin_api::mirrors::check_name(name)?;
+        roadstead_api::mirrors::check_name(name)?;
         // The upstream is also the name of a directory.
         let is_host = upstream.starts_with(|first: char| first.is_ascii_alphanumeric())
             && upstream.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:".contains(&byte));

@@ -10,11 +10,12 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use roadstead_protocol::admin_api::FirstOffer;
+use roadstead_api::accounts::{CreateSetupToken, FirstOffer};
+use roadstead_api::call;
 use roadstead_protocol::feature_level::ACCESS_LEVEL;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
-use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
+use roadstead_protocol::rpc::messages::ApiReply;
 use roadstead_protocol::rpc::paths::API_RPC_PATH;
 
 use super::certificates::secrets::secret;
@@ -38,6 +39,8 @@ pub enum FirstAdminError {
     Ask(#[from] CallError),
     #[error("the index refused a token for the first administrator: {status}: {body}")]
     Refused { status: u16, body: String },
+    #[error("could not encode the request for a token that creates the first administrator")]
+    Encode(#[source] serde_json::Error),
     #[error(transparent)]
     Apply(#[from] ApplyError),
 }
@@ -65,8 +68,7 @@ pub(super) async fn offer(
     }
     let leader = view.leader().filter(|leader| leader.level_in_force >= ACCESS_LEVEL);
     let (Some(leader), Some(dialer)) = (leader, dialer) else { return Ok(None) };
-    let call =
-        ApiCall { method: "POST".into(), path: "first-administrator/offer".into(), query: None, body: "{}".into() };
+    let call = call::encode(&CreateSetupToken {}, &()).map_err(FirstAdminError::Encode)?;
     let peer = Peer::with_answer_limit(&leader.name, Arc::clone(dialer), MAX_OFFER_BYTES);
     let reply: ApiReply = peer.call(API_RPC_PATH, &call, OFFER_TIMEOUT).await?;
     let offer: FirstOffer = match (reply.status, serde_json::from_slice(&reply.body)) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::DynamicObject;
-use roadstead_protocol::admin_api::images::{ClusterReport, ReportedImage};
+use roadstead_api::uses::{ClusterReport, ReportedImage};
 use serde_json::Value;
 
 /// A Pod with its status as JSON: the types of our oldest Kubernetes version lack the digests of image volumes.

@@ -8,11 +8,11 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
+use roadstead_api::call;
+use roadstead_api::uses::{ClusterReport, PutClusterUses};
 use roadstead_config::input::certificates::reqwest_certificates;
-use roadstead_protocol::admin_api::images::ClusterReport;
 
 use super::collect::collect;
-use crate::access::index_client::ApiResponse;
 use crate::access::leader_lookup::{self, AdminClientCache, Unavailable};
 use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
@@ -25,10 +25,6 @@ const COLLECT_INTERVAL: Duration = Duration::from_mins(2);
 const REPORT_INTERVAL: Duration = Duration::from_mins(15);
 
 const REPORT_TIMEOUT: Duration = Duration::from_mins(1);
-
-fn path(cluster: &str) -> String {
-    format!("clusters/{cluster}/uses")
-}
 
 /// Reports to the Registries of this cluster, as long as the operator runs.
 pub async fn run(operator: &Operator, cluster: &str, namespaces: &[String], resources: &[String]) {
@@ -83,7 +79,7 @@ async fn report_to_all(
         }
         let namespace = registry.namespace().unwrap_or_default();
         let result = match leader_lookup::connect(operator, admin_clients, &namespace, &name).await {
-            Ok(admin_client) => admin_client.send("PUT", &path(cluster), report).await.and_then(ApiResponse::check),
+            Ok(admin_client) => admin_client.send(PutClusterUses { cluster: cluster.to_owned() }, report).await,
             Err(Unavailable::Gone(_) | Unavailable::Unsupported(_)) => continue,
             Err(Unavailable::Temporary(error)) => Err(error),
         };
@@ -148,9 +144,15 @@ async fn send(args: &ReportUsesArgs, report: &ClusterReport) -> anyhow::Result<(
     }
     let token = std::fs::read_to_string(&args.token_file)
         .with_context(|| format!("could not read the token in {}", args.token_file.display()))?;
-    let url = format!("{}/api/v1/{}", args.url.trim_end_matches('/'), path(&args.cluster));
-    let request = builder.build().context("could not set up the client")?.put(&url).bearer_auth(token.trim());
-    let answer = request.json(report).send().await.with_context(|| format!("could not reach {}", args.url))?;
+    let call = call::encode(&PutClusterUses { cluster: args.cluster.clone() }, report)?;
+    let client = builder.build().context("could not set up the client")?;
+    let request = client.request(call.method.parse()?, call::url(&args.url, &call)).bearer_auth(token.trim());
+    let answer = request
+        .header(reqwest::header::CONTENT_TYPE, "application/json")
+        .body(call.body)
+        .send()
+        .await
+        .with_context(|| format!("could not reach {}", args.url))?;
     let status = answer.status();
     let text = answer.text().await.unwrap_or_default();
     ensure!(status.is_success(), "the registry answered {status}: {text}");

@@ -1,8 +1,7 @@
-//! What the processes of a cluster send to each other: commands and queries for the index, access control, the
-//! administrators' API, and the RPC that carries them. The operator calls index nodes with this crate alone.
+//! What the processes of a cluster send to each other: commands and queries for the index, access control, and the RPC that
+//! carries them.
 
 pub mod access;
-pub mod admin_api;
 pub mod browse;
 pub mod changes;
 pub mod command;

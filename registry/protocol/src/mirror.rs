@@ -86,7 +86,7 @@ pub struct TagFreshness {
 }
 
 /// What happens to a cached tag that the upstream has deleted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Vanished {
     /// The tag is still served, with a warning.

@@ -73,7 +73,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 /// What `beyondNewest` counts. With `Images`, the tags of one image take one place, and stay together.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum Count {
     #[default]
     #[serde(alias = "tags")]
@@ -83,7 +83,7 @@ pub enum Count {
 }
 
 /// Which tags are the newest: those that were pushed last, or those with the highest version.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum OrderBy {
     #[default]
     #[serde(alias = "pushed")]
@@ -93,7 +93,7 @@ pub enum OrderBy {
 }
 
 /// `Report` only shows what would be deleted. `Remove` deletes it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub enum Mode {
     #[default]
     #[serde(alias = "report")]

@@ -209,7 +209,7 @@ pub struct Notes {
     pub is_braked: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Deprecation {
     /// A tag, in which `*` matches any characters. `*` alone is the whole repository.
     pub tags: String,

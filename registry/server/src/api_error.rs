@@ -169,34 +169,10 @@ pub enum ActionError {
     TagMissing,
     #[error("not found; /api/v1/openapi.json describes the administration API")]
     Operation,
-    #[error("verb or repository is missing; use ?subject=user:<name>&verb=<verb>&repository=<name>")]
-    Explain,
-    #[error("the repository is missing; add ?repository=<name>")]
-    RepositoryMissing,
-    #[error("name a moment with ?at=<position or time>, such as 8123 or 2026-01-31T23:59:59Z")]
-    Moment,
     #[error(transparent)]
-    Cursor(roadstead_protocol::changes::EventCursorError),
-    #[error(transparent)]
-    Pattern(roadstead_protocol::access::pattern::PatternError),
-    #[error("nothing was deleted; a deletion takes only the parameters repository, tag, digest and now, each once")]
-    DeletionParameter,
-    #[error("nothing was deleted; now must be true or false")]
-    Now,
-    #[error("wait must be a number of seconds")]
-    Wait,
+    Parameter(#[from] roadstead_api::parameters::ParameterError),
     #[error("n must be a non-negative integer")]
     PageSize,
-    #[error("a position must be a non-negative integer, as in the field position of a record")]
-    Position,
-    #[error("order must be asc (oldest first, with after) or desc (newest first, with before)")]
-    Order,
-    #[error("use either after or before, not both")]
-    Direction,
-    #[error("sort must be name or pushed")]
-    Sort,
-    #[error("a time must have the form 2026-01-31T23:59:59Z")]
-    Time,
     #[error("a push may have at most {MAX_TAG_PARAMETERS} tags")]
     TooManyTags,
 }

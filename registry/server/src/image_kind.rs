@@ -1,6 +1,6 @@
 //! Tells container images from other artifacts, for the pages and the command line.
 
-use roadstead_protocol::admin_api::browse::SummaryBody;
+use roadstead_api::browse::SummaryBody;
 
 /// The configurations of container images. Other artifacts have other types.
 const IMAGE_CONFIGS: [&str; 2] =

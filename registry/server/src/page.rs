@@ -16,9 +16,12 @@ mod deleted;
 mod documents;
 mod forms;
 mod frame;
+mod issuers;
 mod login;
+mod mirrors;
 mod notes;
 mod people;
+mod policies;
 mod pull_command;
 mod questions;
 mod quotas;
@@ -45,12 +48,9 @@ use http::header::{
 };
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tower::ServiceExt;
 
-use crate::admin_api::ApiContext;
-use crate::admin_api::operation::Operation;
+use crate::admin_api::{ApiContext, Handler};
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::origin::Origin;
 use crate::push::receive::RequestBody;
@@ -58,6 +58,9 @@ use crate::request_context::RequestContext;
 pub use cookies::session as session_cookie;
 use cookies::{NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::mirrors::Mirrors;
+use roadstead_api::policies::Policies;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::managed_area::Manager;
 use roadstead_protocol::access::messages::GetManager;
@@ -119,22 +122,14 @@ impl Visit {
         ApiContext::of(&self.context)
     }
 
-    /// Runs an operation of the API.
-    async fn run<T: DeserializeOwned>(&self, operation: &Operation, body: &impl Serialize) -> Result<T, PageError> {
-        run_as(&self.context, operation, body).await
+    /// Calls an endpoint that takes no body.
+    async fn call<E: Handler<Body = ()>>(&self, request: E) -> Result<E::Response, PageError> {
+        self.send(request, ()).await
     }
-}
 
-/// Runs an operation of the API for a caller.
-async fn run_as<T: DeserializeOwned>(
-    context: &RequestContext,
-    operation: &Operation,
-    body: &impl Serialize,
-) -> Result<T, PageError> {
-    let failed = |error: serde_json::Error| PageError::from(internal_error().cause(error));
-    let body = serde_json::to_vec(body).map_err(failed)?;
-    let (_, answer) = ApiContext::of(context).authorize(operation).await?.run(&body.into()).await?;
-    serde_json::from_value(answer).map_err(failed)
+    async fn send<E: Handler>(&self, request: E, body: E::Body) -> Result<E::Response, PageError> {
+        Ok(self.api().call(request, body).await?)
+    }
 }
 
 type Visitor = Extension<Arc<Visit>>;
@@ -199,7 +194,9 @@ static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         .merge(access::routes())
         .merge(accounts::routes())
         .merge(audit::routes())
-        .merge(documents::routes())
+        .merge(documents::routes::<Issuers>())
+        .merge(documents::routes::<Mirrors>())
+        .merge(documents::routes::<Policies>())
         .merge(notes::routes())
         .merge(retention::routes())
         .merge(webhooks::routes())

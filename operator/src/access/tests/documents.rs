@@ -29,7 +29,7 @@ fn retention() -> Value {
 
 async fn is_kept_equal<K: AccessResource>(spec: Value, drift: Value) {
     let (world, path) = world::<K>(spec);
-    let document = format!("{}/team", K::WATCH);
+    let document = format!("{}/team", K::KIND.as_str());
     for (drift, expected) in [(None, 1), (None, 0), (Some(drift), 1)] {
         drift.inspect(|drift| world.change_in_registry(&document, drift));
         world.reconcile::<K>(&path).await.unwrap();

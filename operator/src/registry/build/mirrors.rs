@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::BuildContext;
 use crate::crd::mirrors::Mirror;
 use crate::registry::secret_refs::DOCKER_CONFIG_KEY;
-use roadstead_protocol::admin_api::mirrors::MirrorsFile;
+use roadstead_api::mirrors::MirrorsFile;
 
 const DIRECTORY: &str = "/etc/roadstead/mirrors";
 const DEFINITIONS_FILE: &str = "mirrors.json";

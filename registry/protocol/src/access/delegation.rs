@@ -35,7 +35,7 @@ impl Reach {
 }
 
 /// The kinds of objects that have an author.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ObjectKind {
     Policy,
@@ -56,7 +56,7 @@ impl ObjectKind {
 }
 
 /// A policy, retention, robot or webhook.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ObjectName {
     pub kind: ObjectKind,
     pub name: String,
@@ -69,7 +69,7 @@ impl fmt::Display for ObjectName {
 }
 
 /// The author of an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Authored {
     /// The subject that last defined it. Absent: it is from before feature level 11.

@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use roadstead_config::input::address::is_issuer_url;
 
 use super::pattern::matches_glob;
+use roadstead_config::input::document::{Definition, Kind};
 
 /// The most rules, audiences and scopes of one issuer, and the most bytes of its keys and CA certificates.
 const MAX_ISSUER_ITEMS: usize = 200;
@@ -38,7 +39,7 @@ const RESERVED_SUBJECT_PREFIXES: [&str; 13] = [
 pub const NO_KEYS_MESSAGE: &str = "this is no JSON Web Key Set with keys in it";
 
 /// A trusted issuer of tokens. Policies refer to the holders of its tokens as `<name of the issuer>:<name>`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Issuer {
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -74,8 +75,12 @@ pub struct Issuer {
     pub scopes: Vec<String>,
 }
 
+impl Definition for Issuer {
+    const KIND: Kind = Kind::Spec("RegistryIssuer");
+}
+
 /// The claims that a token must have, and what its holder gets then.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct IssuerRule {
     /// The required value of each claim. A key is the name of a claim or a path (`kubernetes.io/namespace`). `*` in a value stands for any

@@ -48,7 +48,7 @@ impl ManagedKind {
 }
 
 /// The Kubernetes object that manages something in the registry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ManagedBy {
     /// Its kind and name, such as `RegistryUser/alice`.
     pub object: String,

@@ -8,9 +8,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::pattern::{Pattern, PatternVariables, matches_glob};
 use roadstead_config::AnonymousAccess;
+use roadstead_config::input::document::{Definition, Kind};
 
 /// A permission on a repository.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[repr(u8)]
 pub enum Verb {
@@ -98,7 +99,7 @@ impl<'de> Deserialize<'de> for Verbs {
 }
 
 /// A named set of verbs. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     Pull,
@@ -214,19 +215,23 @@ pub struct Grant {
 }
 
 /// A rule of a policy. It either allows or denies; a rule that denies takes precedence over all that allow.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
+    #[schemars(with = "Vec<String>")]
     pub subjects: Vec<SubjectPattern>,
+    #[schemars(with = "Vec<String>")]
     pub repositories: Vec<Pattern>,
     /// Allows all verbs of a role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// Allows these verbs.
     #[serde(default, skip_serializing_if = "Verbs::is_empty_ref")]
+    #[schemars(with = "Vec<Verb>")]
     pub allow: Verbs,
     /// Denies these verbs.
     #[serde(default, skip_serializing_if = "Verbs::is_empty_ref")]
+    #[schemars(with = "Vec<Verb>")]
     pub deny: Verbs,
 }
 
@@ -238,9 +243,10 @@ impl Verbs {
 }
 
 /// Write-once tags, which are immutable: once created, only callers with [`Verb::Admin`] on the repository can move or delete them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WriteOnce {
+    #[schemars(with = "Vec<String>")]
     pub repositories: Vec<Pattern>,
     /// Names of tags, such as `v*`; `*` matches any characters.
     pub tags: Vec<String>,
@@ -258,7 +264,7 @@ impl WriteOnce {
 }
 
 /// A policy: a list of rules, and patterns of write-once tags.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -268,6 +274,10 @@ pub struct Policy {
     /// Write-once tags.
     #[serde(default, rename = "writeOnce", skip_serializing_if = "Vec::is_empty")]
     pub write_once: Vec<WriteOnce>,
+}
+
+impl Definition for Policy {
+    const KIND: Kind = Kind::Spec("RegistryPolicy");
 }
 
 /// A change of a policy that is refused if another request has changed the policy since it was read.

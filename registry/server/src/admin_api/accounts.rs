@@ -1,10 +1,14 @@
 //! API operations on users and robots, and the creation of the first administrator.
 
 use http::StatusCode;
-use serde_json::json;
 
-use super::{ApiContext, ApiResult, RequestOrigin, done, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
+use roadstead_api::accounts::{
+    self as api, Account, ChangeAccountFields, FirstOffer, NewAccount, NewPassword, TakeFirst,
+};
+use roadstead_api::grants::grants;
+use roadstead_api::parameters::Limit;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::messages::{
@@ -12,9 +16,6 @@ use roadstead_protocol::access::messages::{
     ListAccounts, PutAccount, is_usable,
 };
 use roadstead_protocol::access::secret::{PasswordHash, SecretError, TokenSecret};
-use roadstead_protocol::admin_api::{
-    self, Account, ChangeAccountFields, FirstOffer, NewAccount, NewPassword, TakeFirst,
-};
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_types::time;
@@ -22,35 +23,30 @@ use roadstead_types::time;
 /// How long the one-time token for the first administrator is valid, in milliseconds.
 const FIRST_ADMINISTRATOR_TOKEN_LIFETIME_MS: u64 = 24 * 3_600_000;
 
-/// Returns the caller's subject, groups and account.
-#[utoipa::path(get, path = "/api/v1/self", responses((status = 200, description = "The caller's subject and groups, and its account if it has one")))]
-pub async fn who_am_i(context: ApiContext<'_>) -> ApiResult {
-    let RequestOrigin::Client(request) = context.by else {
-        return reply(StatusCode::OK, &json!({ "subject": "machine" }));
-    };
-    let account = match &request.caller.proof {
-        Some(proof) => context.index.query(GetAccount { name: proof.account.clone() }).await?.map(Account::from),
-        None => None,
-    };
-    reply(
-        StatusCode::OK,
-        &json!({ "subject": request.caller.subject, "groups": request.caller.groups, "account": account }),
-    )
+impl Handler for api::WhoAmI {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::Identity> {
+        let RequestOrigin::Client(request) = context.by else {
+            return Ok(api::Identity { subject: Some("machine".into()), ..api::Identity::default() });
+        };
+        let account = match &request.caller.proof {
+            Some(proof) => context.index.query(GetAccount { name: proof.account.clone() }).await?.map(Account::from),
+            None => None,
+        };
+        Ok(api::Identity { subject: request.caller.subject.clone(), groups: (*request.caller.groups).clone(), account })
+    }
 }
 
-/// Issues a one-time token that creates the first administrator.
-///
-/// Needs shell access to the host or an administrator certificate. Works only while there is no administrator.
-#[utoipa::path(post, path = "/api/v1/first-administrator/offer", responses((status = 201, body = FirstOffer), (status = 409, description = "The registry already has an administrator")))]
-pub async fn offer_first(context: ApiContext<'_>) -> ApiResult {
-    // The index counts only administrators whose accounts do not expire. This check also finds those that do.
-    if has_administrator(context.index).await? {
-        return Err(Refusal::AdministratorExists.into());
+impl Handler for api::CreateSetupToken {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<FirstOffer> {
+        // The index counts only administrators whose accounts do not expire. This check also finds those that do.
+        if has_administrator(context.index).await? {
+            return Err(Refusal::AdministratorExists.into());
+        }
+        let token = TokenSecret::new().map_err(random_error)?;
+        let expires = context.index.time().after(FIRST_ADMINISTRATOR_TOKEN_LIFETIME_MS);
+        context.change(AccessChange::OfferFirst { hash: token.hash(), expires }).await?;
+        Ok(FirstOffer { token: token.text(), expires: time::rfc3339(expires) })
     }
-    let token = TokenSecret::new().map_err(random_error)?;
-    let expires = context.index.time().after(FIRST_ADMINISTRATOR_TOKEN_LIFETIME_MS);
-    context.change(AccessChange::OfferFirst { hash: token.hash(), expires }).await?;
-    reply(StatusCode::CREATED, &FirstOffer { token: token.text(), expires: time::rfc3339(expires) })
 }
 
 /// Whether an administrator can log in now, even one whose account expires.
@@ -70,115 +66,118 @@ pub async fn has_administrator(index: &Index) -> Result<bool, IndexError> {
     Ok(false)
 }
 
-/// Creates the first administrator. The one-time token authorizes the request.
-#[utoipa::path(post, path = "/api/v1/first-administrator", request_body = TakeFirst, responses((status = 201, body = Account), (status = 404, description = "The token is wrong or has expired"), (status = 409, description = "The registry already has an administrator")))]
-pub async fn take_first(context: ApiContext<'_>, take: TakeFirst) -> ApiResult {
-    let token = TokenSecret::parse(&take.token)
-        .ok_or_else(|| bad_request("the token is malformed; check that you copied all of it"))?;
-    // This operation needs no login, so invalid requests are rejected before a password is hashed or an entry is
-    // written.
-    if let RequestOrigin::Client(request) = context.by {
-        request.app.auth.check_rate_limit(request.client_address())?;
+impl Handler for api::CreateFirstAdmin {
+    async fn handle(self, context: ApiContext<'_>, take: TakeFirst) -> ApiResult<Account> {
+        let token = TokenSecret::parse(&take.token)
+            .ok_or_else(|| bad_request("the token is malformed; check that you copied all of it"))?;
+        // This operation needs no login, so invalid requests are rejected before a password is hashed or an entry is
+        // written.
+        if let RequestOrigin::Client(request) = context.by {
+            request.app.auth.check_rate_limit(request.client_address())?;
+        }
+        let first = context.index.query(GetFirstAdministratorStatus).await?;
+        if first.administrators > 0 {
+            return Err(Refusal::AdministratorExists.into());
+        }
+        if first.offered_until.is_none() || take.name.len() > 64 {
+            return Err(missing(
+                "the token is wrong or has expired; create a new one with `roadstead user offer-first`",
+            ));
+        }
+        let password = hash(context, take.password, None).await?;
+        let from = match context.by {
+            RequestOrigin::Client(request) if request.level().await? >= AUDIT_LEVEL => Some(request.client_address()),
+            _ => None,
+        };
+        let change = AccessChange::TakeFirst { hash: token.hash(), name: take.name.clone(), password, from };
+        // The caller has no account yet. The token authorizes the change.
+        context.index.submit(None, roadstead_protocol::command::Command::Access(Box::new(change))).await?;
+        if let RequestOrigin::Client(request) = context.by {
+            request.app.auth.refund_attempt(request.client_address());
+            tracing::info!(name = take.name, from = %request.client_address(), "created the first administrator");
+        }
+        shown_account(context, AccountKind::User, &take.name).await
     }
-    let first = context.index.query(GetFirstAdministratorStatus).await?;
-    if first.administrators > 0 {
-        return Err(Refusal::AdministratorExists.into());
+}
+
+impl Handler for api::ListAccounts {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AccountPage> {
+        let Self { kind, last, limit: Limit(limit) } = self;
+        let (mut accounts, mut last, mut more) = (Vec::new(), last, true);
+        // Users and robots share one table, so accounts of the other kind are skipped.
+        while more && accounts.len() < limit {
+            let page = context.index.query(ListAccounts { last: last.clone(), limit }).await?;
+            more = page.more;
+            last = page.items.last().map(|account| account.name.clone());
+            let shown = page.items.into_iter().filter(|account| account.kind == kind && context.shows_account(account));
+            accounts.extend(shown.map(Account::from));
+        }
+        more |= accounts.len() > limit;
+        accounts.truncate(limit);
+        add_authors(context, &mut accounts).await?;
+        Ok(api::AccountPage::new(kind, accounts, more))
     }
-    if first.offered_until.is_none() || take.name.len() > 64 {
-        return Err(missing("the token is wrong or has expired; create a new one with `roadstead user offer-first`"));
+}
+
+impl Handler for api::CreateAccount {
+    async fn handle(self, context: ApiContext<'_>, new: NewAccount) -> ApiResult<Account> {
+        let password = match new.password {
+            Some(password) => Some(hash(context, password, None).await?),
+            None => None,
+        };
+        let put = put(self.kind, &new.name, true, &new.change)?;
+        context.change(AccessChange::PutAccount(PutAccount { password, ..put })).await?;
+        shown_account(context, self.kind, &new.name).await
     }
-    let password = hash(context, take.password, None).await?;
-    let from = match context.by {
-        RequestOrigin::Client(request) if request.level().await? >= AUDIT_LEVEL => Some(request.client_address()),
-        _ => None,
-    };
-    let change = AccessChange::TakeFirst { hash: token.hash(), name: take.name.clone(), password, from };
-    // The caller has no account yet. The token authorizes the change.
-    context.index.submit(None, roadstead_protocol::command::Command::Access(Box::new(change))).await?;
-    if let RequestOrigin::Client(request) = context.by {
-        request.app.auth.refund_attempt(request.client_address());
-        tracing::info!(name = take.name, from = %request.client_address(), "created the first administrator");
+}
+
+impl Handler for api::GetAccount {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Account> {
+        shown_account(context, self.kind, &self.name).await
     }
-    account_reply(context, StatusCode::CREATED, AccountKind::User, &take.name).await
 }
 
-/// Lists users or robots.
-#[utoipa::path(get, path = "/api/v1/{kind}", params(("kind" = String, Path, description = "`users` or `robots`"), ("last" = Option<String>, Query), ("n" = Option<usize>, Query)), responses((status = 200, description = "Accounts sorted by name, and whether there are more")))]
-pub async fn list(context: ApiContext<'_>, kind: AccountKind, last: Option<String>, limit: usize) -> ApiResult {
-    let (mut accounts, mut last, mut more) = (Vec::new(), last, true);
-    // Users and robots share one table, so accounts of the other kind are skipped.
-    while more && accounts.len() < limit {
-        let page = context.index.query(ListAccounts { last: last.clone(), limit }).await?;
-        more = page.more;
-        last = page.items.last().map(|account| account.name.clone());
-        let shown = page.items.into_iter().filter(|account| account.kind == kind && context.shows_account(account));
-        accounts.extend(shown.map(Account::from));
+impl Handler for api::ChangeAccount {
+    async fn handle(self, context: ApiContext<'_>, change: ChangeAccountFields) -> ApiResult<Account> {
+        context.change(AccessChange::PutAccount(put(self.kind, &self.name, false, &change)?)).await?;
+        shown_account(context, self.kind, &self.name).await
     }
-    more |= accounts.len() > limit;
-    accounts.truncate(limit);
-    add_authors(context, &mut accounts).await?;
-    reply(StatusCode::OK, &json!({ (admin_api::plural(kind)): accounts, "more": more }))
 }
 
-/// Creates a user or a robot.
-#[utoipa::path(post, path = "/api/v1/{kind}", request_body = NewAccount, responses((status = 201, body = Account), (status = 409, description = "An account with this name exists")))]
-pub async fn create(context: ApiContext<'_>, kind: AccountKind, new: NewAccount) -> ApiResult {
-    let password = match new.password {
-        Some(password) => Some(hash(context, password, None).await?),
-        None => None,
-    };
-    let put = put(kind, &new.name, true, &new.change)?;
-    context.change(AccessChange::PutAccount(PutAccount { password, ..put })).await?;
-    account_reply(context, StatusCode::CREATED, kind, &new.name).await
-}
-
-/// Returns a user or a robot.
-#[utoipa::path(get, path = "/api/v1/{kind}/{name}", responses((status = 200, body = Account), (status = 404, description = "The account does not exist")))]
-pub async fn get(context: ApiContext<'_>, kind: AccountKind, name: &str) -> ApiResult {
-    account_reply(context, StatusCode::OK, kind, name).await
-}
-
-/// Changes a user or a robot. Fields that the request leaves out keep their values.
-#[utoipa::path(patch, path = "/api/v1/{kind}/{name}", request_body = ChangeAccountFields, responses((status = 200, body = Account)))]
-pub async fn change(context: ApiContext<'_>, kind: AccountKind, name: &str, change: ChangeAccountFields) -> ApiResult {
-    context.change(AccessChange::PutAccount(put(kind, name, false, &change)?)).await?;
-    account_reply(context, StatusCode::OK, kind, name).await
-}
-
-/// Deletes a user or a robot with its tokens.
-#[utoipa::path(delete, path = "/api/v1/{kind}/{name}", responses((status = 204, description = "The account and its tokens are deleted")))]
-pub async fn delete(context: ApiContext<'_>, kind: AccountKind, name: &str) -> ApiResult {
-    find_account(context, kind, name).await?;
-    context.change(AccessChange::DeleteAccount { name: name.to_owned() }).await?;
-    done()
-}
-
-/// Sets the password of a user.
-#[utoipa::path(put, path = "/api/v1/users/{name}/password", request_body = NewPassword, responses((status = 204, description = "The password is changed; the old one is rejected from now on")))]
-pub async fn set_password(context: ApiContext<'_>, name: &str, new: NewPassword) -> ApiResult {
-    // An open browser is not enough to take over its account, not even that of an administrator.
-    if context.caller().is_some_and(|caller| caller.session.is_some() && caller.subject == Some(format!("user:{name}")))
-    {
-        let text = "permission denied: changing your own password needs the present one; change it on the page of your account";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text));
+impl Handler for api::DeleteAccount {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        find_account(context, self.kind, &self.name).await?;
+        context.change(AccessChange::DeleteAccount { name: self.name }).await?;
+        Ok(())
     }
-    let credentials = context.index.query(GetCredentials { account: name.to_owned() }).await?;
-    let stored = credentials.and_then(|credentials| credentials.password);
-    let password = Some(hash(context, new.password, stored).await?);
-    context.change(AccessChange::SetPassword { account: name.to_owned(), password }).await?;
-    done()
 }
 
-async fn account_reply(context: ApiContext<'_>, status: StatusCode, kind: AccountKind, name: &str) -> ApiResult {
+impl Handler for api::SetPassword {
+    async fn handle(self, context: ApiContext<'_>, new: NewPassword) -> ApiResult {
+        let Self { name } = self;
+        // An open browser is not enough to take over its account, not even that of an administrator.
+        if context
+            .caller()
+            .is_some_and(|caller| caller.session.is_some() && caller.subject == Some(format!("user:{name}")))
+        {
+            let text = "permission denied: changing your own password needs the present one; change it on the page of your account";
+            return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text));
+        }
+        let credentials = context.index.query(GetCredentials { account: name.clone() }).await?;
+        let stored = credentials.and_then(|credentials| credentials.password);
+        let password = Some(hash(context, new.password, stored).await?);
+        context.change(AccessChange::SetPassword { account: name, password }).await?;
+        Ok(())
+    }
+}
+
+async fn shown_account(context: ApiContext<'_>, kind: AccountKind, name: &str) -> ApiResult<Account> {
     let mut account = Account::from(find_account(context, kind, name).await?);
     add_authors(context, std::slice::from_mut(&mut account)).await?;
-    let (status, mut body) = reply(status, &account)?;
-    if account.administrator
-        && let Some(warning) = context.open_warning().await
-    {
-        body["warnings"] = json!([warning]);
+    if account.administrator {
+        account.warnings.extend(context.open_warning().await);
     }
-    Ok((status, body))
+    Ok(account)
 }
 
 async fn add_authors(context: ApiContext<'_>, accounts: &mut [Account]) -> Result<(), ApiError> {
@@ -196,7 +195,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
     let expires = match &change.expires {
         None => None,
         Some(None) => Some(AccountExpiry::Never),
-        Some(Some(text)) => Some(AccountExpiry::At(admin_api::time(text).map_err(bad_request)?)),
+        Some(Some(text)) => Some(AccountExpiry::At(api::time(text).map_err(bad_request)?)),
     };
     Ok(PutAccount {
         name: name.to_owned(),
@@ -206,7 +205,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
         is_disabled: change.disabled,
         is_administrator: change.administrator,
         expires,
-        grants: change.grants.as_deref().map(admin_api::grants).transpose().map_err(bad_request)?,
+        grants: change.grants.as_deref().map(grants).transpose().map_err(bad_request)?,
         groups: change.groups.clone(),
         password: None,
     })

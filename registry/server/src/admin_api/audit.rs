@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
-use serde_json::json;
-
-use super::operation::{AuditOrder, AuditQuery};
-use super::{ApiContext, ApiResult, json as reply};
+use super::{ApiContext, ApiResult, Handler};
 use crate::api_error::ApiError;
+use roadstead_api::audit::{self as api, AuditOrder, AuditRecord};
+use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::AuditRecord;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
 pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
@@ -76,32 +73,32 @@ async fn is_managed(
     Ok(robots[robot])
 }
 
-/// Lists audit records.
-#[utoipa::path(get, path = "/api/v1/audit", params(("order" = Option<String>, Query, description = "`asc` for the oldest first, which is the default, or `desc` for the newest first"), ("after" = Option<u64>, Query, description = "With the oldest first: only records after this position"), ("before" = Option<u64>, Query, description = "Only records before this position, the newest first"), ("since" = Option<String>, Query, description = "Only records from this time on, the newest first"), ("until" = Option<String>, Query, description = "Only records up to this time, the newest first"), ("n" = Option<usize>, Query), ("repository" = Option<String>, Query), ("who" = Option<String>, Query, description = "Only records of this subject, or of `anonymous`")), responses((status = 200, description = "Records, and in `next` the position for `after` or `before` with which the next page continues")))]
-pub async fn list(context: ApiContext<'_>, query: AuditQuery) -> ApiResult {
-    let AuditQuery { order, limit, repository, who } = query;
-    let who = match who {
-        Some(who) => Some(subject(context, who).await?),
-        None => None,
-    };
-    let page = match order {
-        AuditOrder::OldestFirst { after } => {
-            context.check_position(after).await?;
-            context.index.query(ListAudit { after, limit, repository, who }).await?
-        }
-        AuditOrder::NewestFirst { before, since, until } => {
-            context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
-        }
-    };
-    let (mut records, mut robots) = (Vec::new(), BTreeMap::new());
-    for audited in page.items {
-        let shown = match (context.area, audited.change.as_deref()) {
-            (None, _) => Some(audited),
-            (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
-            (Some(area), None) => audited
-                .restricted_to(|name| area.contains(&Pattern::exactly(name)) && context.reaches(Verb::Pull, name)),
+impl Handler for api::ListAudit {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuditPage> {
+        let Self { order, limit: Limit(limit), repository, who } = self;
+        let who = match who {
+            Some(who) => Some(subject(context, who).await?),
+            None => None,
         };
-        records.extend(shown.map(AuditRecord::from));
+        let page = match order {
+            AuditOrder::OldestFirst { after } => {
+                context.check_position(after).await?;
+                context.index.query(ListAudit { after, limit, repository, who }).await?
+            }
+            AuditOrder::NewestFirst { before, since, until } => {
+                context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
+            }
+        };
+        let (mut records, mut robots) = (Vec::new(), BTreeMap::new());
+        for audited in page.items {
+            let shown = match (context.area, audited.change.as_deref()) {
+                (None, _) => Some(audited),
+                (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
+                (Some(area), None) => audited
+                    .restricted_to(|name| area.contains(&Pattern::exactly(name)) && context.reaches(Verb::Pull, name)),
+            };
+            records.extend(shown.map(AuditRecord::from));
+        }
+        Ok(api::AuditPage { records, next: page.next })
     }
-    reply(StatusCode::OK, &json!({ "records": records, "next": page.next }))
 }

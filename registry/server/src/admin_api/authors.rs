@@ -1,10 +1,8 @@
 //! The authors of objects in answers of the API, and the check of delegation that log entries make only at its feature level.
 
-use http::StatusCode;
-use serde_json::json;
-
-use super::{ApiContext, ApiResult, RequestOrigin, accounts, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, RequestOrigin, accounts, missing};
 use crate::api_error::ApiError;
+use roadstead_api::people as api;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName,
@@ -62,13 +60,15 @@ impl ApiContext<'_> {
     }
 }
 
-/// Lists the policies, retentions, robots and webhooks of an author. They stay when its account is deleted.
-#[utoipa::path(get, path = "/api/v1/authors/{subject}", responses((status = 200, description = "In `objects`, the kind and the name of each")))]
-pub async fn list(context: ApiContext<'_>, subject: &str) -> ApiResult {
-    if context.area.is_some() {
-        let robot = subject.strip_prefix("robot:").ok_or_else(|| missing(format!("there is no robot {subject}")))?;
-        accounts::find_account(context, AccountKind::Robot, robot).await?;
+impl Handler for api::ListAuthored {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuthoredObjects> {
+        let Self { subject } = self;
+        if context.area.is_some() {
+            let robot =
+                subject.strip_prefix("robot:").ok_or_else(|| missing(format!("there is no robot {subject}")))?;
+            accounts::find_account(context, AccountKind::Robot, robot).await?;
+        }
+        let objects = unless_older(context.index.query(ListAuthored { subject }).await)?;
+        Ok(api::AuthoredObjects { objects })
     }
-    let objects = unless_older(context.index.query(ListAuthored { subject: subject.to_owned() }).await)?;
-    reply(StatusCode::OK, &json!({ "objects": objects }))
 }

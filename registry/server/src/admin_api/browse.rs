@@ -2,20 +2,19 @@
 //! permissions. The pages for browsers call the same functions.
 
 use futures::TryStreamExt;
-use http::StatusCode;
-use serde_json::json;
 
-use super::{ApiContext, ApiResult, RequestOrigin, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, bad_request};
 use crate::request_context::denied;
+use roadstead_api::browse::{
+    self as api, AttachmentBody, ConfigBody, ImageBody, LayerBody, ListQuery, PlatformBody, RepositoryBody,
+    SearchHitBody, SelectedImage, TagBody,
+};
+use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verbs;
-use roadstead_protocol::admin_api::browse::{
-    AttachmentBody, ConfigBody, ImageBody, LayerBody, PlatformBody, RepositoryBody, SearchHitBody, SelectedImage,
-    TagBody,
-};
 use roadstead_protocol::browse::{
-    GetImage, Image, ListOrder, ListRepositoryDetails, ListTagDetails, Part, SearchImages, SearchText, SelectedManifest,
+    GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, SearchImages, SearchText, SelectedManifest,
 };
 use roadstead_protocol::query::{GetBlob, Lookup};
 use roadstead_store::blob_reader;
@@ -29,20 +28,10 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// The annotation with the name of a file that is a layer of an artifact (OCI image specification, "Pre-Defined Annotation Keys").
 const TITLE_ANNOTATION: &str = "org.opencontainers.image.title";
 
-/// Which part of a list is wanted.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ListQuery {
-    /// Only names that contain this text.
-    pub contains: String,
-    pub order: ListOrder,
-    pub last: Option<String>,
-    pub limit: usize,
-}
-
 impl ApiContext<'_> {
     /// The repositories that the caller can pull.
     pub async fn repositories(&self, list: ListQuery) -> Result<Part<RepositoryBody>, ApiError> {
-        let ListQuery { contains, order, mut last, limit } = list;
+        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
         let mut found = Part { items: Vec::new(), next: None };
         loop {
             let (caller, rest) = (self.caller(), limit - found.items.len());
@@ -58,7 +47,7 @@ impl ApiContext<'_> {
 
     /// The tags of a repository, without those that clients made for attachments.
     pub async fn tags(&self, repository: &RepositoryName, list: ListQuery) -> Result<Part<TagBody>, ApiError> {
-        let ListQuery { contains, order, mut last, limit } = list;
+        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
         let mut found = Part { items: Vec::new(), next: None };
         loop {
             let (repository, rest) = (repository.clone(), limit - found.items.len());
@@ -167,7 +156,7 @@ impl ApiContext<'_> {
 
     /// The repositories, tags and digests that match a text.
     pub async fn search(&self, list: ListQuery) -> Result<Part<SearchHitBody>, ApiError> {
-        let ListQuery { contains, mut last, limit, .. } = list;
+        let ListQuery { contains, mut last, limit: Limit(limit), .. } = list;
         let (wanted, mut found) = (SearchText::parse(&contains), Part { items: Vec::new(), next: None });
         loop {
             let (caller, rest) = (self.caller(), limit - found.items.len());
@@ -204,34 +193,36 @@ fn config_body(config: ImageConfig) -> ConfigBody {
     }
 }
 
-/// Lists the repositories that the caller can pull, with their sizes.
-#[utoipa::path(get, path = "/api/v1/repositories", params(("q" = Option<String>, Query, description = "Only names that contain this text"), ("sort" = Option<String>, Query, description = "`name`, which is the default, or `pushed` for the latest push first"), ("last" = Option<String>, Query, description = "The `next` of the previous page"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Repositories, and in `next` where the next page starts")))]
-pub async fn list_repositories(context: ApiContext<'_>, list: &ListQuery) -> ApiResult {
-    let Part { items, next } = context.repositories(list.clone()).await?;
-    reply(StatusCode::OK, &json!({ "repositories": items, "next": next }))
+impl Handler for api::ListRepositories {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::RepositoryPage> {
+        let Part { items, next } = context.repositories(self.list).await?;
+        Ok(api::RepositoryPage { repositories: items, next })
+    }
 }
 
-pub async fn list_tags(context: ApiContext<'_>, repository: &RepositoryName, list: &ListQuery) -> ApiResult {
-    let Part { items, next } = context.tags(repository, list.clone()).await?;
-    reply(StatusCode::OK, &json!({ "repository": repository, "tags": items, "next": next }))
+impl Handler for api::ListTags {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::TagPage> {
+        let Part { items, next } = context.tags(&self.repository, self.list).await?;
+        Ok(api::TagPage { repository: self.repository.to_string(), tags: items, next })
+    }
 }
 
-/// Returns an image with its platforms, tags, layers, configuration and attachments.
-#[utoipa::path(get, path = "/api/v1/images", params(("repository" = String, Query), ("tag" = Option<String>, Query), ("digest" = Option<String>, Query), ("platform" = Option<String>, Query, description = "The platform whose layers are returned, such as `linux/arm64`. Default: `linux/amd64`, or else the first")), responses((status = 200, body = ImageBody)))]
-pub async fn get_image(context: ApiContext<'_>, image: &ImageName, platform: Option<String>) -> ApiResult {
-    reply(StatusCode::OK, &context.image(image, platform).await?)
+impl Handler for api::GetImage {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageBody> {
+        context.image(&self.image, self.platform).await
+    }
 }
 
-/// Searches the repositories that the caller can pull.
-#[utoipa::path(get, path = "/api/v1/search", params(("q" = String, Query, description = "A part of a name, the beginning of a tag or of a digest, or an image"), ("last" = Option<String>, Query, description = "Only repositories after this one"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Repositories with the tags and digests that match, and in `next` the one after which the next page starts")))]
-pub async fn search(context: ApiContext<'_>, list: &ListQuery) -> ApiResult {
-    let Part { items, next } = context.search(list.clone()).await?;
-    reply(StatusCode::OK, &json!({ "results": items, "next": next }))
+impl Handler for api::Search {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::SearchPage> {
+        let Part { items, next } = context.search(self.list).await?;
+        Ok(api::SearchPage { results: items, next })
+    }
 }
 
-/// Returns what the caller may do in a repository.
-#[utoipa::path(get, path = "/api/v1/permissions", params(("repository" = String, Query)), responses((status = 200, description = "Any of `pull`, `push`, `overwrite`, `delete` and `admin`")))]
-pub async fn permissions(context: ApiContext<'_>, repository: &RepositoryName) -> ApiResult {
-    let verbs: Vec<_> = context.rights(repository).await?.iter().collect();
-    reply(StatusCode::OK, &json!({ "repository": repository, "verbs": verbs }))
+impl Handler for api::GetPermissions {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::Permissions> {
+        let verbs = context.rights(&self.repository).await?.iter().collect();
+        Ok(api::Permissions { repository: self.repository.to_string(), verbs })
+    }
 }

@@ -3,11 +3,14 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use http::StatusCode;
 use hyper::body::Incoming;
 
 use super::operation::Operation;
-use super::{ApiContext, RequestOrigin};
+use super::{ApiContext, ApiResult, RequestOrigin};
 use crate::api_error::{ApiError, bad_request, error_json};
+use roadstead_api::call;
+use roadstead_api::status::GetStatus;
 use roadstead_config::AnonymousAccess;
 use roadstead_index::Index;
 use roadstead_index::archive::admin_rpc::BackupRpcHandler;
@@ -40,10 +43,10 @@ impl CallHandler for AdminRpcServer {
             decode(&message).map_err(|reason| Fault::Unreadable { reason })?
         } else {
             // The caller need not be an administrator, so its message must not choose the operation.
-            ApiCall { method: "GET".into(), path: "status".into(), query: None, body: Bytes::new() }
+            call::encode(&GetStatus {}, &()).map_err(|error| Fault::Unreadable { reason: error.to_string() })?
         };
         let (status, body) = match self.run(&call).await {
-            Ok((status, value)) => (status, serde_json::to_vec(&value).unwrap_or_default()),
+            Ok(response) => response,
             Err(error) => (error.status, error_json(&error)),
         };
         let reply = ApiReply { status: status.as_u16(), body: body.into() };
@@ -52,7 +55,7 @@ impl CallHandler for AdminRpcServer {
 }
 
 impl AdminRpcServer {
-    async fn run(&self, call: &ApiCall) -> super::ApiResult {
+    async fn run(&self, call: &ApiCall) -> ApiResult<(StatusCode, Vec<u8>)> {
         let method = call.method.parse().map_err(|_| bad_request("the HTTP method is invalid"))?;
         let operation = Operation::parse(&method, &call.path, call.query.as_deref()).map_err(ApiError::from)?;
         let context = ApiContext {
@@ -63,6 +66,6 @@ impl AdminRpcServer {
             area: None,
             reach: None,
         };
-        context.authorize(&operation).await?.run(&call.body).await
+        operation.authorize(context).await?.run(&call.body).await
     }
 }

@@ -4,7 +4,7 @@ use http::StatusCode;
 
 use super::ApiContext;
 use crate::api_error::ApiError;
-use roadstead_protocol::admin_api::images::Changes;
+use roadstead_api::images::Changes;
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
 use roadstead_protocol::command::Refusal;
 use roadstead_types::image_name::ImageName;

@@ -6,10 +6,9 @@ use http::StatusCode;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::image_operation::EventQuery;
-use super::{ApiContext, ApiResult, json as reply};
+use super::{ApiContext, ApiResult, Handler};
 use crate::api_error::{ApiError, Code};
-use roadstead_protocol::admin_api::images::EventBody;
+use roadstead_api::events::{self as api, EventBody, EventQuery};
 use roadstead_protocol::changes::{EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent, ListEvents};
 
 /// How often a waiting request looks for new events.
@@ -97,21 +96,17 @@ impl ApiContext<'_> {
     }
 }
 
-/// Lists changes of tags and manifests in the repositories that the caller can pull. With `Accept: text/event-stream`, the response is a
-/// stream of events that goes on.
-#[utoipa::path(get, path = "/api/v1/events", params(("after" = Option<String>, Query, description = "Events after this one, the oldest first"), ("before" = Option<String>, Query, description = "Events before this one, the newest first, which is the default"), ("registry" = Option<String>, Query, description = "The `registry` of the response that the event is from. Another registry answers 410"), ("repository" = Option<String>, Query, description = "A pattern of repository names, such as `team/**`. May be repeated"), ("wait" = Option<u64>, Query, description = "With `after`: wait up to so many seconds for an event, at most 60"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Events, in `next` the event with which the next page continues, and in `latest` the newest event of all, with which new events can be followed"), (status = 410, description = "Events were removed; `oldest` and `latest` say where to begin again")))]
-pub async fn list(context: ApiContext<'_>, query: &EventQuery) -> ApiResult {
-    // Read first, so that no event is missed between this list and one after it.
-    let latest = context.check_cursor(query).await?;
-    let page = context.wait_for_events(query).await?;
-    let latest = match query.order {
-        EventOrder::After(_) => page.next.map_or(latest, |next| next.max(latest)),
-        EventOrder::Before(_) => latest,
-    };
-    let Events { items, next, more } = page;
-    let registry = context.registry_id();
-    reply(
-        StatusCode::OK,
-        &json!({ "events": items, "next": next, "more": more, "latest": latest, "registry": registry }),
-    )
+impl Handler for api::ListEvents {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::EventList> {
+        let query = &self.query;
+        // Read first, so that no event is missed between this list and one after it.
+        let latest = context.check_cursor(query).await?;
+        let page = context.wait_for_events(query).await?;
+        let latest = match query.order {
+            EventOrder::After(_) => page.next.map_or(latest, |next| next.max(latest)),
+            EventOrder::Before(_) => latest,
+        };
+        let Events { items, next, more } = page;
+        Ok(api::EventList { events: items, next, more, latest, registry: Some(context.registry_id().to_owned()) })
+    }
 }

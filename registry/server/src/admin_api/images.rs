@@ -4,27 +4,24 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use http::StatusCode;
-use serde_json::json;
 use tokio::time::Instant;
 
-use super::image_operation::EventQuery;
-use super::{ApiContext, ApiResult, RequestOrigin, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, Code, bad_request};
 use crate::origin::Origin;
 use crate::request_context::denied;
+use roadstead_api::events::{EventBody, EventQuery};
+use roadstead_api::images::{self as api, Changes, TagMoveBody, TagMoves, UndoBody};
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::images::{
-    Changes, DeletedManifestBody, EventBody, PastTag, TagChangeBody, TagMoveBody, TagMoves, UndoBody,
-};
 use roadstead_protocol::browse::{SearchImages, SearchText, shortened_digest};
 use roadstead_protocol::changes::{
-    Changed, CheckPromotion, CheckUndo, DeleteImages, EventCursor, EventOrder, ListDeleted, ListTagsAt, MAX_TAG_MOVES,
-    Moment, MountManifest, MoveTags, Promote, SkipReason, Skipped, TagMove, Undo,
+    Changed, CheckPromotion, CheckUndo, DeleteImages, EventCursor, EventOrder, MAX_TAG_MOVES, MountManifest, MoveTags,
+    Promote, SkipReason, Skipped, TagMove, Undo,
 };
 use roadstead_protocol::command::{Command, Condition, Outcome, Refusal};
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::{GetManifest, GetStatus, Lookup, TagHistory};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -261,71 +258,74 @@ pub(super) async fn parse_move(
     Ok((TagMove { repository, tag, to, condition, unchanged_since: body.unchanged_since }, mount))
 }
 
-/// Sets, moves and deletes tags, also from one repository to another.
-#[utoipa::path(post, path = "/api/v1/moves", request_body = TagMoves, responses((status = 200, body = Changes), (status = 409, description = "One of the moves is not possible, and none was made")))]
-pub async fn move_tags(context: ApiContext<'_>, body: TagMoves) -> ApiResult {
-    let TagMoves { moves: bodies, partial, release } = body;
-    if bodies.is_empty() || bodies.len() > MAX_TAG_MOVES {
-        return Err(bad_request(format!("a request has 1 to {MAX_TAG_MOVES} moves")));
-    }
-    let is_invalid = |name: &String| {
-        !(1..=MAX_RELEASE_NAME_CHARS).contains(&name.chars().count()) || name.chars().any(char::is_control)
-    };
-    if release.as_ref().is_some_and(is_invalid) {
-        return Err(bad_request(format!(
-            "the name of a release has 1 to {MAX_RELEASE_NAME_CHARS} characters, and no line breaks"
-        )));
-    }
-    let (mut moves, mut mounts, mut tags) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for body in &bodies {
-        let (tag_move, mount) = parse_move(&context, body).await?;
-        let verb = if tag_move.to.is_some() { Verb::Push } else { Verb::Delete };
-        if verb == Verb::Delete {
-            context.check_deletion()?;
+impl Handler for api::MoveTags {
+    async fn handle(self, context: ApiContext<'_>, body: TagMoves) -> ApiResult<Changes> {
+        let TagMoves { moves: bodies, partial, release } = body;
+        if bodies.is_empty() || bodies.len() > MAX_TAG_MOVES {
+            return Err(bad_request(format!("a request has 1 to {MAX_TAG_MOVES} moves")));
         }
-        context.precheck(verb, &tag_move.repository).await?;
-        if !tags.insert((tag_move.repository.clone(), tag_move.tag.clone())) && !partial {
-            return Err(bad_request(format!("{} is named twice; a tag can move only once in a request", body.tag)));
+        let is_invalid = |name: &String| {
+            !(1..=MAX_RELEASE_NAME_CHARS).contains(&name.chars().count()) || name.chars().any(char::is_control)
+        };
+        if release.as_ref().is_some_and(is_invalid) {
+            return Err(bad_request(format!(
+                "the name of a release has 1 to {MAX_RELEASE_NAME_CHARS} characters, and no line breaks"
+            )));
         }
-        if body.restore && tag_move.condition == tag_move.to.map(|to| Condition::Matches(vec![to])) {
-            let tag =
-                ImageName { repository: tag_move.repository.clone(), tag: Some(tag_move.tag.clone()), digest: None };
-            if context.resolve(&tag).await.ok() == tag_move.to {
-                continue; // it is restored already
+        let (mut moves, mut mounts, mut tags) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for body in &bodies {
+            let (tag_move, mount) = parse_move(&context, body).await?;
+            let verb = if tag_move.to.is_some() { Verb::Push } else { Verb::Delete };
+            if verb == Verb::Delete {
+                context.check_deletion()?;
+            }
+            context.precheck(verb, &tag_move.repository).await?;
+            if !tags.insert((tag_move.repository.clone(), tag_move.tag.clone())) && !partial {
+                return Err(bad_request(format!("{} is named twice; a tag can move only once in a request", body.tag)));
+            }
+            if body.restore && tag_move.condition == tag_move.to.map(|to| Condition::Matches(vec![to])) {
+                let tag = ImageName {
+                    repository: tag_move.repository.clone(),
+                    tag: Some(tag_move.tag.clone()),
+                    digest: None,
+                };
+                if context.resolve(&tag).await.ok() == tag_move.to {
+                    continue; // it is restored already
+                }
+            }
+            moves.push(tag_move);
+            mounts.extend(mount);
+        }
+        if moves.is_empty() {
+            return Ok(Changes::default());
+        }
+        if !mounts.is_empty() && !partial {
+            for tag_move in &moves {
+                context.check_move(tag_move).await?;
             }
         }
-        moves.push(tag_move);
-        mounts.extend(mount);
-    }
-    if moves.is_empty() {
-        return reply(StatusCode::OK, &Changes::default());
-    }
-    if !mounts.is_empty() && !partial {
-        for tag_move in &moves {
-            context.check_move(tag_move).await?;
+        let deleted_in: BTreeSet<_> =
+            moves.iter().filter(|one| one.to.is_none()).map(|one| one.repository.clone()).collect();
+        let restore = bodies.iter().all(|body| body.restore).then(|| RESTORE_CAUSE.to_owned());
+        let moves = MoveTags { moves, partial, cause: release.map(|name| format!("release:{name}")).or(restore) };
+        let mut changes = Changes::default();
+        let entry = if mounts.is_empty() {
+            context.submit_change(Command::MoveTags(moves)).await?
+        } else if context.level().await? >= DRAFT_LEVEL {
+            context.submit_change(Command::Promote(Promote { mounts, moves })).await?
+        } else {
+            let result = promote_in_steps(&context, Promote { mounts, moves }, &mut changes).await;
+            result.map_err(|error| with_steps_done(error, "copied to the target", &changes))?
+        };
+        context.add_changed(&mut changes, entry).await;
+        for repository in &deleted_in {
+            if context.mirror_of(repository).await.is_some() {
+                changes.positions.clear(); // only the mirror sets its tags
+                break;
+            }
         }
+        Ok(changes)
     }
-    let deleted_in: BTreeSet<_> =
-        moves.iter().filter(|one| one.to.is_none()).map(|one| one.repository.clone()).collect();
-    let restore = bodies.iter().all(|body| body.restore).then(|| RESTORE_CAUSE.to_owned());
-    let moves = MoveTags { moves, partial, cause: release.map(|name| format!("release:{name}")).or(restore) };
-    let mut changes = Changes::default();
-    let entry = if mounts.is_empty() {
-        context.submit_change(Command::MoveTags(moves)).await?
-    } else if context.level().await? >= DRAFT_LEVEL {
-        context.submit_change(Command::Promote(Promote { mounts, moves })).await?
-    } else {
-        let result = promote_in_steps(&context, Promote { mounts, moves }, &mut changes).await;
-        result.map_err(|error| with_steps_done(error, "copied to the target", &changes))?
-    };
-    context.add_changed(&mut changes, entry).await;
-    for repository in &deleted_in {
-        if context.mirror_of(repository).await.is_some() {
-            changes.positions.clear(); // only the mirror sets its tags
-            break;
-        }
-    }
-    reply(StatusCode::OK, &changes)
 }
 
 /// Below the feature level of [`Promote`]: tries it without a change, mounts each image, and then moves the tags.
@@ -353,108 +353,51 @@ fn with_steps_done(mut error: ApiError, done: &str, changes: &Changes) -> ApiErr
     error
 }
 
-/// Reverts the changes at a position of the log, as far as nothing has changed them since.
-#[utoipa::path(post, path = "/api/v1/undo", request_body = UndoBody, responses((status = 200, body = Changes), (status = 404, description = "There is nothing to undo at this position")))]
-pub async fn undo(context: ApiContext<'_>, body: UndoBody) -> ApiResult {
-    let repository =
-        body.repository.map(|name| name.parse().map_err(|error| bad_request(format!("{name:?}: {error}"))));
-    let undo = Undo { position: body.position, repository: repository.transpose()? };
-    if let RequestOrigin::Client(request) = context.by {
-        let check = CheckUndo { caller: request.caller.clone(), undo: undo.clone() };
-        if let Err(denial) = context.index.query(check).await? {
-            if denial != Denial::Absent {
-                return Err(denied(denial).into());
+impl Handler for api::Undo {
+    async fn handle(self, context: ApiContext<'_>, body: UndoBody) -> ApiResult<Changes> {
+        let repository =
+            body.repository.map(|name| name.parse().map_err(|error| bad_request(format!("{name:?}: {error}"))));
+        let undo = Undo { position: body.position, repository: repository.transpose()? };
+        if let RequestOrigin::Client(request) = context.by {
+            let check = CheckUndo { caller: request.caller.clone(), undo: undo.clone() };
+            if let Err(denial) = context.index.query(check).await? {
+                if denial != Denial::Absent {
+                    return Err(denied(denial).into());
+                }
+                if undo.repository.is_none()
+                    && let Some(error) = context.hidden_changes(undo.position).await
+                {
+                    return Err(error);
+                }
+                // The same as for a position without changes.
+                return Err(Refusal::NothingToUndo { position: undo.position }.into());
             }
-            if undo.repository.is_none()
-                && let Some(error) = context.hidden_changes(undo.position).await
-            {
-                return Err(error);
+        }
+        context.check_deletion_by(&undo).await?;
+        let mut changes = Changes::default();
+        changes.add(context.submit_change(Command::Undo(undo)).await?);
+        Ok(changes)
+    }
+}
+
+impl Handler for api::DeleteImages {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Changes> {
+        let Self { permanent: api::Permanent(now), image } = self;
+        context.check_deletion()?;
+        context.precheck(Verb::Delete, &image.repository).await?;
+        let digest = if image.reference().is_some() { Some(context.resolve(&image).await?) } else { None };
+        let is_final = now || context.has_only_copies(&image.repository).await?;
+        let (began, mut changes) = (Instant::now(), Changes::default());
+        loop {
+            let delete = DeleteImages { repository: image.repository.clone(), digest, now };
+            let changed = context.submit_change(Command::DeleteImages(delete)).await;
+            changes.add(changed.map_err(|error| with_steps_done(error, "deleted", &changes))?);
+            if !changes.more || began.elapsed() > DELETION_TIMEOUT {
+                if is_final || context.index.query(GetStatus).await?.policy.undo == 0 {
+                    changes.positions.clear(); // it cannot be undone
+                }
+                return Ok(changes);
             }
-            // The same as for a position without changes.
-            return Err(Refusal::NothingToUndo { position: undo.position }.into());
         }
     }
-    context.check_deletion_by(&undo).await?;
-    let mut changes = Changes::default();
-    changes.add(context.submit_change(Command::Undo(undo)).await?);
-    reply(StatusCode::OK, &changes)
-}
-
-/// Deletes an image with its tags, platforms and attachments, or a whole repository.
-#[utoipa::path(delete, path = "/api/v1/images", params(("repository" = String, Query), ("tag" = Option<String>, Query, description = "The image to delete, by one of its tags"), ("digest" = Option<String>, Query, description = "The image to delete. Without a tag or a digest, the whole repository is deleted"), ("now" = Option<bool>, Query, description = "Free the space as soon as possible. This cannot be undone")), responses((status = 200, body = Changes)))]
-pub async fn delete(context: ApiContext<'_>, image: &ImageName, now: bool) -> ApiResult {
-    context.check_deletion()?;
-    context.precheck(Verb::Delete, &image.repository).await?;
-    let digest = if image.reference().is_some() { Some(context.resolve(image).await?) } else { None };
-    let is_final = now || context.has_only_copies(&image.repository).await?;
-    let (began, mut changes) = (Instant::now(), Changes::default());
-    loop {
-        let delete = DeleteImages { repository: image.repository.clone(), digest, now };
-        let changed = context.submit_change(Command::DeleteImages(delete)).await;
-        changes.add(changed.map_err(|error| with_steps_done(error, "deleted", &changes))?);
-        if !changes.more || began.elapsed() > DELETION_TIMEOUT {
-            if is_final || context.index.query(GetStatus).await?.policy.undo == 0 {
-                changes.positions.clear(); // it cannot be undone
-            }
-            return reply(StatusCode::OK, &changes);
-        }
-    }
-}
-
-/// Lists the deleted manifests of a repository that can be restored.
-#[utoipa::path(get, path = "/api/v1/deleted", params(("repository" = String, Query), ("last" = Option<String>, Query, description = "Only manifests after this digest"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Deleted manifests, and in `next` the digest after which the next page starts")))]
-pub async fn list_deleted(
-    context: ApiContext<'_>,
-    repository: RepositoryName,
-    last: Option<&str>,
-    limit: usize,
-) -> ApiResult {
-    context.check_level(CHANGES_LEVEL).await?;
-    let last = last.map(|last| last.parse().map_err(|error| bad_request(format!("{last:?}: {error}")))).transpose()?;
-    let page = context.query(ListDeleted { repository, last, limit }).await?;
-    let next = page.items.last().filter(|_| page.more).map(|deleted| deleted.digest);
-    let mut deleted: Vec<_> = page.items.into_iter().map(DeletedManifestBody::from).collect();
-    if context.hides_names() {
-        for deleted in &mut deleted {
-            deleted.who = None;
-        }
-    }
-    reply(StatusCode::OK, &json!({ "deleted": deleted, "next": next }))
-}
-
-/// Lists the changes of a tag, the newest first.
-#[utoipa::path(get, path = "/api/v1/history", params(("repository" = String, Query), ("tag" = String, Query), ("n" = Option<usize>, Query)), responses((status = 200, description = "The changes of the tag, with the positions at which `undo` reverts them")))]
-pub async fn tag_history(context: ApiContext<'_>, repository: &RepositoryName, tag: &Tag, limit: usize) -> ApiResult {
-    let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit };
-    let changes = context.query(query).await?.into_option().unwrap_or_default();
-    if changes.is_empty() {
-        return Err(missing(format!("there is no tag {repository}:{tag}, and none was deleted lately")));
-    }
-    let mut changes: Vec<_> = changes.into_iter().map(TagChangeBody::from).collect();
-    if context.hides_names() {
-        for change in &mut changes {
-            change.who = None;
-        }
-    }
-    reply(StatusCode::OK, &json!({ "changes": changes }))
-}
-
-/// Lists the tags of a repository with their images, or with `at` as they were at a moment.
-#[utoipa::path(get, path = "/api/v1/tags", params(("repository" = String, Query), ("at" = Option<String>, Query, description = "A position of the log, or a time. The tags then have only their digests"), ("q" = Option<String>, Query, description = "Without `at`: only tags that contain this text"), ("sort" = Option<String>, Query, description = "Without `at`: `name`, which is the default, or `pushed` for the latest push first"), ("last" = Option<String>, Query, description = "Only tags after this one"), ("n" = Option<usize>, Query)), responses((status = 200, description = "Tags sorted by name, and in `next` the one after which the next page starts")))]
-pub async fn list_tags_at(
-    context: ApiContext<'_>,
-    repository: RepositoryName,
-    at: Moment,
-    last: Option<String>,
-    limit: usize,
-) -> ApiResult {
-    if let Moment::Position(position) = at {
-        context.check_position(position).await?;
-    }
-    let Lookup::Here(page) = context.query(ListTagsAt { repository: repository.clone(), at, last, limit }).await?
-    else {
-        return Err(missing(format!("there is no repository {repository}")));
-    };
-    let tags: Vec<_> = page.items.into_iter().map(PastTag::from).collect();
-    reply(StatusCode::OK, &json!({ "repository": repository, "tags": tags, "next": page.next }))
 }

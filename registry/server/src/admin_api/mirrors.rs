@@ -1,13 +1,10 @@
 //! API operations on mirrors. What they define is managed by an administrator.
 
-use http::StatusCode;
-use serde_json::json;
-
-use super::{ApiContext, ApiResult, done, json as reply};
+use super::{ApiContext, ApiResult, ResourceHandler};
 use crate::api_error::{ApiError, bad_request};
 use crate::mirror::configured::check_hosts;
+use roadstead_api::mirrors::{MirrorBody, Mirrors, NamedMirror};
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::admin_api::mirrors::{MirrorBody, NamedMirror};
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
 use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorKeeper, split_mirror};
@@ -37,12 +34,6 @@ impl ApiContext<'_> {
     }
 }
 
-pub(super) async fn all(context: ApiContext<'_>) -> Result<Vec<NamedMirror>, ApiError> {
-    context.check_level(MIRRORS_LEVEL).await?;
-    let now = context.index.time();
-    Ok(context.index.query(ListMirrors { now }).await?.into_iter().map(|status| NamedMirror::of(status, now)).collect())
-}
-
 /// Returns when the change is in force in all processes.
 async fn change(context: ApiContext<'_>, change: AccessChange) -> Result<(), ApiError> {
     context.change(change).await?;
@@ -50,38 +41,38 @@ async fn change(context: ApiContext<'_>, change: AccessChange) -> Result<(), Api
     Ok(())
 }
 
-/// Lists the mirrors with their usage.
-#[utoipa::path(get, path = "/api/v1/mirrors", responses((status = 200, description = "All mirrors sorted by name")))]
-pub async fn list(context: ApiContext<'_>) -> ApiResult {
-    reply(StatusCode::OK, &json!({ "mirrors": all(context).await? }))
-}
-
-/// Returns a mirror with its usage.
-#[utoipa::path(get, path = "/api/v1/mirrors/{name}", responses((status = 200, body = NamedMirror)))]
-pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
-    let found = all(context).await?.into_iter().find(|mirror| mirror.name == name);
-    reply(StatusCode::OK, &found.ok_or_else(|| Refusal::MirrorUnknown { name: name.to_owned() })?)
-}
-
-/// Creates or replaces a mirror.
-#[utoipa::path(put, path = "/api/v1/mirrors/{name}", request_body = MirrorBody, responses((status = 200, body = NamedMirror), (status = 409, description = "The configuration or a Registry manages the mirror")))]
-pub async fn put(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiResult {
-    let mirror = Box::new(body.parse(name).map_err(bad_request)?);
-    if !context.config.server.knows_own_names() {
-        return Err(bad_request(
-            "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that \
-             clients use",
-        ));
+impl ResourceHandler for Mirrors {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedMirror>> {
+        context.check_level(MIRRORS_LEVEL).await?;
+        let now = context.index.time();
+        Ok(context
+            .index
+            .query(ListMirrors { now })
+            .await?
+            .into_iter()
+            .map(|status| NamedMirror::of(status, now))
+            .collect())
     }
-    check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
-    change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
-        .await?;
-    get(context, name).await
-}
 
-/// Deletes a mirror. Its images are evicted when they have not been used for a day.
-#[utoipa::path(delete, path = "/api/v1/mirrors/{name}", responses((status = 204, description = "The mirror fetches nothing any more")))]
-pub async fn delete(context: ApiContext<'_>, name: &str) -> ApiResult {
-    change(context, AccessChange::DeleteMirror { name: name.to_owned(), keeper: MirrorKeeper::Administrator }).await?;
-    done()
+    async fn store(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiResult<NamedMirror> {
+        let mirror = Box::new(body.parse(name).map_err(bad_request)?);
+        if !context.config.server.knows_own_names() {
+            return Err(bad_request(
+                "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that \
+             clients use",
+            ));
+        }
+        check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
+        change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
+            .await?;
+        Self::find(context, name).await
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        change(context, AccessChange::DeleteMirror { name, keeper: MirrorKeeper::Administrator }).await
+    }
+
+    fn unknown(name: &str) -> ApiError {
+        Refusal::MirrorUnknown { name: name.to_owned() }.into()
+    }
 }

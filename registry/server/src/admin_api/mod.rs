@@ -1,9 +1,8 @@
 //! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors, retentions, webhooks and the
 //! audit log for administrators; tags, images and events for everyone who may change or see them.
 //!
-//! A request is parsed into an [`Operation`], which a table maps to the permission that it needs.
-//! [`AuthorizedOperation::run`] executes it. The API is served over HTTP to all clients, and over RPC to administrators
-//! on the host or with a certificate ([`calls`]).
+//! The crate `roadstead_api` declares the endpoints, and each has a [`Handler`] here. The API is served over HTTP to all clients, over RPC
+//! to administrators on the host or with a certificate ([`calls`]), and to the web UI by [`ApiContext::call`].
 
 pub mod accounts;
 pub mod audit;
@@ -12,15 +11,15 @@ pub mod browse;
 pub mod calls;
 mod conditions;
 pub mod events;
-pub mod groups;
-pub mod image_operation;
+mod groups;
+pub mod handler;
+mod history;
 pub mod images;
 pub mod issuers;
 pub mod managed_by;
 pub mod mirrors;
 pub mod notes;
 pub mod open_registry;
-mod openapi;
 pub mod operation;
 pub mod people;
 pub mod policies;
@@ -29,25 +28,19 @@ pub mod preview;
 pub mod quotas;
 pub mod releases;
 pub mod retention;
-pub mod sessions;
+mod sessions;
 pub mod status;
 pub mod tokens;
-pub mod upkeep_operation;
 pub mod uses;
 pub mod webhooks;
 
-use bytes::Bytes;
 use http::StatusCode;
-use serde::Serialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
-use serde_json::Value;
 
 use crate::api_error::{ApiError, Code, bad_request};
 use crate::request_context::{RequestContext, denied};
-use image_operation::ImageOperation;
-use operation::{Operation, Permission};
+pub use handler::{ApiResult, Handler, ResourceHandler};
+use roadstead_api::endpoint::Permission;
 use roadstead_config::AnonymousAccess;
-use roadstead_config::input::{document, text};
 use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind as Proven, Denial};
@@ -61,15 +54,6 @@ use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::upkeep::UpkeepChange;
 use roadstead_types::repository_name::RepositoryName;
-
-/// The most bytes of a request body, and of one to an operation that needs no login.
-const MAX_API_BODY_BYTES: usize = 1 << 20;
-const MAX_PUBLIC_API_BODY_BYTES: usize = 8 << 10;
-/// The most bytes of a list of used images: 100,000 images with their workloads.
-const MAX_REPORT_BYTES: usize = 32 << 20;
-
-/// The response of an operation: a status and a JSON document, which is null if the response has no body.
-pub type ApiResult = Result<(StatusCode, Value), ApiError>;
 
 /// The origin of a request.
 #[derive(Clone, Copy, Debug)]
@@ -179,13 +163,17 @@ impl<'d> ApiContext<'d> {
         matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())
     }
 
-    /// Checks that the caller has the permission that the operation needs.
-    pub async fn authorize<'o>(self, operation: &'o Operation) -> Result<AuthorizedOperation<'d, 'o>, ApiError> {
-        match self.check(&operation.permission()).await {
-            Ok(()) => Ok(AuthorizedOperation { context: self, operation, manager: None }),
-            Err(error) if error.status == StatusCode::FORBIDDEN && operation.is_for_managers() => {
-                let manager = self.manager().await?.ok_or(error)?;
-                Ok(AuthorizedOperation { context: self, operation, manager: Some(manager) })
+    /// Calls an endpoint, if the caller has its permission.
+    pub async fn call<E: Handler>(self, request: E, body: E::Body) -> ApiResult<E::Response> {
+        let caller = self.authorize(request.permission(), request.is_for_managers()).await?;
+        Box::pin(request.handle(caller.context(), body)).await
+    }
+
+    async fn authorize(self, permission: Permission<'_>, is_for_managers: bool) -> ApiResult<Authorized<'d>> {
+        match self.check(&permission).await {
+            Ok(()) => Ok(Authorized { context: self, manager: None }),
+            Err(error) if error.status == StatusCode::FORBIDDEN && is_for_managers => {
+                Ok(Authorized { context: self, manager: Some(self.manager().await?.ok_or(error)?) })
             }
             Err(error) => Err(error),
         }
@@ -278,107 +266,18 @@ fn has_logged_in_by_password(request: &RequestContext) -> bool {
         && matches!(request.caller.proof, None | Some(AccountCredentials { by: Proven::Password(_), .. }))
 }
 
-/// An operation that the caller is permitted to run.
+/// A caller that has the permission of an endpoint, or else manages some repositories.
 #[derive(Debug)]
-#[must_use = "the operation has not run yet"]
-pub struct AuthorizedOperation<'d, 'o> {
-    context: ApiContext<'d>,
-    operation: &'o Operation,
+struct Authorized<'a> {
+    context: ApiContext<'a>,
     manager: Option<Manager>,
 }
 
-impl AuthorizedOperation<'_, '_> {
-    /// The most bytes that the request body can have. Operations that need no login get a small limit.
-    pub fn max_body_bytes(&self) -> usize {
-        match self.operation {
-            Operation::Images(ImageOperation::PutClusterUses { .. }) => MAX_REPORT_BYTES,
-            operation if operation.permission() == Permission::Public => MAX_PUBLIC_API_BODY_BYTES,
-            _ => MAX_API_BODY_BYTES,
-        }
-    }
-
-    /// Executes the operation.
-    pub async fn run(self, body: &Bytes) -> ApiResult {
+impl Authorized<'_> {
+    fn context(&self) -> ApiContext<'_> {
         let manager = self.manager.as_ref();
         let (area, reach) = (manager.map(|manager| &manager.area), manager.and_then(|manager| manager.reach.as_ref()));
-        perform(ApiContext { area, reach, ..self.context }, self.operation, body).await
-    }
-}
-
-async fn perform(context: ApiContext<'_>, operation: &Operation, body: &Bytes) -> ApiResult {
-    match operation {
-        Operation::Describe => Ok((StatusCode::OK, openapi::describe())),
-        Operation::WhoAmI => accounts::who_am_i(context).await,
-        Operation::OfferFirst => accounts::offer_first(context).await,
-        Operation::TakeFirst => accounts::take_first(context, read(body)?).await,
-        Operation::ListAccounts { kind, last, limit } => accounts::list(context, *kind, last.clone(), *limit).await,
-        Operation::CreateAccount { kind } => accounts::create(context, *kind, read(body)?).await,
-        Operation::GetAccount { kind, name } => accounts::get(context, *kind, name).await,
-        Operation::ChangeAccount { kind, name } => accounts::change(context, *kind, name, read(body)?).await,
-        Operation::DeleteAccount { kind, name } => accounts::delete(context, *kind, name).await,
-        Operation::SetPassword { name } => accounts::set_password(context, name, read(body)?).await,
-        Operation::ListTokens { kind, name } => tokens::list(context, *kind, name).await,
-        Operation::CreateToken { name, .. } => tokens::create(context, name, read(body)?).await,
-        Operation::DeleteToken { name, id, .. } => tokens::delete(context, name, id).await,
-        Operation::ListGroups => groups::list(context).await,
-        Operation::ChangeGroup { name } => groups::change(context, name, read(body)?).await,
-        Operation::ListPolicies => policies::list(context).await,
-        Operation::GetPolicy { name } => policies::get(context, name).await,
-        Operation::PutPolicy { name } => policies::put(context, name, policies::read_policy(body)?).await,
-        Operation::DeletePolicy { name } => policies::delete(context, name).await,
-        Operation::ListIssuers => issuers::list(context).await,
-        Operation::GetIssuer { name } => issuers::get(context, name).await,
-        Operation::PutIssuer { name } => issuers::put(context, name, read(body)?).await,
-        Operation::DeleteIssuer { name } => issuers::delete(context, name).await,
-        Operation::ManagedBy(operation) => operation.perform(context, body).await,
-        Operation::Login => issuers::login(context).await,
-        Operation::ListQuotas => quotas::list(context).await,
-        Operation::PutQuota { name } => quotas::put(context, name, read(body)?).await,
-        Operation::DeleteQuota { name } => quotas::delete(context, name).await,
-        Operation::ListMirrors => mirrors::list(context).await,
-        Operation::GetMirror { name } => mirrors::get(context, name).await,
-        Operation::PutMirror { name } => mirrors::put(context, name, read(body)?).await,
-        Operation::DeleteMirror { name } => mirrors::delete(context, name).await,
-        Operation::Audit(query) => audit::list(context, query.clone()).await,
-        Operation::Explain { subject, groups, verb, repository } => {
-            policies::explain(context, subject.as_deref(), groups, *verb, repository).await
-        }
-        Operation::ListSessions { subject } => sessions::list(context, subject.as_deref()).await,
-        Operation::DeleteSession { id } => sessions::delete(context, id).await,
-        Operation::ListAuthored { subject } => authors::list(context, subject).await,
-        Operation::ListPeople { last, limit } => people::list(context, last.clone(), *limit).await,
-        Operation::DeletePerson { subject } => people::delete(context, subject).await,
-        Operation::Status => status::get(context).await,
-        Operation::Upkeep(operation) => Box::pin(operation.perform(context, body)).await,
-        Operation::Images(operation) => perform_on_images(context, operation, body).await,
-    }
-}
-
-async fn perform_on_images(context: ApiContext<'_>, operation: &ImageOperation, body: &Bytes) -> ApiResult {
-    match operation {
-        ImageOperation::ListRepositories(list) => browse::list_repositories(context, list).await,
-        ImageOperation::ListTags { repository, list } => browse::list_tags(context, repository, list).await,
-        ImageOperation::Get { image, platform } => browse::get_image(context, image, platform.clone()).await,
-        ImageOperation::Search(list) => browse::search(context, list).await,
-        ImageOperation::GetPermissions { repository } => browse::permissions(context, repository).await,
-        ImageOperation::MoveTags => images::move_tags(context, read(body)?).await,
-        ImageOperation::Undo => images::undo(context, read(body)?).await,
-        ImageOperation::Preview => Box::pin(preview::preview(context, read(body)?)).await,
-        ImageOperation::Delete { image, now } => images::delete(context, image, *now).await,
-        ImageOperation::ListDeleted { repository, last, limit } => {
-            images::list_deleted(context, repository.clone(), last.as_deref(), *limit).await
-        }
-        ImageOperation::TagHistory { repository, tag, limit } => {
-            images::tag_history(context, repository, tag, *limit).await
-        }
-        ImageOperation::ListTagsAt { repository, at, last, limit } => {
-            images::list_tags_at(context, repository.clone(), *at, last.clone(), *limit).await
-        }
-        ImageOperation::ListEvents(query) => events::list(context, query).await,
-        ImageOperation::GetUses { image } => uses::get(context, image).await,
-        ImageOperation::ListClusters => uses::list_clusters(context).await,
-        ImageOperation::PutClusterUses { cluster } => uses::put(context, cluster, read(body)?).await,
-        ImageOperation::DeleteClusterUses { cluster } => uses::delete(context, cluster).await,
+        ApiContext { area, reach, ..self.context }
     }
 }
 
@@ -393,36 +292,6 @@ fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     )))
 }
 
-/// Parses the JSON body of a request. Errors name the place of a mistake and never quote the body, which may hold
-/// secrets.
-fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, ApiError> {
-    if let Ok(value) = serde_json::from_slice(body) {
-        return Ok(value);
-    }
-    // Some editors save files with a byte-order mark.
-    let text = text::decode(body).map_err(|error| bad_request(format!("could not read the request body: {error}")))?;
-    if let Err(error) = serde_json::from_str::<IgnoredAny>(&text) {
-        return Err(bad_request(format!(
-            "the request body is not valid JSON: see line {}, column {}",
-            error.line(),
-            error.column()
-        )));
-    }
-    document::read(&text).map_err(|error| bad_request(format!("the request body is invalid: {error}")))
-}
-
 fn missing(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
-}
-
-fn json(status: StatusCode, value: &impl Serialize) -> ApiResult {
-    let value = serde_json::to_value(value).map_err(|error| {
-        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, Code::Denied, "could not encode the response").cause(error)
-    })?;
-    Ok((status, value))
-}
-
-#[allow(clippy::unnecessary_wraps)] // all operations return the same type
-fn done() -> ApiResult {
-    Ok((StatusCode::NO_CONTENT, Value::Null))
 }

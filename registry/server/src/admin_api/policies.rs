@@ -4,23 +4,23 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{ApiContext, ApiResult, check_name, done, json as reply, missing, read};
+use super::handler::read;
+use super::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use crate::api_error::{ApiError, Code, bad_request};
+use roadstead_api::policies::{self as api, NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::{
     AccessChange, Explain, GetAccount, ListAccounts, ListIssuers, ListPolicies,
 };
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern, Verb};
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
 use roadstead_protocol::access::unknown_names::{
     SUBJECT_PREFIXES, assigned_groups, group_problem, policy_name_problems,
 };
-use roadstead_protocol::admin_api::NamedPolicy;
 use roadstead_protocol::command::{Command, Refusal};
-use roadstead_types::repository_name::RepositoryName;
 
 /// The warning when `access.anonymous` allows everything that policies could restrict.
 const ANONYMOUS_PUSH_WARNING: &str = "everyone who can reach this registry can push without an account, whatever policies say; set \
@@ -35,44 +35,32 @@ const MAX_ACCOUNT_LOOKUPS: usize = 100;
 /// Accounts that one query reads.
 const MEMBER_QUERY_PAGE_SIZE: usize = 1000;
 
-/// Lists all policies.
-#[utoipa::path(get, path = "/api/v1/policies", responses((status = 200, description = "All policies sorted by name")))]
-pub async fn list(context: ApiContext<'_>) -> ApiResult {
-    let policies = context.index.query(ListPolicies).await?;
-    let shown = |(_, policy): &(String, Policy)| context.area.is_none_or(|area| area.contains_policy(policy));
-    let policies: Vec<_> = policies
-        .into_iter()
-        .filter(shown)
-        .map(|(name, policy)| NamedPolicy { name, policy, warnings: Vec::new() })
-        .collect();
-    reply(StatusCode::OK, &json!({ "policies": policies }))
-}
-
-/// Returns a policy.
-#[utoipa::path(get, path = "/api/v1/policies/{name}", responses((status = 200, body = NamedPolicy)))]
-pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
-    let named_policy = context.index.query(ListPolicies).await?.into_iter().find(|(known, _)| known == name);
-    let named_policy = named_policy.filter(|(_, policy)| context.area.is_none_or(|area| area.contains_policy(policy)));
-    let (name, policy) = named_policy.ok_or_else(|| missing(format!("there is no policy {name}")))?;
-    reply(StatusCode::OK, &NamedPolicy { name, policy, warnings: Vec::new() })
-}
-
-/// Reads a policy. A document without content must not end the rules in force.
-pub fn read_policy(body: &Bytes) -> Result<Policy, ApiError> {
-    let document: Value = read(body)?;
-    if ["rules", "writeOnce"].into_iter().all(|key| document.get(key).is_none()) {
-        return Err(bad_request(NO_RULES));
+impl ResourceHandler for Policies {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedPolicy>> {
+        let policies = context.index.query(ListPolicies).await?.into_iter();
+        let shown = policies.filter(|(_, policy)| context.area.is_none_or(|area| area.contains_policy(policy)));
+        Ok(shown.map(|(name, policy)| NamedPolicy { name, policy, warnings: Vec::new() }).collect())
     }
-    read(body)
-}
 
-/// Creates or replaces a policy. The response has warnings about likely mistakes.
-#[utoipa::path(put, path = "/api/v1/policies/{name}", request_body(content = Object), responses((status = 200, body = NamedPolicy)))]
-pub async fn put(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult {
-    check_name("policy", name)?;
-    let warnings = check(context, &policy).await?;
-    context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
-    reply(StatusCode::OK, &NamedPolicy { name: name.to_owned(), policy, warnings })
+    async fn store(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult<NamedPolicy> {
+        check_name("policy", name)?;
+        let warnings = check(context, &policy).await?;
+        context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
+        Ok(NamedPolicy { name: name.to_owned(), policy, warnings })
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.change(AccessChange::DeletePolicy { name }).await.map(drop)
+    }
+
+    /// A document without content must not end the rules in force.
+    fn read_spec(body: &Bytes) -> ApiResult<Policy> {
+        let document: Value = read(body)?;
+        if ["rules", "writeOnce"].into_iter().all(|key| document.get(key).is_none()) {
+            return Err(bad_request(NO_RULES));
+        }
+        read(body)
+    }
 }
 
 /// Refuses a policy with names that cannot exist. Returns warnings about likely mistakes.
@@ -176,54 +164,43 @@ async fn empty_groups<'a>(
     Ok(empty_groups)
 }
 
-/// Deletes a policy.
-#[utoipa::path(delete, path = "/api/v1/policies/{name}", responses((status = 204, description = "The rules of the policy are no longer in force")))]
-pub async fn delete(context: ApiContext<'_>, name: &str) -> ApiResult {
-    context.change(AccessChange::DeletePolicy { name: name.to_owned() }).await?;
-    done()
-}
-
-/// Explains whether a subject has a permission on a repository, and which rule decides.
-#[utoipa::path(get, path = "/api/v1/explain", params(("subject" = Option<String>, Query, description = "`user:<name>`, `robot:<name>`, `ldap:<name>`, `<issuer>:<name>` or `anonymous`"), ("group" = Vec<String>, Query, description = "Groups that the subject has from LDAP or an issuer"), ("verb" = String, Query), ("repository" = String, Query)), responses((status = 200, description = "Whether the permission is granted, and why")))]
-pub async fn explain(
-    context: ApiContext<'_>,
-    subject: Option<&str>,
-    groups: &BTreeSet<String>,
-    verb: Verb,
-    repository: &RepositoryName,
-) -> ApiResult {
-    if let Some(not_a_caller) =
-        subject.filter(|subject| subject.starts_with("group:") || ["everyone", "authenticated"].contains(subject))
-    {
-        let text = format!(
-            "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups (--group)"
-        );
-        return Err(bad_request(text));
-    }
-    if !groups.is_empty() {
-        let issuers = context.index.query(ListIssuers).await?;
-        let assigned = assigned_groups(issuers.iter().map(|view| &view.issuer));
-        if let Some(problem) = groups.iter().find_map(|group| group_problem(group, &assigned)) {
-            return Err(bad_request(problem));
+impl Handler for api::Explain {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::Explanation> {
+        let Self { subject, group: groups, verb, repository } = self;
+        let subject = subject.as_deref().filter(|subject| *subject != "anonymous");
+        if let Some(not_a_caller) =
+            subject.filter(|subject| subject.starts_with("group:") || ["everyone", "authenticated"].contains(subject))
+        {
+            let text = format!(
+                "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups (--group)"
+            );
+            return Err(bad_request(text));
         }
+        if !groups.is_empty() {
+            let issuers = context.index.query(ListIssuers).await?;
+            let assigned = assigned_groups(issuers.iter().map(|view| &view.issuer));
+            if let Some(problem) = groups.iter().find_map(|group| group_problem(group, &assigned)) {
+                return Err(bad_request(problem));
+            }
+        }
+        if !context.shows(&Pattern::exactly(&repository)) {
+            return Err(ApiError::new(
+                StatusCode::FORBIDDEN,
+                Code::Denied,
+                "permission denied: you do not administer this repository",
+            ));
+        }
+        let query = Explain {
+            subject: subject.map(str::to_owned),
+            groups,
+            verb,
+            repository,
+            everyone: context.everyone,
+            at: context.index.time(),
+        };
+        let explanation = context.index.query(query).await?;
+        Ok(api::Explanation { allowed: explanation.is_allowed, reason: explanation.reason })
     }
-    if !context.shows(&Pattern::exactly(repository)) {
-        return Err(ApiError::new(
-            StatusCode::FORBIDDEN,
-            Code::Denied,
-            "permission denied: you do not administer this repository",
-        ));
-    }
-    let query = Explain {
-        subject: subject.map(str::to_owned),
-        groups: groups.clone(),
-        verb,
-        repository: repository.clone(),
-        everyone: context.everyone,
-        at: context.index.time(),
-    };
-    let explanation = context.index.query(query).await?;
-    reply(StatusCode::OK, &json!({ "allowed": explanation.is_allowed, "reason": explanation.reason }))
 }
 
 #[cfg(test)]

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use http::StatusCode;
 
-use super::browse::ListQuery;
 use super::images::parse_move;
-use super::{ApiContext, ApiResult, json as reply};
+use super::{ApiContext, ApiResult, Handler};
 use crate::api_error::{ApiError, bad_request};
+use roadstead_api::browse::ListQuery;
+use roadstead_api::images::{TagMoveBody, UndoBody};
+use roadstead_api::parameters::Limit;
+use roadstead_api::preview::{self as api, MAX_NAMED_ITEMS, PlannedChange, Preview, WriteOnceTag};
 use roadstead_protocol::access::messages::ListPolicies;
 use roadstead_protocol::access::pattern::matches_glob;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::images::{TagMoveBody, UndoBody};
-use roadstead_protocol::admin_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview, WriteOnceTag};
 use roadstead_protocol::changes::MAX_TAG_MOVES;
 use roadstead_protocol::query::ListTags;
 use roadstead_types::digest::Digest;
@@ -98,7 +99,8 @@ impl ApiContext<'_> {
             };
             let (digest, mut tags) = (image.summary.digest, image.tags);
             if image.more {
-                let all = self.tags(&name.repository, ListQuery { limit: usize::MAX, ..ListQuery::default() }).await?;
+                let all =
+                    self.tags(&name.repository, ListQuery { limit: Limit(usize::MAX), ..ListQuery::default() }).await?;
                 tags = all.items.into_iter().filter(|tag| tag.image.digest == digest).map(|tag| tag.tag).collect();
             }
             // Signatures and other attachments go with their image.
@@ -142,8 +144,8 @@ impl ApiContext<'_> {
     }
 }
 
-/// Says which tags a deletion, moves or an undo would delete or move, and which of them are write-once. Changes nothing.
-#[utoipa::path(post, path = "/api/v1/preview", request_body = PlannedChange, responses((status = 200, body = Preview)))]
-pub async fn preview(context: ApiContext<'_>, change: PlannedChange) -> ApiResult {
-    reply(StatusCode::OK, &context.preview(&change).await?)
+impl Handler for api::PreviewChange {
+    async fn handle(self, context: ApiContext<'_>, change: PlannedChange) -> ApiResult<Preview> {
+        context.preview(&change).await
+    }
 }

@@ -2,12 +2,12 @@
 
 use http::StatusCode;
 
-use super::images::{move_tags, parse_move};
-use super::{ApiContext, ApiResult, json as reply};
+use super::images::parse_move;
+use super::{ApiContext, ApiResult, Handler};
 use crate::api_error::ApiError;
+use roadstead_api::images::{Changes, MoveTags, TagMoveBody, TagMoves};
+use roadstead_api::releases::{self as api, ReleaseBody};
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::images::{Changes, TagMoveBody, TagMoves};
-use roadstead_protocol::admin_api::releases::ReleaseBody;
 use roadstead_protocol::browse::shortened_digest;
 use roadstead_protocol::changes::{MAX_TAG_MOVES, TagMove};
 use roadstead_protocol::query::TagHistory;
@@ -53,13 +53,12 @@ async fn is_in_place(context: &ApiContext<'_>, moves: &TagMoves) -> Result<bool,
     Ok(true)
 }
 
-/// Points tags at images, all at one position of the log or none. A release that is in place already succeeds without a change, whatever
-/// its conditions are, so a client can repeat it.
-#[utoipa::path(post, path = "/api/v1/releases", request_body = ReleaseBody, responses((status = 200, body = Changes), (status = 409, description = "A condition has failed, and no tag was moved")))]
-pub async fn release(context: ApiContext<'_>, body: ReleaseBody) -> ApiResult {
-    let moves = TagMoves::from(body);
-    if (1..=MAX_TAG_MOVES).contains(&moves.moves.len()) && is_in_place(&context, &moves).await? {
-        return reply(StatusCode::OK, &Changes::default());
+impl Handler for api::Release {
+    async fn handle(self, context: ApiContext<'_>, body: ReleaseBody) -> ApiResult<Changes> {
+        let moves = TagMoves::from(body);
+        if (1..=MAX_TAG_MOVES).contains(&moves.moves.len()) && is_in_place(&context, &moves).await? {
+            return Ok(Changes::default());
+        }
+        MoveTags {}.handle(context, moves).await
     }
-    move_tags(context, moves).await
 }

@@ -1,13 +1,10 @@
 //! API operations on the sessions of browsers. People see and end their own, administrators those of everybody.
 
-use http::StatusCode;
-use serde_json::json;
-
-use super::operation::Permission;
-use super::{ApiContext, ApiResult, RequestOrigin, done, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, bad_request};
+use roadstead_api::endpoint::Permission;
+use roadstead_api::people::{self as api, SessionBody};
 use roadstead_protocol::access::messages::{AccessChange, GetSession, ListSessions};
-use roadstead_protocol::admin_api::SessionBody;
 use roadstead_protocol::command::Command;
 
 /// Checks that the caller can see the sessions of a person.
@@ -18,29 +15,30 @@ async fn authorize(context: ApiContext<'_>, subject: &str) -> Result<(), ApiErro
     }
 }
 
-/// Lists the browsers in which a person is logged in.
-#[utoipa::path(get, path = "/api/v1/sessions", params(("subject" = Option<String>, Query, description = "Such as `user:alice`. Default: the caller")), responses((status = 200, description = "The sessions, the newest first")))]
-pub async fn list(context: ApiContext<'_>, subject: Option<&str>) -> ApiResult {
-    let own = match context.by {
-        RequestOrigin::Client(request) => request.subject(),
-        RequestOrigin::HostAdministrator => None,
-    };
-    let subject = subject.or(own).ok_or_else(|| bad_request("name a person, as in ?subject=user:alice"))?;
-    authorize(context, subject).await?;
-    let list = ListSessions { subject: subject.to_owned(), at: context.index.time() };
-    let sessions: Vec<_> = context.index.query(list).await?.into_iter().map(SessionBody::from).collect();
-    reply(StatusCode::OK, &json!({ "sessions": sessions }))
+impl Handler for api::ListSessions {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::SessionList> {
+        let own = match context.by {
+            RequestOrigin::Client(request) => request.subject(),
+            RequestOrigin::HostAdministrator => None,
+        };
+        let subject =
+            self.subject.as_deref().or(own).ok_or_else(|| bad_request("name a person, as in ?subject=user:alice"))?;
+        authorize(context, subject).await?;
+        let list = ListSessions { subject: subject.to_owned(), at: context.index.time() };
+        let sessions: Vec<_> = context.index.query(list).await?.into_iter().map(SessionBody::from).collect();
+        Ok(api::SessionList { sessions })
+    }
 }
 
-/// Logs a browser out.
-#[utoipa::path(delete, path = "/api/v1/sessions/{id}", responses((status = 204, description = "The session has ended on all processes")))]
-pub async fn delete(context: ApiContext<'_>, id: &str) -> ApiResult {
-    let session = context.index.query(GetSession { id: id.to_owned(), at: context.index.time() }).await?;
-    let unknown = || missing("there is no such session; it may have ended already");
-    let session = session.ok_or_else(unknown)?;
-    // Others do not learn which sessions there are.
-    authorize(context, &session.identity.subject).await.map_err(|_| unknown())?;
-    let change = AccessChange::DeleteSession { id: id.to_owned() };
-    context.index.submit(None, Command::Access(Box::new(change))).await?;
-    done()
+impl Handler for api::DeleteSession {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let session = context.index.query(GetSession { id: self.id.clone(), at: context.index.time() }).await?;
+        let unknown = || missing("there is no such session; it may have ended already");
+        let session = session.ok_or_else(unknown)?;
+        // Others do not learn which sessions there are.
+        authorize(context, &session.identity.subject).await.map_err(|_| unknown())?;
+        let change = AccessChange::DeleteSession { id: self.id };
+        context.index.submit(None, Command::Access(Box::new(change))).await?;
+        Ok(())
+    }
 }

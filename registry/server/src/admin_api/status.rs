@@ -1,33 +1,29 @@
 //! The API operation that shows the state of the registry: what is stored, the index nodes, the backups, and the mirrors.
 
-use http::StatusCode;
-
-use super::{ApiContext, ApiResult, json as reply};
-use roadstead_protocol::admin_api::status::{BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
+use super::{ApiContext, ApiResult, Handler, ResourceHandler};
+use roadstead_api::mirrors::Mirrors;
+use roadstead_api::status::{self as api, BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, risks_at};
 use roadstead_protocol::query::{GetStatus, ListBackups};
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::time::rfc3339;
 
-/// Returns what is stored, the index nodes, the backups, and the mirrors.
-#[utoipa::path(get, path = "/api/v1/status", responses((status = 200, body = StatusBody)))]
-pub async fn get(context: ApiContext<'_>) -> ApiResult {
-    let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
-    let (status, nodes) = (status?, context.index.node_statuses().await);
-    let backup = |backup: roadstead_protocol::query::PinnedBackup| BackupBody {
-        name: backup.name,
-        created: rfc3339(backup.time),
-        expires: backup.keep_until.map(rfc3339),
-        complete: backup.snapshot.is_some(),
-    };
-    let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { super::mirrors::all(context).await? };
-    let traffic = GetCacheTraffic { now: context.index.time() };
-    let cache = if status.level < DRAFT_LEVEL { None } else { cache_of(context.index.query(traffic).await?) };
-    let counts = status.counts;
-    reply(
-        StatusCode::OK,
-        &StatusBody {
+impl Handler for api::GetStatus {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<StatusBody> {
+        let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
+        let (status, nodes) = (status?, context.index.node_statuses().await);
+        let backup = |backup: roadstead_protocol::query::PinnedBackup| BackupBody {
+            name: backup.name,
+            created: rfc3339(backup.time),
+            expires: backup.keep_until.map(rfc3339),
+            complete: backup.snapshot.is_some(),
+        };
+        let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { Mirrors::all(context).await? };
+        let traffic = GetCacheTraffic { now: context.index.time() };
+        let cache = if status.level < DRAFT_LEVEL { None } else { cache_of(context.index.query(traffic).await?) };
+        let counts = status.counts;
+        Ok(StatusBody {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: context.index.cluster().id.clone(),
             level: status.level,
@@ -48,8 +44,8 @@ pub async fn get(context: ApiContext<'_>) -> ApiResult {
             backups: backups?.into_iter().map(backup).collect(),
             authorless: context.authorless().await?,
             mirrors,
-        },
-    )
+        })
+    }
 }
 
 fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use http::StatusCode;
-use serde_json::json;
-
-use super::{ApiContext, ApiResult, check_name, done, json as reply, missing};
+use super::{ApiContext, ApiResult, Handler, check_name, missing};
 use crate::api_error::ApiError;
+use roadstead_api::uses::{self as api, ClusterReport, ImageUses, ReportedImage, ReportingCluster};
 use roadstead_index::IndexError;
-use roadstead_protocol::admin_api::images::{ClusterReport, ImageUses, ReportedImage, ReportingCluster};
 use roadstead_protocol::browse::without_host;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
@@ -17,6 +14,9 @@ use roadstead_protocol::uses::{
     MAX_WORKLOAD_NAME_BYTES, ReportUses, UsedImage,
 };
 use roadstead_types::image_name::ImageName;
+
+/// The most bytes of a list of used images: 100,000 images with their workloads.
+const MAX_REPORT_BYTES: usize = 32 << 20;
 
 /// The most uses in one response.
 const MAX_LISTED_USES: usize = 100;
@@ -46,18 +46,17 @@ impl ApiContext<'_> {
     }
 }
 
-/// What uses an image, or anything in a repository.
-#[utoipa::path(get, path = "/api/v1/uses", params(("repository" = String, Query), ("tag" = Option<String>, Query), ("digest" = Option<String>, Query)), responses((status = 200, body = ImageUses)))]
-pub async fn get(context: ApiContext<'_>, image: &ImageName) -> ApiResult {
-    reply(StatusCode::OK, &context.uses(image).await?)
+impl Handler for api::GetUses {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageUses> {
+        context.uses(&self.image).await
+    }
 }
 
-/// Lists the clusters that report which images they use.
-#[utoipa::path(get, path = "/api/v1/clusters", responses((status = 200, description = "All clusters that report")))]
-pub async fn list_clusters(context: ApiContext<'_>) -> ApiResult {
-    let clusters = context.index.query(ListClusters).await?;
-    let clusters: Vec<_> = clusters.into_iter().map(ReportingCluster::from).collect();
-    reply(StatusCode::OK, &json!({ "clusters": clusters }))
+impl Handler for api::ListClusters {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::ClusterList> {
+        let clusters = context.index.query(ListClusters).await?;
+        Ok(api::ClusterList { clusters: clusters.into_iter().map(ReportingCluster::from).collect() })
+    }
 }
 
 /// The image in a report. The host of its name does not matter, because nodes can be configured to pull from any host here.
@@ -106,21 +105,24 @@ async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap
     }
 }
 
-/// Replaces the list of images that a cluster uses. The list stays in force until the next report, however long that takes.
-#[utoipa::path(put, path = "/api/v1/clusters/{cluster}/uses", request_body = ClusterReport, responses((status = 204, description = "The list is in force")))]
-pub async fn put(context: ApiContext<'_>, cluster: &str, body: ClusterReport) -> ApiResult {
-    check_name("cluster", cluster)?;
-    let wanted = parse_report(body);
-    for attempt in 1.. {
-        match replace(&context, cluster, &wanted).await {
-            Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
-            result => {
-                result?;
-                break;
+impl Handler for api::PutClusterUses {
+    const MAX_BODY_BYTES: usize = MAX_REPORT_BYTES;
+
+    async fn handle(self, context: ApiContext<'_>, body: ClusterReport) -> ApiResult {
+        let cluster = &self.cluster;
+        check_name("cluster", cluster)?;
+        let wanted = parse_report(body);
+        for attempt in 1.. {
+            match replace(&context, cluster, &wanted).await {
+                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
+                result => {
+                    result?;
+                    break;
+                }
             }
         }
+        Ok(())
     }
-    done()
 }
 
 /// Changes the list of a cluster to what is wanted. New images come first, so that none is without protection in between.
@@ -148,12 +150,12 @@ async fn replace(
     }
 }
 
-/// Forgets a cluster, so that what it uses is no longer protected.
-#[utoipa::path(delete, path = "/api/v1/clusters/{cluster}/uses", responses((status = 204, description = "The cluster is forgotten")))]
-pub async fn delete(context: ApiContext<'_>, cluster: &str) -> ApiResult {
-    let forget = || Command::ForgetUses(ForgetUses { cluster: cluster.to_owned() });
-    while matches!(context.submit(forget()).await?, Outcome::Changed(changed) if changed.more) {}
-    done()
+impl Handler for api::DeleteClusterUses {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let forget = || Command::ForgetUses(ForgetUses { cluster: self.cluster.clone() });
+        while matches!(context.submit(forget()).await?, Outcome::Changed(changed) if changed.more) {}
+        Ok(())
+    }
 }
 
 #[cfg(test)]

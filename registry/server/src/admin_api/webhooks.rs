@@ -1,21 +1,19 @@
 //! API operations on webhooks.
 
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use reqwest::Url;
-use serde_json::json;
 
-use super::{ApiContext, ApiResult, check_name, done, json as reply};
+use super::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use crate::api_error::{ApiError, bad_request, internal_error};
 use crate::login::secret_encryption::SecretCipher;
 use crate::origin::Origin;
 use crate::upkeep::webhooks::secrets::{Secrets, generate_secret};
 use crate::upstream::transport::Network;
+use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBody, Webhooks};
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::webhooks::{FailureBody, NamedWebhook, WebhookBody};
-use roadstead_protocol::changes::EventCursor;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::upkeep::UpkeepChange;
@@ -24,35 +22,50 @@ use roadstead_protocol::webhook::{ListFailures, ListWebhooks, Resend, WebhookRec
 const FAILURES_PER_PAGE: usize = 1000;
 
 /// The webhooks that the caller manages.
-async fn all(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
+async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
     context.check_level(UPKEEP_LEVEL).await?;
     let mut webhooks = context.index.query(ListWebhooks).await?;
     webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
     Ok(webhooks)
 }
 
-async fn find(context: ApiContext<'_>, name: &str) -> Result<NamedWebhook, ApiError> {
-    let found = all(context).await?.into_iter().find(|(known, _)| known == name);
-    let (name, record) = found.ok_or_else(|| Refusal::WebhookUnknown { name: name.to_owned() })?;
-    let mut named = NamedWebhook::of(name, record);
-    context.add_authors(ObjectKind::Webhook, vec![(&named.name, &mut named.authored)]).await?;
-    Ok(named)
-}
+impl ResourceHandler for Webhooks {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedWebhook>> {
+        let mut webhooks: Vec<_> =
+            records(context).await?.into_iter().map(|(name, record)| NamedWebhook::of(name, record)).collect();
+        let places = webhooks.iter_mut().map(|named| (&named.name, &mut named.authored)).collect();
+        context.add_authors(ObjectKind::Webhook, places).await?;
+        Ok(webhooks)
+    }
 
-/// Lists the webhooks with their state.
-#[utoipa::path(get, path = "/api/v1/webhooks", responses((status = 200, description = "All webhooks sorted by name")))]
-pub async fn list(context: ApiContext<'_>) -> ApiResult {
-    let mut webhooks: Vec<_> =
-        all(context).await?.into_iter().map(|(name, record)| NamedWebhook::of(name, record)).collect();
-    let places = webhooks.iter_mut().map(|named| (&named.name, &mut named.authored)).collect();
-    context.add_authors(ObjectKind::Webhook, places).await?;
-    reply(StatusCode::OK, &json!({ "webhooks": webhooks }))
-}
+    async fn store(context: ApiContext<'_>, name: &str, body: WebhookBody) -> ApiResult<NamedWebhook> {
+        check_name("webhook", name)?;
+        let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
+        let before = records(context).await?.into_iter().find(|(known, _)| known == name);
+        let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
+        let (secrets, is_generated) = merge_secrets(&body, stored)?;
+        let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
+        let (receiver, registry_url) =
+            (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
+        let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
+        // An index node of an older version would drop the field without a word.
+        if !webhook.success_codes.is_empty() {
+            context.check_level(DRAFT_LEVEL).await?;
+        }
+        context.change_upkeep(UpkeepChange::PutWebhook { name: name.to_owned(), webhook }).await?;
+        Ok(NamedWebhook {
+            generated_secret: is_generated.then_some(secrets.secret),
+            ..Self::find(context, name).await?
+        })
+    }
 
-/// Returns a webhook with its state, and without its secrets.
-#[utoipa::path(get, path = "/api/v1/webhooks/{name}", responses((status = 200, body = NamedWebhook)))]
-pub async fn get(context: ApiContext<'_>, name: &str) -> ApiResult {
-    reply(StatusCode::OK, &find(context, name).await?)
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.change_upkeep(UpkeepChange::DeleteWebhook { name }).await
+    }
+
+    fn unknown(name: &str) -> ApiError {
+        Refusal::WebhookUnknown { name: name.to_owned() }.into()
+    }
 }
 
 /// The secrets of a definition, and whether the signing secret is new. Stored secrets never go to another URL.
@@ -107,58 +120,24 @@ fn registry_url(config: &Config, given: Option<&String>) -> Result<String, ApiEr
     Ok(origin.to_string())
 }
 
-/// Creates a webhook, which gets the events from now on, or changes and enables it.
-#[utoipa::path(put, path = "/api/v1/webhooks/{name}", request_body = WebhookBody, responses((status = 200, body = NamedWebhook)))]
-pub async fn put(context: ApiContext<'_>, name: &str, body: WebhookBody) -> ApiResult {
-    check_name("webhook", name)?;
-    let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
-    let before = all(context).await?.into_iter().find(|(known, _)| known == name);
-    let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
-    let (secrets, is_generated) = merge_secrets(&body, stored)?;
-    let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
-    let (receiver, registry_url) =
-        (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
-    let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
-    // An index node of an older version would drop the field without a word.
-    if !webhook.success_codes.is_empty() {
-        context.check_level(DRAFT_LEVEL).await?;
+impl Handler for api::ListFailures {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::FailurePage> {
+        let Self { name, last: after } = self;
+        Webhooks::find(context, &name).await?;
+        let page = context.index.query(ListFailures { name, after, limit: FAILURES_PER_PAGE }).await?;
+        let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
+        // An administrator may have narrowed the webhook to the repositories of this manager.
+        let shown = page.items.into_iter().filter(|failure| {
+            let repository = &failure.event.repository;
+            context.shows(&Pattern::exactly(repository)) && context.reaches(Verb::Pull, repository)
+        });
+        Ok(api::FailurePage { failures: shown.map(FailureBody::from).collect(), next })
     }
-    context.change_upkeep(UpkeepChange::PutWebhook { name: name.to_owned(), webhook }).await?;
-    reply(
-        StatusCode::OK,
-        &NamedWebhook { generated_secret: is_generated.then_some(secrets.secret), ..find(context, name).await? },
-    )
 }
 
-/// Deletes a webhook with its pending events and its failures.
-#[utoipa::path(delete, path = "/api/v1/webhooks/{name}", responses((status = 204, description = "Nothing is sent any more")))]
-pub async fn delete(context: ApiContext<'_>, name: &str) -> ApiResult {
-    context.change_upkeep(UpkeepChange::DeleteWebhook { name: name.to_owned() }).await?;
-    done()
-}
-
-/// Lists the events whose delivery was given up, the oldest first.
-#[utoipa::path(get, path = "/api/v1/webhooks/{name}/failures", params(("last" = Option<String>, Query, description = "Only events after this one")), responses((status = 200, description = "Failures, and in `next` the event after which the next page starts")))]
-pub async fn failures(context: ApiContext<'_>, name: &str, after: Option<EventCursor>) -> ApiResult {
-    find(context, name).await?;
-    let page = context.index.query(ListFailures { name: name.to_owned(), after, limit: FAILURES_PER_PAGE }).await?;
-    let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
-    // An administrator may have narrowed the webhook to the repositories of this manager.
-    let shown = page.items.into_iter().filter(|failure| {
-        let repository = &failure.event.repository;
-        context.shows(&Pattern::exactly(repository)) && context.reaches(Verb::Pull, repository)
-    });
-    reply(StatusCode::OK, &json!({ "failures": shown.map(FailureBody::from).collect::<Vec<_>>(), "next": next }))
-}
-
-/// Enables a webhook, sends its failures again, and attempts its pending events at once.
-#[utoipa::path(post, path = "/api/v1/webhooks/{name}/resend", params(("id" = Option<String>, Query, description = "Only this failure")), responses((status = 204, description = "The events will be sent")))]
-pub async fn resend(context: ApiContext<'_>, name: &str, id: Option<EventCursor>) -> ApiResult {
-    context
-        .change_upkeep(UpkeepChange::ResendWebhook {
-            name: name.to_owned(),
-            resend: id.map_or(Resend::All, Resend::One),
-        })
-        .await?;
-    done()
+impl Handler for api::ResendWebhook {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let resend = self.id.map_or(Resend::All, Resend::One);
+        context.change_upkeep(UpkeepChange::ResendWebhook { name: self.name, resend }).await
+    }
 }

@@ -6,18 +6,22 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
 
 use super::api::secrets::{read_new_secret, read_secret};
-use super::api::{ApiArgs, ApiClient, percent_encode, print_json};
+use super::api::{ApiArgs, ApiClient, print_json};
 use super::backup::parse_duration;
 use super::terminal::{escape_invisible, print_line};
 use super::{Failure, authors};
-use roadstead_config::input::secret::strip_line_end;
-use roadstead_protocol::admin_api::{
-    Account, ChangeAccountFields, ChangeGroup, FirstOffer, GrantBody, Group, IssuedToken, NewAccount, NewPassword,
-    NewToken, TakeFirst, Token,
+use roadstead_api::accounts::{
+    AccountPage, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, CreateFirstAdmin,
+    CreateSetupToken, DeleteAccount, GetAccount, Group, Identity, ListAccounts, ListGroups, NewAccount, NewPassword,
+    SetPassword, TakeFirst, WhoAmI,
 };
+use roadstead_api::grants::GrantBody;
+use roadstead_api::parameters::Limit;
+use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken};
+use roadstead_config::input::secret::strip_line_end;
+use roadstead_protocol::access::messages::AccountKind::{self, Robot, User};
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -290,22 +294,19 @@ pub(super) fn user(verb: UserCommand) -> Result<(), Failure> {
             api.run(|client| async move {
                 let password = if no_password { None } else { Some(read_new_secret(&prompt(&name))?) };
                 let new = NewAccount { name, password, change: fields.fields() };
-                output::show(&client.send("POST", "users", &new).await?, api.json)
+                output::show(&client.send(CreateAccount { kind: User }, &new).await?, api.json)
             })
         }
-        UserCommand::List { api } => api.run(|client| async move { list(&client, "users", api.json).await }),
-        UserCommand::Show { name, api } => show_account(&api, &format!("users/{}", percent_encode(&name))),
-        UserCommand::Change { name, fields, api } => {
-            change(&api, &format!("users/{}", percent_encode(&name)), &fields.fields())
+        UserCommand::List { api } => api.run(|client| async move { list(&client, User, api.json).await }),
+        UserCommand::Show { name, api } => show_account(&api, User, name),
+        UserCommand::Change { name, fields, api } => change(&api, User, name, &fields.fields()),
+        UserCommand::Delete { name, api } => {
+            authors::delete(&api, &format!("user:{name}"), DeleteAccount { kind: User, name })
         }
-        UserCommand::Delete { name, api } => authors::delete(&api, "users", &name, &format!("user:{name}")),
-        UserCommand::Password { name, api } => {
-            let path = format!("users/{}/password", percent_encode(&name));
-            api.run(|client| async move {
-                let password = read_new_secret(&prompt(&name))?;
-                client.send("PUT", &path, &NewPassword { password }).await.map(drop)
-            })
-        }
+        UserCommand::Password { name, api } => api.run(|client| async move {
+            let password = read_new_secret(&prompt(&name))?;
+            client.send(SetPassword { name }, &NewPassword { password }).await
+        }),
         UserCommand::First { name, token, api } => {
             let api = api.without_login();
             api.run(|client| async move {
@@ -313,12 +314,11 @@ pub(super) fn user(verb: UserCommand) -> Result<(), Failure> {
                 let token = token.filter(|token| !token.is_empty() && token != "-");
                 let token = token.map_or_else(|| read_secret("One-time token: "), Ok)?.trim().to_owned();
                 let take = TakeFirst { token, password: read_new_secret(&prompt(&name))?, name };
-                output::show(&client.send("POST", "first-administrator", &take).await?, api.json)
+                output::show(&client.send(CreateFirstAdmin {}, &take).await?, api.json)
             })
         }
         UserCommand::OfferFirst { api } => api.run(|client| async move {
-            let offer: FirstOffer =
-                serde_json::from_value(client.send("POST", "first-administrator/offer", &json!({})).await?)?;
+            let offer = client.call(CreateSetupToken {}).await?;
             if api.json {
                 return print_json(&offer);
             }
@@ -334,22 +334,21 @@ pub(super) fn robot(verb: RobotCommand) -> Result<(), Failure> {
         RobotCommand::Create { name, fields, api } => {
             let new = NewAccount { name: name.clone(), password: None, change: fields.fields() };
             api.run(|client| async move {
-                client.send("POST", "robots", &new).await?;
-                let path = format!("robots/{}", percent_encode(&name));
+                client.send(CreateAccount { kind: Robot }, &new).await?;
                 let done = format!("created the robot, but not its token; run `roadstead robot rotate {name}`");
-                issue(&client, &path, &NewToken::default(), api.json).await.map_err(|error| error.context(done))
+                issue(&client, (Robot, name), &NewToken::default(), api.json).await.map_err(|error| error.context(done))
             })
         }
-        RobotCommand::List { api } => api.run(|client| async move { list(&client, "robots", api.json).await }),
-        RobotCommand::Show { name, api } => show_account(&api, &format!("robots/{}", percent_encode(&name))),
-        RobotCommand::Change { name, fields, api } => {
-            change(&api, &format!("robots/{}", percent_encode(&name)), &fields.fields())
-        }
+        RobotCommand::List { api } => api.run(|client| async move { list(&client, Robot, api.json).await }),
+        RobotCommand::Show { name, api } => show_account(&api, Robot, name),
+        RobotCommand::Change { name, fields, api } => change(&api, Robot, name, &fields.fields()),
         RobotCommand::Rotate { name, api } => api.run(|client| async move {
             let new = NewToken { keep: Some(1), ..NewToken::default() };
-            issue(&client, &format!("robots/{}", percent_encode(&name)), &new, api.json).await
+            issue(&client, (Robot, name), &new, api.json).await
         }),
-        RobotCommand::Delete { name, api } => authors::delete(&api, "robots", &name, &format!("robot:{name}")),
+        RobotCommand::Delete { name, api } => {
+            authors::delete(&api, &format!("robot:{name}"), DeleteAccount { kind: Robot, name })
+        }
     }
 }
 
@@ -360,15 +359,19 @@ pub(super) fn group(verb: GroupCommand) -> Result<(), Failure> {
             (group, ChangeGroup { add: Vec::new(), remove: accounts }, api)
         }
         GroupCommand::List { api } => {
-            return api.list("groups", |group: &Group| {
-                let members = group.members.iter().map(String::as_str).collect::<Vec<_>>().join(" ");
-                format!("{:<24} {members}", group.name)
+            return api.run(|client| async move {
+                let groups = client.call(ListGroups {}).await?.groups;
+                if api.json {
+                    return print_json(&groups);
+                }
+                for Group { name, members } in groups {
+                    print_line(&format!("{name:<24} {}", Vec::from_iter(members).join(" ")));
+                }
+                Ok(())
             });
         }
     };
-    api.run(|client| async move {
-        client.send("PATCH", &format!("groups/{}", percent_encode(&group)), &change).await.map(drop)
-    })
+    api.run(|client| async move { client.send(ChangeMembers { name: group }, &change).await })
 }
 
 pub(super) fn token(verb: TokenCommand) -> Result<(), Failure> {
@@ -380,44 +383,39 @@ pub(super) fn token(verb: TokenCommand) -> Result<(), Failure> {
                 limits: (!limits.is_empty()).then_some(limits),
                 keep: None,
             };
-            issue(&client, &account_path(&client, account).await?, &new, api.json).await
+            issue(&client, find_account(&client, account).await?, &new, api.json).await
         }),
         TokenCommand::List { account, api } => api.run(|client| async move {
-            let answer: Value = client.get(&format!("{}/tokens", account_path(&client, account).await?)).await?;
+            let (kind, name) = find_account(&client, account).await?;
+            let tokens = client.call(ListTokens { kind, name }).await?.tokens;
             if api.json {
-                return print_json(&answer["tokens"]);
+                return print_json(&tokens);
             }
-            for token in serde_json::from_value::<Vec<Token>>(answer["tokens"].clone())? {
+            for token in tokens {
                 print_line(&output::token_line(&token));
             }
             Ok(())
         }),
         TokenCommand::Delete { id, account, api } => api.run(|client| async move {
-            client.delete(&format!("{}/tokens/{}", account_path(&client, account).await?, percent_encode(&id))).await
+            let (kind, name) = find_account(&client, account).await?;
+            client.call(DeleteToken { kind, name, id }).await
         }),
     }
 }
 
-/// Returns the API path of an account, user or robot. Without a name it is the account of the caller.
-async fn account_path(client: &ApiClient, account: Option<String>) -> anyhow::Result<String> {
-    match account {
-        None => {
-            let answer: Value = client.get("self").await?;
-            let account: Option<Account> = serde_json::from_value(answer["account"].clone())?;
-            let own = account.map(|account| format!("{}s/{}", account.kind, percent_encode(&account.name)));
-            own.ok_or_else(|| without_account(answer["subject"].as_str()))
-        }
-        Some(name) => {
-            if let Some((kind @ ("user" | "robot"), name)) = name.split_once(':') {
-                return Ok(format!("{kind}s/{}", percent_encode(name)));
-            }
-            let path = format!("users/{}", percent_encode(&name));
-            match client.get::<Account>(&path).await {
-                Ok(_) => Ok(path),
-                Err(_) => Ok(format!("robots/{}", percent_encode(&name))),
-            }
-        }
-    }
+/// The kind and the name of an account. Without a name it is the account of the caller.
+async fn find_account(client: &ApiClient, account: Option<String>) -> anyhow::Result<(AccountKind, String)> {
+    let Some(name) = account else {
+        let Identity { subject, account, .. } = client.call(WhoAmI {}).await?;
+        let account = account.ok_or_else(|| without_account(subject.as_deref()))?;
+        return Ok((if account.kind == User.as_str() { User } else { Robot }, account.name));
+    };
+    Ok(match name.split_once(':') {
+        Some(("user", name)) => (User, name.to_owned()),
+        Some(("robot", name)) => (Robot, name.to_owned()),
+        _ if client.call(GetAccount { kind: User, name: name.clone() }).await.is_ok() => (User, name),
+        _ => (Robot, name),
+    })
 }
 
 /// Explains that the caller has no account whose tokens a command could work on.
@@ -432,8 +430,13 @@ fn without_account(subject: Option<&str>) -> anyhow::Error {
     }
 }
 
-async fn issue(client: &ApiClient, account: &str, new: &NewToken, as_json: bool) -> anyhow::Result<()> {
-    let issued: IssuedToken = serde_json::from_value(client.send("POST", &format!("{account}/tokens"), new).await?)?;
+async fn issue(
+    client: &ApiClient,
+    (kind, name): (AccountKind, String),
+    new: &NewToken,
+    as_json: bool,
+) -> anyhow::Result<()> {
+    let issued = client.send(CreateToken { kind, name }, new).await?;
     if as_json {
         return print_json(&issued);
     }
@@ -445,26 +448,17 @@ async fn issue(client: &ApiClient, account: &str, new: &NewToken, as_json: bool)
     Ok(())
 }
 
-fn show_account(api: &ApiArgs, path: &str) -> Result<(), Failure> {
-    api.run(|client| async move { output::show(&client.get(path).await?, api.json) })
+fn show_account(api: &ApiArgs, kind: AccountKind, name: String) -> Result<(), Failure> {
+    api.run(|client| async move { output::show(&client.call(GetAccount { kind, name }).await?, api.json) })
 }
 
-fn change(api: &ApiArgs, path: &str, fields: &ChangeAccountFields) -> Result<(), Failure> {
-    api.run(|client| async move { output::show(&client.send("PATCH", path, fields).await?, api.json) })
+fn change(api: &ApiArgs, kind: AccountKind, name: String, fields: &ChangeAccountFields) -> Result<(), Failure> {
+    api.run(|client| async move { output::show(&client.send(ChangeAccount { kind, name }, fields).await?, api.json) })
 }
 
-async fn list(client: &ApiClient, kind: &str, as_json: bool) -> anyhow::Result<()> {
-    let mut accounts: Vec<Account> = Vec::new();
-    loop {
-        let last = accounts.last().map_or(String::new(), |account| format!("?last={}", percent_encode(&account.name)));
-        let answer: Value = client.get(&format!("{kind}{last}")).await?;
-        let page: Vec<Account> = serde_json::from_value(answer[kind].clone())?;
-        let is_last = page.is_empty() || answer["more"] != json!(true);
-        accounts.extend(page);
-        if is_last {
-            break;
-        }
-    }
+async fn list(client: &ApiClient, kind: AccountKind, as_json: bool) -> anyhow::Result<()> {
+    let accounts =
+        client.list_all(|last| ListAccounts { kind, last, limit: Limit::default() }, AccountPage::into_parts).await?;
     if as_json {
         return print_json(&accounts);
     }

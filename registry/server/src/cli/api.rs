@@ -2,7 +2,6 @@
 //! through [`super::admin`], which needs no account.
 
 pub(super) mod files;
-mod named;
 pub(super) mod secrets;
 
 use std::error::Error;
@@ -11,15 +10,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use bytes::Bytes;
 use clap::Args;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use super::admin::AdminClient;
 use super::terminal::escape_invisible;
 use super::{ConfigArgs, Failure};
 use crate::login::external_token::http_client_with_ca;
+use roadstead_api::call;
+use roadstead_api::endpoint::{Document, Endpoint};
+use roadstead_api::status::GetStatus;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
 use secrets::{read_secret, secret_from_env};
@@ -110,6 +111,15 @@ impl ApiArgs {
         runtime.block_on(work(api)).map_err(Failure::Run)
     }
 
+    /// Prints an answer as JSON, or else with `as_text`.
+    pub fn print<T: Serialize>(&self, answer: &T, as_text: impl FnOnce(&T)) -> anyhow::Result<()> {
+        if self.json {
+            return print_json(answer);
+        }
+        as_text(answer);
+        Ok(())
+    }
+
     fn http(&self, url: &str) -> anyhow::Result<ApiClient> {
         if !reqwest::Url::parse(url).is_ok_and(|url| ["https", "http"].contains(&url.scheme())) {
             bail!("could not use {:?} as the URL of a registry; write it as https://host", redact_url(url));
@@ -159,40 +169,62 @@ pub(super) fn is_not_found(error: &anyhow::Error) -> bool {
 }
 
 impl ApiClient {
-    /// Sends a request. The result is null when the response has no body.
-    async fn call(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
-        let bytes = body.map(serde_json::to_vec).transpose()?.unwrap_or_default();
+    /// Calls an endpoint that takes no body.
+    pub async fn call<E: Endpoint<Body = ()>>(&self, request: E) -> anyhow::Result<E::Response> {
+        self.send(request, &()).await
+    }
+
+    pub async fn send<E: Endpoint>(&self, request: E, body: &E::Body) -> anyhow::Result<E::Response> {
+        let response = self.exchange(call::encode(&request, body)?).await?;
+        E::Response::from_bytes(&response).context("could not read the response of the registry")
+    }
+
+    /// Reads all pages of a list. `request` gets the position after which a page starts, and `split` finds that of the next one.
+    pub async fn list_all<E: Endpoint<Body = ()>, Item, Position>(
+        &self,
+        request: impl Fn(Option<Position>) -> E,
+        split: impl Fn(E::Response) -> (Vec<Item>, Option<Position>),
+    ) -> anyhow::Result<Vec<Item>> {
+        let (mut all, mut last) = (Vec::new(), None);
+        loop {
+            let (items, next) = split(self.call(request(last)).await?);
+            all.extend(items);
+            if next.is_none() {
+                return Ok(all);
+            }
+            last = next;
+        }
+    }
+
+    /// Returns the body of a success.
+    async fn exchange(&self, call: ApiCall) -> anyhow::Result<Bytes> {
         let (status, bytes) = match self {
             Self::Http { client, base, secret } => {
-                let mut request = client.request(method.parse()?, format!("{base}/api/v1/{path}"));
+                let mut request = client.request(call.method.parse()?, call::url(base, &call));
                 request = match secret {
                     ApiCredentials::Token { token, .. } => request.bearer_auth(token),
                     ApiCredentials::Password { user, password, .. } => request.basic_auth(user, Some(password)),
                     ApiCredentials::None => request,
                 };
                 let request = request.header(http::header::CONTENT_TYPE, "application/json");
-                let reached = request.body(bytes).send().await;
+                let reached = request.body(call.body).send().await;
                 let response = reached.map_err(|error| {
                     let hint = trust_hint(&error);
                     anyhow::Error::from(error).context(format!("could not reach {}{hint}", redact_url(base)))
                 })?;
                 (response.status().as_u16(), response.bytes().await.context("could not read the response")?)
             }
-            Self::Admin(admin) if path == "status" => {
+            Self::Admin(admin) if call.path == GetStatus::route().path => {
                 let reply: ApiReply = admin.call_leader(REGISTRY_STATUS_PATH, &()).await?;
                 (reply.status, reply.body)
             }
             Self::Admin(admin) => {
-                let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
-                let (method, path, query) = (method.to_owned(), path.to_owned(), query.map(str::to_owned));
-                let reply: ApiReply =
-                    admin.call_leader(API_RPC_PATH, &ApiCall { method, path, query, body: bytes.into() }).await?;
+                let reply: ApiReply = admin.call_leader(API_RPC_PATH, &call).await?;
                 (reply.status, reply.body)
             }
         };
-        let value: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         if (200..300).contains(&status) {
-            return Ok(value);
+            return Ok(bytes);
         }
         let hint = match self {
             Self::Http { secret: ApiCredentials::Token { instead_of: Some(user), .. }, .. }
@@ -206,8 +238,8 @@ impl ApiClient {
             _ if status == 401 => " (with --user NAME, or a token in ROADSTEAD_TOKEN)".to_owned(),
             _ => String::new(),
         };
-        let message = match value["errors"][0]["message"].as_str() {
-            Some(message) => format!("{}{hint}", escape_invisible(message)),
+        let message = match call::error_message(&bytes) {
+            Some(message) => format!("{}{hint}", escape_invisible(&message)),
             // The server may not be a registry, or may expect another protocol on this port.
             None => match std::str::from_utf8(&bytes).ok().and_then(|text| text.lines().next()) {
                 None if bytes.is_empty() => format!("{status} was answered without a reason; check the URL"),
@@ -216,22 +248,6 @@ impl ApiClient {
             },
         };
         Err(RefusedRequest { status, message }.into())
-    }
-
-    pub async fn get<A: DeserializeOwned>(&self, path: &str) -> anyhow::Result<A> {
-        Ok(serde_json::from_value(self.call("GET", path, None).await?)?)
-    }
-
-    pub async fn send<B: Serialize>(&self, method: &str, path: &str, body: &B) -> anyhow::Result<Value> {
-        self.call(method, path, Some(&serde_json::to_value(body)?)).await
-    }
-
-    pub async fn delete(&self, path: &str) -> anyhow::Result<()> {
-        self.delete_with_answer(path).await.map(drop)
-    }
-
-    pub async fn delete_with_answer(&self, path: &str) -> anyhow::Result<Value> {
-        self.call("DELETE", path, None).await
     }
 }
 
@@ -279,39 +295,14 @@ fn is_unencrypted(url: &str) -> bool {
     url.scheme() == "http" && !is_here
 }
 
-/// Reads all pages of a list.
-pub(super) async fn list_all<T: DeserializeOwned>(
-    client: &ApiClient,
-    path: &str,
-    field: &str,
-) -> anyhow::Result<Vec<T>> {
-    let (mut all, mut next): (Vec<T>, Option<String>) = (Vec::new(), None);
-    let separator = if path.contains('?') { '&' } else { '?' };
-    loop {
-        let last = next.map(|next| format!("{separator}last={}", percent_encode(&next))).unwrap_or_default();
-        let mut page: Value = client.get(&format!("{path}{last}")).await?;
-        all.extend(serde_json::from_value::<Vec<T>>(page[field].take())?);
-        next = page["next"].as_str().map(str::to_owned);
-        if next.is_none() {
-            return Ok(all);
-        }
-    }
-}
-
-/// Percent-encodes a path segment or a query value.
-pub(super) fn percent_encode(text: &str) -> String {
-    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
-}
-
 /// Completes a subject: a name without a type is a user.
 pub(super) fn complete_subject(subject: &str) -> String {
     let is_whole = subject.contains(':') || matches!(subject, "anonymous" | "machine");
     if is_whole { subject.to_owned() } else { format!("user:{subject}") }
 }
 
-/// Prints the `warnings` of an answer.
-pub(super) fn print_warnings(answer: &Value) {
-    for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+pub(super) fn print_warnings<'w>(warnings: impl IntoIterator<Item = &'w String>) {
+    for warning in warnings {
         eprintln!("roadstead: warning: {}", escape_invisible(warning));
     }
 }

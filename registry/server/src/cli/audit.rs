@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 
 use anyhow::ensure;
 use clap::Args;
-use serde_json::Value;
 
 use super::Failure;
 use super::accounts::now;
-use super::api::{ApiArgs, complete_subject, percent_encode};
+use super::api::{ApiArgs, complete_subject};
 use super::backup::parse_duration;
 use super::terminal::{escape_invisible, print_line, quote_name};
-use roadstead_protocol::admin_api::AuditRecord;
+use roadstead_api::audit::{AuditOrder, AuditPage, AuditRecord, ListAudit};
+use roadstead_api::parameters::Limit;
 use roadstead_types::time::{self, Time};
 
 /// Characters of a record's detail that a line shows.
@@ -52,37 +52,25 @@ pub(super) fn time_or_age(text: &str) -> Result<Time, String> {
     parsed.ok_or_else(|| format!("{text:?} is not a time; write 2026-01-31T23:59:59Z, or an age such as 90m, 2h or 7d"))
 }
 
-impl AuditArgs {
-    /// The path of the first page, and the parameter with which later pages continue.
-    fn first_page(&self) -> (String, &'static str) {
-        let is_newest_first = self.newest_first || self.since.is_some() || self.until.is_some();
-        let order = if is_newest_first { "desc" } else { "asc" };
-        let mut path = format!("audit?order={order}");
-        let who = self.who.as_deref().map(complete_subject);
-        let (since, until) = (self.since.map(time::rfc3339), self.until.map(time::rfc3339));
-        for (key, value) in [("repository", &self.repository), ("who", &who), ("since", &since), ("until", &until)] {
-            if let Some(value) = value {
-                path = format!("{path}&{key}={}", percent_encode(value));
-            }
-        }
-        (path, if is_newest_first { "before" } else { "after" })
-    }
-}
-
 /// Prints the records; with `--json` one JSON object per line.
 pub(super) fn run(arguments: AuditArgs) -> Result<(), Failure> {
-    let (path, position) = arguments.first_page();
-    let AuditArgs { who, after, limit, api, .. } = arguments;
+    let AuditArgs { repository, who, after, newest_first, since, until, limit, api } = arguments;
+    let is_newest_first = newest_first || since.is_some() || until.is_some();
     api.run(|client| async move {
-        let mut next = (after > 0).then_some(after);
-        let (mut left, mut is_found) = (limit.unwrap_or(usize::MAX), false);
+        let repository = repository.map(|name| name.parse()).transpose()?;
+        let (mut left, mut is_found, mut from) = (limit.unwrap_or(usize::MAX), false, None);
         loop {
-            let page = next.map_or_else(|| path.clone(), |next| format!("{path}&{position}={next}"));
-            let answer: Value = client.get(&page).await?;
-            let records: Vec<AuditRecord> = serde_json::from_value(answer["records"].clone())?;
+            let order = if is_newest_first {
+                AuditOrder::NewestFirst { before: from, since, until }
+            } else {
+                AuditOrder::OldestFirst { after: from.unwrap_or(after) }
+            };
+            let who = who.as_deref().map(complete_subject);
+            let request = ListAudit { order, limit: Limit::default(), repository: Option::clone(&repository), who };
+            let AuditPage { records, next } = client.call(request).await?;
             // Older versions ignore the parameters of this order, and would answer the same page without end.
             ensure!(
-                position == "after" || records.is_sorted_by_key(|record| Reverse(record.position)),
+                !is_newest_first || records.is_sorted_by_key(|record| Reverse(record.position)),
                 "the version of this registry lists the audit only from its beginning; leave out --newest-first, --since and --until"
             );
             for record in records.iter().take(left) {
@@ -90,7 +78,7 @@ pub(super) fn run(arguments: AuditArgs) -> Result<(), Failure> {
                 if api.json { println!("{}", serde_json::to_string(&record)?) } else { print_line(&line(record)) }
             }
             left = left.saturating_sub(records.len());
-            next = answer["next"].as_u64();
+            from = next;
             if left == 0 || next.is_none() {
                 break;
             }

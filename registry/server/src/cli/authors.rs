@@ -1,26 +1,21 @@
 //! What commands say about the authors of objects.
 
-use serde::Deserialize;
-
 use super::Failure;
-use super::api::{ApiArgs, is_temporary, percent_encode, print_json};
+use super::api::{ApiArgs, is_temporary, print_json};
 use super::terminal::{escape_invisible, print_line};
+use roadstead_api::endpoint::Endpoint;
+use roadstead_api::people::ListAuthored;
 use roadstead_protocol::access::delegation::{Authored, ObjectName};
 
-#[derive(Default, Deserialize)]
-struct Objects {
-    objects: Vec<ObjectName>,
-}
-
-/// Deletes the account or the person `name` of the API's collection `kind`, and lists the objects that it leaves.
-pub(super) fn delete(api: &ApiArgs, kind: &str, name: &str, subject: &str) -> Result<(), Failure> {
+/// Deletes the account or the person `subject`, and lists the objects that it leaves.
+pub(super) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body = ()>) -> Result<(), Failure> {
     api.run(|client| async move {
-        let Objects { mut objects } = match client.get(&format!("authors/{}", percent_encode(subject))).await {
+        let mut objects = match client.call(ListAuthored { subject: subject.to_owned() }).await {
             // The registry is older, or refuses the deletion as well.
-            Err(error) if !is_temporary(&error) => Objects::default(),
-            answer => answer?,
+            Err(error) if !is_temporary(&error) => Vec::new(),
+            answer => answer?.objects,
         };
-        client.delete(&format!("{kind}/{}", percent_encode(name))).await?;
+        client.call(deletion).await?;
         objects.retain(|object| format!("{}:{}", object.kind.as_str(), object.name) != subject);
         if objects.is_empty() {
             return Ok(());

@@ -1,20 +1,21 @@
 //! `roadstead repository list`, `tag list`, `image show` and `search`: what a running registry has.
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use super::Failure;
-use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
+use super::api::{ApiArgs, ApiClient, print_json};
 use super::image_argument::ImageArgument;
-use super::images::image_query;
 use super::table::{Align, print_table};
 use super::terminal::{escape_invisible, print_line};
 use crate::display_size::display_size as size;
 use crate::image_kind::is_container_image;
-use roadstead_protocol::admin_api::browse::{
-    AttachmentBody, ConfigBody, ImageBody, RepositoryBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
+use roadstead_api::browse::{
+    AttachmentBody, ConfigBody, GetImage, GetPermissions, ImageBody, LayerBody, ListQuery, ListRepositories, ListTags,
+    RepositoryBody, Search, SearchHitBody, SelectedImage, SummaryBody, TagBody,
 };
-use roadstead_types::image_name::ImageName;
+use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::browse::ListOrder;
 use roadstead_types::repository_name::RepositoryName;
 
 #[derive(Debug, Subcommand)]
@@ -46,9 +47,9 @@ pub(super) struct ListArgs {
 }
 
 impl ListArgs {
-    fn query(&self) -> String {
-        let (contains, sort) = (self.contains.as_deref().unwrap_or_default(), self.sort.as_deref().unwrap_or_default());
-        format!("q={}&sort={sort}", percent_encode(contains))
+    fn query(&self, last: Option<String>) -> ListQuery {
+        let order = if self.sort.as_deref() == Some("pushed") { ListOrder::Pushed } else { ListOrder::Name };
+        ListQuery { contains: self.contains.clone().unwrap_or_default(), order, last, limit: Limit::default() }
     }
 }
 
@@ -91,9 +92,8 @@ pub(super) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
             api.run(|client| async move { list_repositories(&client, &list, api.json).await })
         }
         RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
-            let mut answer: Value =
-                client.get(&format!("permissions?repository={}", percent_encode(repository.as_str()))).await?;
-            let verbs: Vec<String> = serde_json::from_value(answer["verbs"].take())?;
+            let verbs: Vec<_> =
+                client.call(GetPermissions { repository }).await?.verbs.into_iter().map(Verb::as_str).collect();
             if api.json {
                 return print_json(&verbs);
             }
@@ -104,7 +104,9 @@ pub(super) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
 }
 
 async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> anyhow::Result<()> {
-    let all: Vec<RepositoryBody> = list_all(client, &format!("repositories?{}", list.query()), "repositories").await?;
+    let all = client
+        .list_all(|last| ListRepositories { list: list.query(last) }, |page| (page.repositories, page.next))
+        .await?;
     if json {
         return print_json(&all);
     }
@@ -126,12 +128,12 @@ async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> a
 /// Lists the tags of a repository with their images.
 pub(super) async fn list_tags(
     client: &ApiClient,
-    repository: &ImageName,
+    repository: &RepositoryName,
     list: &ListArgs,
     json: bool,
 ) -> anyhow::Result<()> {
-    let all: Vec<TagBody> =
-        list_all(client, &format!("tags?{}&{}", image_query(repository), list.query()), "tags").await?;
+    let request = |last| ListTags { repository: repository.clone(), list: list.query(last) };
+    let all = client.list_all(request, |page| (page.tags, page.next)).await?;
     if json {
         return print_json(&all);
     }
@@ -158,8 +160,7 @@ pub(super) fn run_show(arguments: ShowArgs) -> Result<(), Failure> {
     let ShowArgs { image, platform, api } = arguments;
     api.run(|client| async move {
         let image = image.complete(&client).await?;
-        let platform = platform.map(|platform| format!("&platform={}", percent_encode(&platform))).unwrap_or_default();
-        let found: ImageBody = client.get(&format!("images?{}{platform}", image_query(&image))).await?;
+        let found = client.call(GetImage { image, platform }).await?;
         if api.json { print_json(&found) } else { print_image(&found) }
     })
 }
@@ -208,9 +209,7 @@ fn print_image(image: &ImageBody) -> anyhow::Result<()> {
 fn print_selected(selected: &SelectedImage) {
     let platform = selected.platform.as_deref().unwrap_or_default();
     println!("\n{}", escape_invisible(format!("Layers {platform}").trim_end()));
-    let row = |layer: &roadstead_protocol::admin_api::browse::LayerBody| {
-        [size(layer.size), short(&layer.digest), layer.title.clone()]
-    };
+    let row = |layer: &LayerBody| [size(layer.size), short(&layer.digest), layer.title.clone()];
     let columns = [("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
     print_table(columns, &selected.layers.iter().map(row).collect::<Vec<_>>());
     let Some(config) = &selected.config else { return };
@@ -230,11 +229,15 @@ fn print_selected(selected: &SelectedImage) {
     }
 }
 
+pub(super) async fn search(client: &ApiClient, text: &str) -> anyhow::Result<Vec<SearchHitBody>> {
+    let request = |last| Search { list: ListQuery { contains: text.to_owned(), last, ..ListQuery::default() } };
+    client.list_all(request, |page| (page.results, page.next)).await
+}
+
 pub(super) fn run_search(arguments: SearchArgs) -> Result<(), Failure> {
     let SearchArgs { text, api } = arguments;
     api.run(|client| async move {
-        let hits: Vec<SearchHitBody> =
-            list_all(&client, &format!("search?q={}", percent_encode(&text)), "results").await?;
+        let hits = search(&client, &text).await?;
         if api.json {
             return print_json(&hits);
         }

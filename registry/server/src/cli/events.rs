@@ -4,16 +4,21 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::Value;
 
-use super::api::{ApiArgs, ApiClient, is_temporary, percent_encode};
+use super::api::{ApiArgs, ApiClient, is_temporary};
 use super::terminal::{print_line, quote_name};
 use super::{Failure, uses};
-use roadstead_protocol::admin_api::images::{EventBody, ImageUseBody, TagChangeBody};
+use roadstead_api::events::{EventBody, EventQuery, ListEvents};
+use roadstead_api::history::TagChangeBody;
+use roadstead_api::uses::ImageUseBody;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::changes::{EventCursor, EventOrder};
 use roadstead_types::image_name::ImageName;
 
 /// How long a request of `--follow` waits for an event.
 const FOLLOW_WAIT_SECONDS: u64 = 20;
+
+const EVENTS_PER_PAGE: usize = 1000;
 
 /// How long `--follow` waits after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,12 +47,11 @@ const LATEST_EVENTS: usize = 20;
 
 pub(super) fn run(arguments: EventsArgs) -> Result<(), Failure> {
     let EventsArgs { repository, after, follow, limit, api } = arguments;
-    let patterns =
-        repository.iter().fold(String::new(), |all, pattern| all + "&repository=" + &percent_encode(pattern));
     api.run(|client| async move {
+        let patterns: Vec<Pattern> = repository.iter().map(|pattern| pattern.parse()).collect::<Result<_, _>>()?;
         let mut left = if follow { usize::MAX } else { limit.unwrap_or(usize::MAX) };
         let mut after = match after {
-            Some(after) if after.contains('.') => after,
+            Some(after) if after.contains('.') => after.parse()?,
             Some(position) => cursor_after(&client, &position).await?,
             None => {
                 let (events, latest) = latest_events(&client, &patterns, limit.unwrap_or(LATEST_EVENTS)).await?;
@@ -62,13 +66,15 @@ pub(super) fn run(arguments: EventsArgs) -> Result<(), Failure> {
                 }
                 // New ones follow, so the order is that of time.
                 events.iter().rev().try_for_each(|event| print(event, api.json, &HashMap::new()))?;
-                events.first().map_or(latest, |newest| newest.id.clone())
+                events.first().map_or(Ok(latest), |newest| newest.id.parse())?
             }
         };
-        let (mut is_waiting, mut registry) = (false, String::new());
+        let (mut is_waiting, mut registry) = (false, None);
         while left > 0 {
-            let wait = if follow { FOLLOW_WAIT_SECONDS } else { 0 };
-            let page: Value = match client.get(&format!("events?after={after}&wait={wait}{registry}{patterns}")).await {
+            let wait_seconds = if follow { FOLLOW_WAIT_SECONDS } else { 0 };
+            let query = EventQuery::new(EventOrder::After(after), patterns.clone(), EVENTS_PER_PAGE);
+            let query = EventQuery { wait_seconds, registry: registry.clone(), ..query };
+            let page = match client.call(ListEvents { query }).await {
                 Err(error) if follow && is_temporary(&error) => {
                     // The registry restarts, or has no leader. No event is missed.
                     if !is_waiting {
@@ -81,16 +87,10 @@ pub(super) fn run(arguments: EventsArgs) -> Result<(), Failure> {
                 page => page?,
             };
             is_waiting = false;
-            if let Some(id) = page["registry"].as_str() {
-                registry = format!("&registry={}", percent_encode(id));
-            }
-            let events: Vec<EventBody> = serde_json::from_value(page["events"].clone())?;
-            events.iter().take(left).try_for_each(|event| print(event, api.json, &HashMap::new()))?;
-            left = left.saturating_sub(events.len());
-            if let Some(next) = page["next"].as_str() {
-                next.clone_into(&mut after);
-            }
-            if !follow && page["more"] != true {
+            page.events.iter().take(left).try_for_each(|event| print(event, api.json, &HashMap::new()))?;
+            left = left.saturating_sub(page.events.len());
+            (after, registry) = (page.next.unwrap_or(after), page.registry.or(registry));
+            if !follow && !page.more {
                 break;
             }
         }
@@ -99,26 +99,31 @@ pub(super) fn run(arguments: EventsArgs) -> Result<(), Failure> {
 }
 
 /// The newest events, the newest first, and the ID of the latest event of all.
-async fn latest_events(client: &ApiClient, patterns: &str, count: usize) -> anyhow::Result<(Vec<EventBody>, String)> {
-    let (mut events, mut before, mut latest) = (Vec::new(), String::new(), None);
+async fn latest_events(
+    client: &ApiClient,
+    patterns: &[Pattern],
+    count: usize,
+) -> anyhow::Result<(Vec<EventBody>, EventCursor)> {
+    let (mut events, mut before, mut latest) = (Vec::new(), None, None);
     loop {
         let rest = count - events.len();
-        let page: Value = client.get(&format!("events?n={rest}{before}{patterns}")).await?;
-        events.extend(serde_json::from_value::<Vec<EventBody>>(page["events"].clone())?.into_iter().take(rest));
-        let newest = latest.get_or_insert_with(|| page["latest"].as_str().unwrap_or_default().to_owned()).clone();
-        match page["next"].as_str().filter(|_| events.len() < count) {
-            // A page examines a limited number of events.
-            Some(next) => before = format!("&before={next}"),
-            None => return Ok((events, newest)),
+        let page = client
+            .call(ListEvents { query: EventQuery::new(EventOrder::Before(before), patterns.to_vec(), rest) })
+            .await?;
+        events.extend(page.events.into_iter().take(rest));
+        let newest = *latest.get_or_insert(page.latest);
+        // A page examines a limited number of events.
+        before = page.next.filter(|_| events.len() < count);
+        if before.is_none() {
+            return Ok((events, newest));
         }
     }
 }
 
 /// The ID after which the events behind a position of the log follow.
-async fn cursor_after(client: &ApiClient, position: &str) -> anyhow::Result<String> {
-    let page: Value = client.get("events?n=1").await?;
-    let epoch = page["latest"].as_str().and_then(|latest| latest.split('.').next()).unwrap_or_default();
-    Ok(format!("{epoch}.{position}.{}", u32::MAX))
+async fn cursor_after(client: &ApiClient, position: &str) -> anyhow::Result<EventCursor> {
+    let (_, latest) = latest_events(client, &[], 0).await?;
+    Ok(format!("{}.{position}.{}", latest.epoch, u32::MAX).parse()?)
 }
 
 /// What uses the images that tags were pointed at, by image. Those without uses are left out.

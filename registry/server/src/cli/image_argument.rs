@@ -5,8 +5,7 @@ use std::str::FromStr;
 
 use anyhow::bail;
 
-use super::api::{ApiClient, list_all, percent_encode};
-use roadstead_protocol::admin_api::browse::SearchHitBody;
+use super::api::ApiClient;
 use roadstead_protocol::browse::shortened_digest;
 use roadstead_types::image_name::{ImageName, ImageNameError};
 
@@ -40,8 +39,7 @@ impl ImageArgument {
     pub(super) async fn complete(self, client: &ApiClient) -> anyhow::Result<ImageName> {
         let Some(digits) = &self.digits else { return Ok(self.name) };
         let repository = self.name.repository.as_str();
-        let path = format!("search?q={}", percent_encode(&format!("sha256:{digits}")));
-        let hits: Vec<SearchHitBody> = list_all(client, &path, "results").await?;
+        let hits = super::browse::search(client, &format!("sha256:{digits}")).await?;
         match hits.iter().find(|hit| hit.repository == repository).map_or(&[][..], |hit| &hit.digests) {
             [digest] => Ok(ImageName { digest: Some(digest.parse()?), ..self.name }),
             [] => bail!("no image of {repository} has a digest that begins with {digits}"),

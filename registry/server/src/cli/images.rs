@@ -5,21 +5,21 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use serde_json::Value;
 
 use super::api::files::read_document;
-use super::api::{ApiArgs, ApiClient, list_all, percent_encode, print_json};
+use super::api::{ApiArgs, ApiClient, print_json};
 use super::image_argument::ImageArgument;
 use super::questions::{Confirmation, Deletion};
 use super::terminal::{confirm, escape_invisible, print_line};
 use super::{Failure, audit, browse, events};
-use roadstead_protocol::admin_api::browse::ImageBody;
-use roadstead_protocol::admin_api::images::{
-    Changes, DeletedManifestBody, PastTag, TagChangeBody, TagMoveBody, TagMoves,
-};
-use roadstead_protocol::admin_api::preview::PlannedChange;
-use roadstead_protocol::admin_api::releases::ReleaseBody;
-use roadstead_protocol::admin_api::status::{BackupBody, StatusBody};
+use roadstead_api::browse::GetImage;
+use roadstead_api::history::{DeletedManifestBody, ListDeleted, ListTagsAt, TagHistory};
+use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves};
+use roadstead_api::parameters::{Limit, Value};
+use roadstead_api::preview::PlannedChange;
+use roadstead_api::releases::{Release, ReleaseBody};
+use roadstead_api::status::{BackupBody, GetStatus};
+use roadstead_protocol::changes::Moment;
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH};
 use roadstead_types::image_name::ImageName;
@@ -74,7 +74,7 @@ pub(super) enum TagCommand {
         /// Show where the tags pointed at this position, as in the output of `roadstead events`, at a time such as
         /// 2026-01-31T23:59:59Z, or at an age such as 2h.
         #[arg(long, value_name = "MOMENT", value_parser = moment, conflicts_with_all = ["contains", "sort"])]
-        at: Option<String>,
+        at: Option<Moment>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -138,25 +138,10 @@ pub(super) struct ReleaseArgs {
     api: ApiArgs,
 }
 
-/// A position or a time, as the API takes it.
-fn moment(text: &str) -> Result<String, String> {
-    if text.parse::<u64>().is_ok() || time::parse(text).is_some() {
-        Ok(text.to_owned())
-    } else {
-        audit::time_or_age(text).map(time::rfc3339)
-    }
-}
-
-/// The query of a request about an image.
-pub(super) fn image_query(image: &ImageName) -> String {
-    let mut query = format!("repository={}", percent_encode(image.repository.as_str()));
-    if let Some(tag) = &image.tag {
-        query = format!("{query}&tag={}", percent_encode(tag.as_str()));
-    }
-    if let Some(digest) = &image.digest {
-        query = format!("{query}&digest={}", percent_encode(&digest.to_string()));
-    }
-    query
+/// A position or a time. A time in whole seconds includes all of its second.
+fn moment(text: &str) -> Result<Moment, String> {
+    let age = || audit::time_or_age(text).map(|time| Moment::Time(Time(time.0 / 1000 * 1000 + 999)));
+    <Moment as Value>::parse(text).or_else(|_| age())
 }
 
 /// Reports what was changed, what was not, and how to undo it.
@@ -185,7 +170,7 @@ pub(super) fn print_changes(json: bool, what: &str, changes: &Changes) -> anyhow
 }
 
 async fn send_moves(client: &ApiClient, moves: Vec<TagMoveBody>, release: Option<String>) -> anyhow::Result<Changes> {
-    Ok(serde_json::from_value(client.send("POST", "moves", &TagMoves { moves, partial: false, release }).await?)?)
+    client.send(MoveTags {}, &TagMoves { moves, partial: false, release }).await
 }
 
 pub(super) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
@@ -207,22 +192,23 @@ pub(super) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             print_changes(api.json, &format!("restored {tag}"), &send_moves(&client, moves, None).await?)
         }),
         TagCommand::History { tag, api } => api.run(|client| async move {
-            if tag.tag.is_none() {
-                bail!("{tag} names no tag; write it as {}:latest", tag.repository);
-            }
-            let mut found: Value = client.get(&format!("history?{}", image_query(&tag))).await?;
-            let changes: Vec<TagChangeBody> = serde_json::from_value(found["changes"].take())?;
+            let Some(name) = tag.tag.clone() else {
+                bail!("{tag} names no tag; write it as {}:latest", tag.repository)
+            };
+            let request = TagHistory { repository: tag.repository.clone(), tag: name, limit: Limit::default() };
+            let changes = client.call(request).await?.changes;
             if api.json {
                 return print_json(&changes);
             }
             events::print_history(&client, &tag, changes).await
         }),
         TagCommand::List { repository, list, at: None, api } => {
-            api.run(|client| async move { browse::list_tags(&client, &repository, &list, api.json).await })
+            api.run(|client| async move { browse::list_tags(&client, &repository.repository, &list, api.json).await })
         }
         TagCommand::List { repository, at: Some(at), api, .. } => api.run(|client| async move {
-            let path = format!("tags?{}&at={}", image_query(&repository), percent_encode(&at));
-            let tags: Vec<PastTag> = list_all(&client, &path, "tags").await?;
+            let request =
+                |last| ListTagsAt { repository: repository.repository.clone(), at, last, limit: Limit::default() };
+            let tags = client.list_all(request, |page| (page.tags, page.next)).await?;
             if api.json {
                 return print_json(&tags);
             }
@@ -244,12 +230,11 @@ pub(super) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             let pushed = if now { time_of_push(&client, &image).await } else { None };
             let mut all = Changes::default();
             loop {
-                let path = format!("images?{}&now={now}", image_query(&image));
-                let answer = client.delete_with_answer(&path).await;
+                let answer = client.call(DeleteImages { permanent: Permanent(now), image: image.clone() }).await;
                 if answer.is_err() && all.more {
                     print_changes(api.json, &format!("deleted a part of {image}"), &all)?;
                 }
-                let mut changes: Changes = serde_json::from_value(answer?)?;
+                let mut changes = answer?;
                 changes.positions.append(&mut all.positions);
                 changes.tags += all.tags;
                 changes.manifests += all.manifests;
@@ -265,8 +250,9 @@ pub(super) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             Ok(())
         }),
         ImageCommand::Deleted { repository, api } => api.run(|client| async move {
-            let path = format!("deleted?{}", image_query(&repository));
-            let deleted: Vec<DeletedManifestBody> = list_all(&client, &path, "deleted").await?;
+            let request =
+                |last| ListDeleted { repository: repository.repository.clone(), last, limit: Limit::default() };
+            let deleted = client.list_all(request, |page| (page.deleted, page.next)).await?;
             if api.json {
                 return print_json(&deleted);
             }
@@ -282,14 +268,14 @@ pub(super) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
 /// When an image was pushed to its repository. `None` for a whole repository.
 async fn time_of_push(client: &ApiClient, image: &ImageName) -> Option<Time> {
     image.reference()?;
-    let found: ImageBody = client.get(&format!("images?{}", image_query(image))).await.ok()?;
+    let found = client.call(GetImage { image: image.clone(), platform: None }).await.ok()?;
     time::parse(&found.pushed)
 }
 
 /// Names the backups that may still contain what was deleted permanently, and offers to delete them. `pushed` is when the image came.
 async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Result<()> {
     let ApiClient::Admin(admin) = client else {
-        let Ok(status) = client.get::<StatusBody>("status").await else {
+        let Ok(status) = client.call(GetStatus {}).await else {
             eprintln!("roadstead: backups of the registry may still contain it; ask an administrator to delete them");
             return Ok(());
         };
@@ -355,7 +341,7 @@ pub(super) fn run_release(ReleaseArgs { file, sure, api }: &ReleaseArgs) -> Resu
     let release: ReleaseBody = read_document(file, None, "roadstead tag delete")?;
     api.run(|client| async move {
         sure.before_change(&client, &PlannedChange::Moves(TagMoves::from(release.clone()).moves)).await?;
-        let changes: Changes = serde_json::from_value(client.send("POST", "releases", &release).await?)?;
+        let changes = client.send(Release {}, &release).await?;
         let name = escape_invisible(&release.name);
         if changes.positions.is_empty() && !api.json {
             print_line(&format!("release {name} is in place already"));

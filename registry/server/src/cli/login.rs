@@ -10,13 +10,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use serde::Deserialize;
 
 use super::Failure;
 use super::api::files::read_ca_certificates;
 use super::api::{redact_url, warn_about_plain_http};
 use super::terminal::escape_invisible;
 use provider::{Client, Provider};
+use roadstead_api::call;
+use roadstead_api::issuers::{ListLoginProviders, LoginProvider, LoginProviders};
 use store::{Login, Logins};
 
 #[derive(Debug, Args)]
@@ -43,24 +44,6 @@ pub(super) struct LogoutArgs {
     registry: String,
 }
 
-/// The login providers that a registry offers.
-#[derive(Debug, Deserialize)]
-struct Offers {
-    issuers: Vec<Offer>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Offer {
-    name: String,
-    issuer: String,
-    client_id: String,
-    #[serde(default)]
-    client_secret: Option<String>,
-    #[serde(default)]
-    scopes: Vec<String>,
-}
-
 pub(super) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
     runtime.block_on(login(arguments)).map_err(Failure::Run)
@@ -83,9 +66,9 @@ async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
         format!("https://{host}")
     };
     warn_about_plain_http(&base);
-    let offers: Offers = provider::fetch_json(http.get(format!("{base}/api/v1/login")))
-        .await
-        .context("could not get the login providers of the registry")?;
+    let url = call::url(&base, &call::encode(&ListLoginProviders {}, &())?);
+    let offers: LoginProviders =
+        provider::fetch_json(http.get(url)).await.context("could not get the login providers of the registry")?;
     let offer = select_offer(&offers.issuers, arguments.issuer.as_deref(), &host)?;
     let provider = Provider::discover(http, &offer.issuer).await?;
     let client = Client {
@@ -121,7 +104,7 @@ async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn select_offer<'o>(offers: &'o [Offer], name: Option<&str>, host: &str) -> anyhow::Result<&'o Offer> {
+fn select_offer<'o>(offers: &'o [LoginProvider], name: Option<&str>, host: &str) -> anyhow::Result<&'o LoginProvider> {
     ensure!(!offers.is_empty(), "{host} offers no login provider; use docker login with a password or a token");
     let names = || escape_invisible(&offers.iter().map(|offer| offer.name.as_str()).collect::<Vec<_>>().join(", "));
     match (name, offers) {
@@ -161,7 +144,7 @@ mod tests {
 
     #[test]
     fn one_of_several_providers_is_chosen_by_its_name() {
-        let offer = |name: &str| Offer {
+        let offer = |name: &str| LoginProvider {
             name: name.into(),
             issuer: "https://x".into(),
             client_id: "c".into(),

@@ -29,6 +29,7 @@ mod people;
 mod policy;
 mod questions;
 mod quota;
+mod resource;
 mod restore;
 mod retention;
 mod scrub;
@@ -48,6 +49,9 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use resource::ResourceCommand;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::mirrors::Mirrors;
 use roadstead_config::Config;
 use roadstead_config::check::check;
 use roadstead_config::input::text::is_secret_content;
@@ -106,7 +110,7 @@ enum CliCommand {
     Policy(policy::PolicyCommand),
     /// Manage trusted issuers of tokens: OpenID Connect providers, CI systems and Kubernetes clusters.
     #[command(subcommand)]
-    Issuer(issuer::IssuerCommand),
+    Issuer(ResourceCommand<Issuers>),
     /// Log in through an OpenID Connect provider that the registry trusts, for docker-credential-roadstead.
     Login(login::LoginArgs),
     /// Delete the stored login of a registry.
@@ -118,7 +122,7 @@ enum CliCommand {
     Quota(quota::QuotaCommand),
     /// Manage mirrors: pull-through caches of Docker Hub and other registries.
     #[command(subcommand)]
-    Mirror(mirror::MirrorCommand),
+    Mirror(ResourceCommand<Mirrors>),
     /// Delete old tags and untagged images by rules, and report what the rules would delete.
     #[command(subcommand)]
     Retention(retention::RetentionCommand),
@@ -240,12 +244,12 @@ pub fn run(commit: &str) -> ExitCode {
         CliCommand::Person(verb) => people::run(verb),
         CliCommand::Token(verb) => accounts::token(verb),
         CliCommand::Policy(verb) => policy::run(verb),
-        CliCommand::Issuer(verb) => issuer::run(verb),
+        CliCommand::Issuer(verb) => verb.run(),
         CliCommand::Login(arguments) => login::run(&arguments),
         CliCommand::Logout(arguments) => login::logout(&arguments),
         CliCommand::CredentialProvider => login::credential_helpers::run_kubelet_plugin(),
         CliCommand::Quota(verb) => quota::run(verb),
-        CliCommand::Mirror(verb) => mirror::run(verb),
+        CliCommand::Mirror(verb) => verb.run(),
         CliCommand::Repository(verb) => browse::run_repository(verb),
         CliCommand::Search(arguments) => browse::run_search(arguments),
         CliCommand::Tag(verb) => images::run_tag(verb),

@@ -5,10 +5,9 @@ use clap::Args;
 
 use super::Failure;
 use super::api::{ApiArgs, print_json};
-use super::images::image_query;
 use super::retention::fate_text;
 use super::terminal::{escape_invisible, print_line};
-use roadstead_protocol::admin_api::notes::{NoteChange, NotesBody};
+use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::upkeep::Deprecation;
 use roadstead_types::image_name::ImageName;
 
@@ -33,16 +32,16 @@ pub(super) fn run(NoteArgs { name, description, deprecated, api }: NoteArgs) -> 
             name.split_once(':').map_or((name.as_str(), None), |(repository, tags)| (repository, Some(tags)));
         let repository = repository.parse().with_context(|| format!("{name:?} is not a repository or a tag"))?;
         let image = ImageName { repository, tag: tags.and_then(|tag| tag.parse().ok()), digest: None };
-        let path = format!("notes?{}", image_query(&image));
         if description.is_some() || deprecated.is_some() {
             ensure!(
                 description.is_none() || tags.is_none(),
                 "a description belongs to a repository; write {}",
                 image.repository
             );
-            client.send("PATCH", &path, &NoteChange { description, deprecated, tags: tags.map(str::to_owned) }).await?;
+            let change = NoteChange { description, deprecated, tags: tags.map(str::to_owned) };
+            client.send(ChangeNotes { repository: image.repository.clone() }, &change).await?;
         }
-        let notes: NotesBody = client.get(&path).await?;
+        let notes = client.call(GetNotes { image: image.clone() }).await?;
         if is_json {
             return print_json(&notes);
         }

@@ -3,9 +3,10 @@
 use clap::Subcommand;
 
 use super::Failure;
-use super::api::{ApiArgs, list_all, print_json};
+use super::api::{ApiArgs, print_json};
 use super::table::{Align, print_table};
-use roadstead_protocol::admin_api::PersonBody;
+use roadstead_api::parameters::Limit;
+use roadstead_api::people::{DeletePerson, ListPeople, PersonBody};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PersonCommand {
@@ -26,7 +27,9 @@ pub(super) enum PersonCommand {
 pub(super) fn run(verb: PersonCommand) -> Result<(), Failure> {
     match verb {
         PersonCommand::List { api } => api.run(|client| async move {
-            let people: Vec<PersonBody> = list_all(&client, "people", "people").await?;
+            let people = client
+                .list_all(|last| ListPeople { last, limit: Limit::default() }, |page| (page.people, page.next))
+                .await?;
             if api.json {
                 return print_json(&people);
             }
@@ -38,6 +41,8 @@ pub(super) fn run(verb: PersonCommand) -> Result<(), Failure> {
             print_table(columns, &people.into_iter().map(row).collect::<Vec<_>>());
             Ok(())
         }),
-        PersonCommand::Delete { subject, api } => super::authors::delete(&api, "people", &subject, &subject),
+        PersonCommand::Delete { subject, api } => {
+            super::authors::delete(&api, &subject, DeletePerson { subject: subject.clone() })
+        }
     }
 }

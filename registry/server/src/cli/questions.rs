@@ -5,14 +5,15 @@ use std::io::IsTerminal;
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use super::api::{ApiClient, is_not_found, percent_encode};
+use super::api::{ApiClient, is_not_found};
 use super::terminal::{confirm, escape_invisible};
 use super::uses;
+use roadstead_api::images::TagMoveBody;
+use roadstead_api::policies::Policies;
+use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview, PreviewChange, first_names};
+use roadstead_api::resource::Resource;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::protections::{Protection, lifted};
-use roadstead_protocol::admin_api::NamedPolicy;
-use roadstead_protocol::admin_api::images::TagMoveBody;
-use roadstead_protocol::admin_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview, first_names};
 use roadstead_types::image_name::ImageName;
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -33,9 +34,9 @@ pub(super) enum Deletion {
 
 /// `None` if the change will fail because something is missing, or if the registry is of an older version.
 async fn preview(client: &ApiClient, change: &PlannedChange) -> anyhow::Result<Option<Preview>> {
-    match client.send("POST", "preview", change).await {
+    match client.send(PreviewChange {}, change).await {
         Err(error) if is_not_found(&error) => Ok(None),
-        answer => Ok(Some(serde_json::from_value(answer?)?)),
+        answer => answer.map(Some),
     }
 }
 
@@ -119,7 +120,7 @@ impl Confirmation {
         if !self.asks() {
             return Ok(());
         }
-        let before = match client.get::<NamedPolicy>(&format!("policies/{}", percent_encode(name))).await {
+        let before = match client.call(Policies::get(name)).await {
             Err(error) if is_not_found(&error) => return Ok(()),
             named => named?.policy,
         };

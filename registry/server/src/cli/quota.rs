@@ -1,13 +1,18 @@
 //! `roadstead quota`: limits how much groups of repositories can store.
 
+use anyhow::anyhow;
 use clap::Subcommand;
-use serde_json::Value;
+use serde::Deserialize;
 
 use super::Failure;
-use super::api::{ApiArgs, percent_encode, print_json};
+use super::api::ApiArgs;
+use super::api::files::{display_name, read_document};
+use super::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use super::terminal::print_line;
+use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
+use roadstead_api::resource::Resource;
+use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::quantities;
-use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum QuotaCommand {
@@ -27,39 +32,60 @@ pub(super) enum QuotaCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// List quotas and their usage.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
-    /// Delete a quota.
-    Delete {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    #[command(flatten)]
+    Common(ResourceCommand<Quotas>),
 }
 
 pub(super) fn run(verb: QuotaCommand) -> Result<(), Failure> {
     match verb {
-        QuotaCommand::Set { name, repositories, bytes, tags, api } => api.run(|client| async move {
-            let body = QuotaBody { repositories, bytes, tags };
-            let answer = client.send("PUT", &format!("quotas/{}", percent_encode(&name)), &body).await?;
-            if api.json { print_json(&answer) } else { print(&serde_json::from_value(answer)?) }
-        }),
-        QuotaCommand::List { api } => api.run(|client| async move {
-            let answer: Value = client.get("quotas").await?;
-            if api.json {
-                return print_json(&answer["quotas"]);
-            }
-            serde_json::from_value::<Vec<NamedQuota>>(answer["quotas"].clone())?.iter().try_for_each(print)
-        }),
-        QuotaCommand::Delete { name, api } => api.delete("quotas", &name),
+        QuotaCommand::Common(verb) => verb.run(),
+        QuotaCommand::Set { name, repositories, bytes, tags, api } => {
+            let (request, body, api) = (Quotas::put(&name), QuotaBody { repositories, bytes, tags }, &api);
+            api.run(|client| async move { api.print(&client.send(request, &body).await?, print) })
+        }
     }
 }
 
-#[allow(clippy::unnecessary_wraps)] // the form of everything that prints an answer
-fn print(quota: &NamedQuota) -> anyhow::Result<()> {
+/// A quota in a file. A limit without a value is refused, as in a RegistryQuota.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct QuotaFile {
+    repositories: String,
+    #[serde(default, deserialize_with = "not_null")]
+    bytes: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
+    tags: Option<u64>,
+}
+
+impl Definition for QuotaFile {
+    const KIND: Kind = Kind::Spec("RegistryQuota");
+}
+
+impl ResourceCommands for Quotas {
+    const LIST: &str = "List quotas and their usage";
+    const APPLY: &str = "Create a quota, or replace it, from a YAML or JSON file with repositories, bytes and tags";
+
+    type ApplyArgs = FileArg;
+    type DeleteArgs = NoArgs;
+
+    fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<QuotaBody> {
+        let QuotaFile { repositories, bytes, tags } =
+            read_document(file, Some(name), &format!("roadstead quota delete {name}"))?;
+        let bytes =
+            bytes.as_deref().map(size).transpose().map_err(|why| anyhow!("{}: bytes: {why}", display_name(file)))?;
+        Ok(QuotaBody { repositories, bytes, tags })
+    }
+
+    fn print_list(objects: &[NamedQuota]) {
+        objects.iter().for_each(print);
+    }
+
+    fn print_applied(quota: &NamedQuota) {
+        print(quota);
+    }
+}
+
+fn print(quota: &NamedQuota) {
     let limit = |limit: Option<u64>| limit.map_or("unlimited".to_owned(), |limit| limit.to_string());
     let counting = if quota.counted { "" } else { ", still counting; not enforced yet" };
     let (bytes, tags) = (limit(quota.bytes), limit(quota.tags));
@@ -67,7 +93,6 @@ fn print(quota: &NamedQuota) -> anyhow::Result<()> {
     for share in &quota.shares {
         print_line(&format!("  {:<32} {:>16} bytes {:>8} tags", share.share, share.bytes, share.tags));
     }
-    Ok(())
 }
 
 /// Parses a number of bytes, or a size with a unit.

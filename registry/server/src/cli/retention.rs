@@ -6,39 +6,27 @@ use anyhow::anyhow;
 use clap::Subcommand;
 
 use super::api::files::{display_name, read_document};
-use super::api::{ApiArgs, ApiClient, percent_encode, print_json};
+use super::api::{ApiArgs, ApiClient, print_json, print_warnings};
 use super::authors::by_author;
+use super::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use super::table::{Align, print_table};
-use super::terminal::{escape_invisible, print_line};
+use super::terminal::print_line;
 use super::{Failure, audit};
+use roadstead_api::endpoint::Endpoint;
+use roadstead_api::resource::Resource;
+use roadstead_api::retention::{
+    ConfirmRetention, FateBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
+    RetentionReport, Retentions, TryRetention,
+};
 use roadstead_protocol::access::unknown_names::is_account_name;
-use roadstead_protocol::admin_api::retention::{FateBody, NamedRetention, ReportItem, RetentionBody, RetentionReport};
 use roadstead_protocol::retention::Mode;
 use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::{Time, rfc3339};
+use roadstead_types::time::Time;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum RetentionCommand {
-    /// List the retentions, and what keeps them from deleting.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
-    /// Show a retention in the format that `apply` reads.
-    Show {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
-    /// Create a retention, or replace it. It deletes only with `mode: Remove`.
-    Apply {
-        name: String,
-        /// The rules, in YAML or JSON; `-` reads stdin.
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    #[command(flatten)]
+    Common(ResourceCommand<Retentions>),
     /// Show what the rules in a file would delete, or would have deleted. Changes nothing.
     Try {
         #[arg(value_name = "FILE")]
@@ -73,16 +61,6 @@ pub(super) enum RetentionCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Delete a retention. The deletions that it has announced do not happen.
-    Delete {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
-}
-
-fn path(name: &str) -> String {
-    format!("retentions/{}", percent_encode(name))
 }
 
 fn read(file: &Path, name: Option<&str>) -> anyhow::Result<RetentionBody> {
@@ -93,49 +71,26 @@ fn read(file: &Path, name: Option<&str>) -> anyhow::Result<RetentionBody> {
 
 pub(super) fn run(verb: RetentionCommand) -> Result<(), Failure> {
     match verb {
-        RetentionCommand::List { api } => api.list("retentions", summary),
-        RetentionCommand::Show { name, api } => api.show("retentions", &name, |named: NamedRetention| named.definition),
-        RetentionCommand::Delete { name, api } => api.delete("retentions", &name),
-        RetentionCommand::Apply { name, file, api } => {
-            let body = read(&file, Some(&name))?;
-            api.run(|client| async move {
-                let applied: NamedRetention = serde_json::from_value(client.send("PUT", &path(&name), &body).await?)?;
-                if api.json {
-                    return print_json(&applied);
-                }
-                print_warnings(applied.warnings.iter().chain(&applied.paused));
-                print_line(&match body.mode {
-                    Mode::Report => format!("retention {name} only reports: see `roadstead retention report {name}`"),
-                    Mode::Remove => format!(
-                        "retention {name} deletes what `roadstead retention report {name}` shows; after its first pass, `roadstead \
-                         retention list` shows whether its brake is on"
-                    ),
-                });
-                Ok(())
-            })
-        }
+        RetentionCommand::Common(verb) => verb.run(),
         RetentionCommand::Try { file, since, name, all, api } => {
             let body = read(&file, name.as_deref())?;
             let stem = || file.file_stem()?.to_str().filter(|stem| is_account_name(stem)).map(str::to_owned);
             let name = name.or_else(stem).unwrap_or_else(|| "new".into());
-            let query = since.map(|since| format!("since={}&", percent_encode(&rfc3339(since)))).unwrap_or_default();
             api.run(|client| async move {
-                let report = fetch(&client, &format!("{}/try?{query}", path(&name)), Some(&body)).await?;
+                let report = fetch(&client, |last| TryRetention { name: name.clone(), since, last }, &body).await?;
                 print_report(report, api.json, if since.is_some() { Shown::Replay } else { Shown::Report { all } })
             })
         }
         RetentionCommand::Report { name, all, api } => api.run(|client| async move {
-            let named: NamedRetention = client.get(&path(&name)).await?;
-            let mut report = fetch(&client, &format!("{}/report?", path(&name)), None).await?;
+            let named = client.call(Retentions::get(&name)).await?;
+            let mut report = fetch(&client, |last| ReportRetention { name: name.clone(), last }, &()).await?;
             report.warnings.extend(problems(&named));
             print_report(report, api.json, Shown::Report { all })
         }),
         RetentionCommand::Confirm { name, repository, api } => api.run(|client| async move {
-            let before: NamedRetention = client.get(&path(&name)).await?;
-            let query =
-                repository.map(|only| format!("?repository={}", percent_encode(only.as_str()))).unwrap_or_default();
-            client.send("POST", &format!("{}/confirm{query}", path(&name)), &()).await?;
-            let after: NamedRetention = client.get(&path(&name)).await?;
+            let before = client.call(Retentions::get(&name)).await?;
+            client.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
+            let after = client.call(Retentions::get(&name)).await?;
             if api.json {
                 return print_json(&after);
             }
@@ -146,6 +101,35 @@ pub(super) fn run(verb: RetentionCommand) -> Result<(), Failure> {
             });
             Ok(())
         }),
+    }
+}
+
+impl ResourceCommands for Retentions {
+    const LIST: &str = "List the retentions, and what keeps them from deleting";
+    const APPLY: &str = "Create a retention, or replace it. It deletes only with `mode: Remove`";
+
+    type ApplyArgs = FileArg;
+    type DeleteArgs = NoArgs;
+
+    fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<RetentionBody> {
+        read(file, Some(name))
+    }
+
+    fn print_list(objects: &[NamedRetention]) {
+        for named in objects {
+            print_line(&summary(named));
+        }
+    }
+
+    fn print_applied(NamedRetention { name, definition, warnings, paused, .. }: &NamedRetention) {
+        print_warnings(warnings.iter().chain(paused));
+        print_line(&match definition.mode {
+            Mode::Report => format!("retention {name} only reports: see `roadstead retention report {name}`"),
+            Mode::Remove => format!(
+                "retention {name} deletes what `roadstead retention report {name}` shows; after its first pass, `roadstead \
+                 retention list` shows whether its brake is on"
+            ),
+        });
     }
 }
 
@@ -160,25 +144,20 @@ fn summary(named: &NamedRetention) -> String {
     std::iter::once(first).chain(problems(named)).collect::<Vec<_>>().join("; ") + &by_author(&named.authored)
 }
 
-fn print_warnings<'w>(warnings: impl IntoIterator<Item = &'w String>) {
-    for warning in warnings {
-        eprintln!("roadstead: warning: {}", escape_invisible(warning));
-    }
-}
-
-/// Reads all pages. `path` ends with `?` or `&`.
-async fn fetch(client: &ApiClient, path: &str, body: Option<&RetentionBody>) -> anyhow::Result<RetentionReport> {
-    let (mut report, mut last) = (RetentionReport::default(), String::new());
-    loop {
-        let page: RetentionReport = match body {
-            Some(body) => serde_json::from_value(client.send("POST", &format!("{path}{last}"), body).await?)?,
-            None => client.get(&format!("{path}{last}")).await?,
-        };
+/// Reads all pages. `request` gets the position after which a page starts.
+async fn fetch<E: Endpoint<Response = RetentionReport>>(
+    client: &ApiClient,
+    request: impl Fn(Option<String>) -> E,
+    body: &E::Body,
+) -> anyhow::Result<RetentionReport> {
+    let mut report = client.send(request(None), body).await?;
+    while report.next.is_some() {
+        let page = client.send(request(report.next), body).await?;
         report.items.extend(page.items);
         report.warnings.extend(page.warnings);
-        let Some(next) = page.next else { return Ok(report) };
-        last = format!("last={}", percent_encode(&next));
+        report.next = page.next;
     }
+    Ok(report)
 }
 
 /// What happens to one tag, in words.

@@ -10,7 +10,7 @@ use super::api::{ApiArgs, print_json};
 use super::table::{Align, print_table};
 use super::terminal::print_line;
 use crate::display_size::display_size as size;
-use roadstead_protocol::admin_api::status::{BackupBody, CacheBody, NodeBody, StatusBody};
+use roadstead_api::status::{BackupBody, CacheBody, GetStatus, NodeBody, StatusBody};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -27,7 +27,7 @@ pub(super) fn run(arguments: StatusArgs) -> Result<(), Failure> {
         return run_in_kubernetes(&registry, api.json).map_err(Failure::Run);
     }
     api.run(|client| async move {
-        let status: StatusBody = client.get("status").await?;
+        let status = client.call(GetStatus {}).await?;
         if api.json {
             return print_json(&status);
         }

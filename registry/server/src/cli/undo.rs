@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 
 use anyhow::bail;
 use clap::Args;
-use serde::Deserialize;
 
 use super::Failure;
-use super::api::{ApiArgs, ApiClient, is_not_found, is_temporary, percent_encode};
+use super::api::{ApiArgs, ApiClient, is_not_found, is_temporary};
 use super::images::print_changes;
 use super::questions::Confirmation;
 use super::terminal::print_line;
-use roadstead_protocol::admin_api::images::{Changes, EventBody, UndoBody};
-use roadstead_protocol::admin_api::preview::PlannedChange;
+use roadstead_api::events::{EventQuery, ListEvents};
+use roadstead_api::images::{Undo, UndoBody};
+use roadstead_api::preview::PlannedChange;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::changes::EventOrder;
 
 /// How far back an earlier undo is searched.
 const EVENTS_PER_PAGE: usize = 10_000;
@@ -32,18 +34,13 @@ pub(super) struct UndoArgs {
     api: ApiArgs,
 }
 
-#[derive(Deserialize)]
-struct EventPage {
-    events: Vec<EventBody>,
-    next: Option<String>,
-}
-
 /// Whether an earlier undo has reverted a position, and only other undos have changed the same tags and images since.
 async fn was_reverted(client: &ApiClient, undo: &UndoBody) -> anyhow::Result<bool> {
-    let only = undo.repository.as_ref().map(|name| format!("&repository={}", percent_encode(name))).unwrap_or_default();
-    let (mut before, mut changed_later, mut is_reverted) = (String::new(), BTreeSet::new(), false);
+    let only: Vec<Pattern> = undo.repository.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
+    let (mut before, mut changed_later, mut is_reverted) = (None, BTreeSet::new(), false);
     for _ in 0..MAX_EVENT_PAGES {
-        let page: EventPage = client.get(&format!("events?n={EVENTS_PER_PAGE}{only}{before}")).await?;
+        let query = EventQuery::new(EventOrder::Before(before), only.clone(), EVENTS_PER_PAGE);
+        let page = client.call(ListEvents { query }).await?;
         for event in page.events {
             let undone: Option<u64> =
                 event.cause.as_deref().and_then(|cause| cause.strip_prefix("undo:")?.parse().ok());
@@ -59,7 +56,7 @@ async fn was_reverted(client: &ApiClient, undo: &UndoBody) -> anyhow::Result<boo
             }
         }
         let Some(next) = page.next else { break };
-        before = format!("&before={next}");
+        before = Some(next);
     }
     Ok(is_reverted)
 }
@@ -67,10 +64,9 @@ async fn was_reverted(client: &ApiClient, undo: &UndoBody) -> anyhow::Result<boo
 /// Reverts one position, and prints the result. Returns whether it is reverted now.
 async fn revert(client: &ApiClient, undo: &UndoBody, json: bool) -> anyhow::Result<bool> {
     let position = undo.position;
-    let answer = match client.send("POST", "undo", undo).await {
-        Ok(answer) => Ok(serde_json::from_value::<Changes>(answer)?),
-        Err(error) if is_not_found(&error) => Err(error),
-        Err(error) => return Err(error),
+    let answer = match client.send(Undo {}, undo).await {
+        Err(error) if !is_not_found(&error) => return Err(error),
+        answer => answer,
     };
     let has_changed = answer.as_ref().is_ok_and(|changes| changes.tags + changes.manifests > 0);
     if !has_changed && was_reverted(client, undo).await? {

@@ -6,9 +6,8 @@ use futures::{StreamExt, stream};
 use super::Failure;
 use super::api::{ApiArgs, ApiClient, print_json};
 use super::image_argument::ImageArgument;
-use super::images::image_query;
 use super::terminal::{escape_invisible, print_line};
-use roadstead_protocol::admin_api::images::{ImageUseBody, ImageUses};
+use roadstead_api::uses::{GetUses, ImageUseBody, ImageUses};
 use roadstead_types::image_name::ImageName;
 
 /// How many requests [`fetch_all`] sends at a time.
@@ -25,7 +24,7 @@ pub(super) struct UsesArgs {
 }
 
 pub(super) async fn fetch(client: &ApiClient, image: &ImageName) -> anyhow::Result<ImageUses> {
-    client.get(&format!("uses?{}", image_query(image))).await
+    client.call(GetUses { image: image.clone() }).await
 }
 
 /// The uses of each image, in the order of the images. Empty for those that the registry does not answer.

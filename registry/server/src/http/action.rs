@@ -138,7 +138,7 @@ impl Action {
                 _ => Err(ActionError::Method { allow: "GET, POST" }),
             };
         }
-        if let Some(rest) = path.strip_prefix("/api/v1/") {
+        if let Some(rest) = path.strip_prefix(roadstead_api::endpoint::PREFIX) {
             return Operation::parse(method, rest, query).map(Self::Administer);
         }
         let rest = match path.strip_prefix("/v2") {
@@ -155,7 +155,7 @@ impl Action {
     }
 
     /// The name in metrics, logs and audit.
-    pub const fn name(&self) -> &'static str {
+    pub fn name(&self) -> &'static str {
         match self {
             Self::IssueToken { .. } => "issue_token",
             Self::Administer(operation) => operation.name(),

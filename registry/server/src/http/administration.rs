@@ -5,13 +5,14 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
 
+use super::body::Body;
 use super::response::{self, HandlerResult};
 use super::{HandlerContext, event_stream};
 use crate::admin_api::ApiContext;
-use crate::admin_api::image_operation::ImageOperation;
 use crate::admin_api::operation::Operation;
 use crate::api_error::{ApiError, Code};
 use crate::push::receive::RequestBody;
+use roadstead_api::events::ListEvents;
 
 /// Reads the whole body of a request, up to `most` bytes.
 async fn read_body(mut body: RequestBody, limit: usize) -> Result<Bytes, ApiError> {
@@ -36,8 +37,8 @@ pub async fn run(
     body: &mut Option<RequestBody>,
     saved_body: &mut Bytes,
 ) -> HandlerResult {
-    let authorized = ApiContext::of(&call.context).authorize(operation).await?;
-    if let Operation::Images(ImageOperation::ListEvents(query)) = operation
+    let authorized = operation.authorize(ApiContext::of(&call.context)).await?;
+    if let Some(ListEvents { query }) = operation.to()
         && event_stream::is_accepted(&call.headers)
     {
         return event_stream::respond(call, query).await;
@@ -51,8 +52,12 @@ pub async fn run(
         let text = "send the body with Content-Type: application/json";
         return Err(ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, Code::Unsupported, text));
     }
-    let (status, value) = authorized.run(saved_body).await?;
+    let (status, json) = authorized.run(saved_body).await?;
     // Some responses contain secrets.
     let builder = Response::builder().status(status).header(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    if value.is_null() { response::empty(builder) } else { response::json(builder, "application/json", &value) }
+    if json.is_empty() {
+        response::empty(builder)
+    } else {
+        response::send(builder.header(CONTENT_TYPE, "application/json"), Body::full(json))
+    }
 }

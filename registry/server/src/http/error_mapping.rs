@@ -11,6 +11,7 @@ use super::response::DOCKER_CONTENT_DIGEST;
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::login::ldap::LdapError;
 use crate::push::PushError;
+use roadstead_api::parameters::ParameterError;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Refusal;
 use roadstead_store::StoreError;
@@ -64,21 +65,12 @@ impl From<ActionError> for ApiError {
             ActionError::Digest(_) | ActionError::DigestMissing => new(bad, Code::DigestInvalid, &error),
             ActionError::Tag(_) => new(bad, Code::ManifestInvalid, &error),
             ActionError::TagUnknown(_) => new(StatusCode::NOT_FOUND, Code::ManifestUnknown, &error),
-            ActionError::PageSize
-            | ActionError::Position
-            | ActionError::Order
-            | ActionError::Direction
-            | ActionError::Sort
-            | ActionError::Time
-            | ActionError::TagMissing
-            | ActionError::RepositoryMissing
-            | ActionError::Moment
-            | ActionError::Cursor(_)
-            | ActionError::Pattern(_)
-            | ActionError::DeletionParameter
-            | ActionError::Now
-            | ActionError::Wait
-            | ActionError::Explain => new(bad, Code::Unsupported, &error),
+            ActionError::Parameter(ParameterError::Name(error)) => ActionError::Name(error).into(),
+            ActionError::Parameter(ParameterError::Digest(error)) => ActionError::Digest(error).into(),
+            ActionError::Parameter(ParameterError::Tag(error)) => ActionError::TagUnknown(error).into(),
+            ActionError::PageSize | ActionError::TagMissing | ActionError::Parameter(_) => {
+                new(bad, Code::Unsupported, &error)
+            }
             ActionError::TooManyTags => new(StatusCode::URI_TOO_LONG, Code::ManifestInvalid, &error),
         }
     }

@@ -14,8 +14,9 @@ use super::body::Body;
 use super::response::{self, HandlerResult};
 use crate::admin_api::ApiContext;
 use crate::admin_api::events::Events;
-use crate::admin_api::image_operation::EventQuery;
 use crate::api_error::ActionError;
+use roadstead_api::events::EventQuery;
+use roadstead_api::parameters::ParameterError;
 use roadstead_protocol::changes::EventOrder;
 
 /// Sent by clients that were connected before: the last event that they received.
@@ -40,7 +41,11 @@ pub fn is_accepted(headers: &HeaderMap) -> bool {
 pub async fn respond(call: &HandlerContext, query: &EventQuery) -> HandlerResult {
     let mut query = EventQuery { wait_seconds: 0, ..query.clone() };
     if let Some(last) = call.headers.get(LAST_EVENT_ID) {
-        let last = last.to_str().unwrap_or_default().parse().map_err(ActionError::Cursor)?;
+        let last = last
+            .to_str()
+            .unwrap_or_default()
+            .parse()
+            .map_err(|error| ActionError::Parameter(ParameterError::Cursor(error)))?;
         query.order = EventOrder::After(last);
     }
     let latest = ApiContext::of(&call.context).check_cursor(&query).await?;

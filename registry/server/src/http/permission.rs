@@ -23,8 +23,7 @@ pub enum RequiredPermission<'a> {
 /// because only then the tag and the source are known.
 pub const fn required_permission(action: &Action) -> RequiredPermission<'_> {
     match action {
-        // The administrators' API has a table of its own: `admin_api::operation::Operation::permission`.
-        // Neither do the pages, which show what that API returns.
+        // Each endpoint of `/api/v1/` declares its permission, and the web UI calls those endpoints.
         Action::IssueToken { .. } | Action::Administer(_) | Action::OpenPage(_) => RequiredPermission::Nothing,
         Action::CheckVersion => RequiredPermission::Identity,
         Action::ListRepositories { .. } => RequiredPermission::Filter,

@@ -9,12 +9,12 @@ use anyhow::{Context, anyhow};
 use super::Mirrors;
 use super::definitions::ActiveMirrors;
 use crate::origin::{Host, Origin};
+use roadstead_api::mirrors::{MirrorBody, MirrorsFile};
 use roadstead_config::input::document::{self, DocumentError};
 use roadstead_config::input::text;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::admin_api::mirrors::{MirrorBody, MirrorsFile};
 use roadstead_protocol::command::Command;
 use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorKeeper};
 

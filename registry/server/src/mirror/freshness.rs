@@ -37,7 +37,7 @@ pub fn is_absence_usable(mirror: &Mirror, time: Time, now: Time) -> bool {
 mod tests {
     use super::Freshness::{Expired, Fresh, Stale};
     use super::*;
-    use roadstead_protocol::admin_api::mirrors::MirrorBody;
+    use roadstead_api::mirrors::MirrorBody;
 
     #[test]
     fn a_tag_is_fresh_then_stale_then_expired() {

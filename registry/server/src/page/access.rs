@@ -7,7 +7,6 @@ use axum::extract::{Path, Query};
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::account::{TokenForm, show_token};
 use super::accounts::accounts;
@@ -17,14 +16,17 @@ use super::questions::Question;
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::admin_api::audit;
-use crate::admin_api::operation::Operation;
 use crate::admin_api::policies::{changed_meanwhile, edit};
 use crate::api_error::ApiError;
+use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, GetAccount, NewAccount};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::policies::{Explain, NamedPolicy, Policies};
+use roadstead_api::resource::Resource;
+use roadstead_api::tokens::CreateToken;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Role, Rule, SubjectPattern, Verb, Verbs};
-use roadstead_protocol::admin_api::{ChangeAccountFields, GrantBody, IssuedToken, NamedPolicy, NewAccount};
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -132,8 +134,7 @@ impl AccessPage {
 }
 
 async fn policies(visit: &Visit) -> Result<Vec<NamedPolicy>, PageError> {
-    let mut found: Value = visit.run(&Operation::ListPolicies, &()).await?;
-    Ok(serde_json::from_value(found["policies"].take()).unwrap_or_default())
+    Ok(visit.call(Policies::list()).await?.0)
 }
 
 async fn show(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
@@ -247,17 +248,17 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<AccessQuery>) -> 
     // People paste the image that was refused.
     let image = typed_image(&visit, &repository);
     let repository = image.parse::<ImageName>().map_err(|error| invalid_field(error.to_string()))?.repository;
-    let known = Some(subject.clone()).filter(|subject| subject != "anonymous");
     let groups = groups.split(',').map(str::trim).filter(|group| !group.is_empty());
     let groups = groups.map(|group| group.strip_prefix("group:").unwrap_or(group).to_owned()).collect();
-    let operation = Operation::Explain { subject: known, groups, verb, repository: repository.clone() };
-    let answer: Value = visit.run(&operation, &()).await?;
+    let answer = visit
+        .call(Explain { subject: Some(subject.clone()), group: groups, verb, repository: repository.clone() })
+        .await?;
     let t = frame.language.texts();
     let verdict = Verdict {
         question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
         verb,
-        is_allowed: answer["allowed"] == Value::Bool(true),
-        reason: answer["reason"].as_str().unwrap_or_default().to_owned(),
+        is_allowed: answer.allowed,
+        reason: answer.reason,
         groups: groups_of(&visit, &subject).await.unwrap_or_default().join(", "),
     };
     access_page(&visit, repository.as_str(), subject, Some(verdict)).await
@@ -265,8 +266,7 @@ async fn ask(Extension(visit): Visitor, Query(question): Query<AccessQuery>) -> 
 
 async fn groups_of(visit: &Visit, subject: &str) -> Option<Vec<String>> {
     let name = subject.strip_prefix("user:").filter(|_| visit.manager.is_administrator)?.to_owned();
-    let mut account: Value = visit.run(&Operation::GetAccount { kind: AccountKind::User, name }, &()).await.ok()?;
-    serde_json::from_value(account["groups"].take()).ok()
+    Some(Vec::from_iter(visit.call(GetAccount { kind: AccountKind::User, name }).await.ok()?.groups))
 }
 
 /// A name without a kind is that of a user or a robot.
@@ -374,7 +374,7 @@ fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories
 
 async fn take(Extension(visit): Visitor, Form(form): Form<TakeForm>) -> PageResult {
     let TakeForm { policy: name, rule, subject, repositories, next, confirmed } = form;
-    let named: NamedPolicy = visit.run(&Operation::GetPolicy { name: name.clone() }, &()).await?;
+    let named = visit.call(Policies::get(&name)).await?;
     let mut policy = named.policy.clone();
     remove_access(&mut policy, rule, &subject, &repositories).ok_or_else(changed_meanwhile)?;
     let after = (!policy.rules.is_empty() || !policy.write_once.is_empty()).then_some(policy);
@@ -410,10 +410,9 @@ async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) ->
     let grant = GrantBody { repositories: repositories.clone(), role: Some(role), verbs: Vec::new() };
     let change = ChangeAccountFields { grants: Some(vec![grant.clone()]), ..ChangeAccountFields::default() };
     let new = NewAccount { name: name.clone(), password: None, change };
-    visit.run::<Value>(&Operation::CreateAccount { kind: AccountKind::Robot }, &new).await?;
-    let operation = Operation::CreateToken { kind: AccountKind::Robot, name };
+    visit.send(CreateAccount { kind: AccountKind::Robot }, new).await?;
     let new = token.new_token(visit.context.app.index.time())?;
-    let issued: IssuedToken = visit.run(&operation, &new).await?;
+    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name }, new.clone()).await?;
     show_token(&visit, issued, new, &[grant], &format!("/-/access/{repositories}"))
 }
 

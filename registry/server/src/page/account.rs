@@ -4,23 +4,24 @@ use askama::Template;
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::accounts::read_grants;
 use super::forms::go_to;
 use super::frame::{Done, Frame, Moment};
 use super::texts::Texts;
-use super::{PageError, PageResult, Visit, Visitor, login, page, run_as};
-use crate::admin_api::operation::Operation;
-use crate::admin_api::tokens;
-use crate::api_error::{ApiError, Code, internal_error};
+use super::{PageError, PageResult, Visit, Visitor, login, page};
+use crate::admin_api::{ApiContext, Handler};
+use crate::api_error::{ApiError, Code};
 use crate::login::authenticate::session::RECENT_LOGIN_MS;
 use crate::request_context::{RequestContext, denied};
 use http::StatusCode;
+use roadstead_api::accounts::{NewPassword, SetPassword};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::people::SessionBody;
+use roadstead_api::tokens::{CreateToken, DeleteToken, IssuedToken, NewToken, Token};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::messages::{AccountKind, GetSession, ListSessions, ListTokens, SessionView};
 use roadstead_protocol::access::policy::Role;
-use roadstead_protocol::admin_api::{GrantBody, IssuedToken, NewPassword, NewToken, SessionBody, Token};
 use roadstead_types::time::{Time, rfc3339};
 
 pub fn routes() -> Router {
@@ -249,16 +250,15 @@ async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) ->
     let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
     let now = visit.context.app.index.time();
     let new = form.new_token(now)?;
-    let operation = Operation::CreateToken { kind: AccountKind::User, name: name.clone() };
-    let issued: IssuedToken = if reader.has_password {
-        run_as(&confirm(&visit, &reader, form.password).await?, &operation, &new).await?
+    let request = CreateToken { kind: AccountKind::User, name };
+    let issued = if reader.has_password {
+        ApiContext::of(&confirm(&visit, &reader, form.password).await?).call(request, new.clone()).await?
     } else if reader.is_login_old(now) {
         let text = Frame::new(&visit).language.texts().log_in_again;
         return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
     } else {
         // The recent login stands for the password.
-        let (_, issued) = tokens::create(visit.api(), &name, new.clone()).await?;
-        serde_json::from_value(issued).map_err(|error| internal_error().cause(error))?
+        request.handle(visit.api(), new.clone()).await?
     };
     show_token(&visit, issued, new, &[], "/-/account")
 }
@@ -272,7 +272,7 @@ async fn delete_token(Extension(visit): Visitor, Form(form): Form<IdForm>) -> Pa
     let reader = reader(&visit).await?;
     let Some(name) = reader.account else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
     // Needs no password: revoking a token grants nothing.
-    tokens::delete(visit.api(), &name, &form.id).await?;
+    DeleteToken { kind: AccountKind::User, name, id: form.id.clone() }.handle(visit.api(), ()).await?;
     go_to("/-/account", Done::Gone.cookie(&form.id, None))
 }
 
@@ -286,8 +286,7 @@ async fn change_password(Extension(visit): Visitor, Form(form): Form<PasswordFor
     let reader = reader(&visit).await?;
     let confirmed = confirm(&visit, &reader, form.password).await?;
     let name = reader.account.unwrap_or_default();
-    let operation = Operation::SetPassword { name };
-    run_as::<Value>(&confirmed, &operation, &NewPassword { password: form.new }).await?;
+    ApiContext::of(&confirmed).call(SetPassword { name }, NewPassword { password: form.new }).await?;
     // All sessions have ended with the old password.
     go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&visit).language.texts().new_password, None))
 }

@@ -5,7 +5,6 @@ use axum::extract::{Path, Query};
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::account::{SessionRow, TokenForm, TokenRow, grants_text, show_token};
 use super::browse::PAGE_ROWS;
@@ -13,16 +12,17 @@ use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame, Moment, query};
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
-use crate::admin_api::operation::Operation;
-use crate::api_error::internal_error;
 use http::StatusCode;
-use roadstead_protocol::access::delegation::ObjectName;
+use roadstead_api::accounts::{
+    Account, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, DeleteAccount, GetAccount,
+    Group, ListAccounts, ListGroups, NewAccount, NewPassword, SetPassword, plural,
+};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::parameters::Limit;
+use roadstead_api::people::{DeleteSession, ListAuthored, ListSessions};
+use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, Token};
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::access::policy::Role;
-use roadstead_protocol::admin_api::{
-    Account, ChangeAccountFields, ChangeGroup, GrantBody, Group, IssuedToken, NewAccount, NewPassword, SessionBody,
-    Token, plural,
-};
 
 /// The accounts that the page of access examines.
 const MAX_LISTED_ACCOUNTS: usize = 1000;
@@ -82,9 +82,7 @@ pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
 }
 
 pub async fn accounts(visit: &Visit, kind: AccountKind) -> Result<Vec<Account>, PageError> {
-    let operation = Operation::ListAccounts { kind, last: None, limit: MAX_LISTED_ACCOUNTS };
-    let mut found: Value = visit.run(&operation, &()).await?;
-    Ok(serde_json::from_value(found[plural(kind)].take()).unwrap_or_default())
+    Ok(visit.call(ListAccounts { kind, last: None, limit: Limit(MAX_LISTED_ACCOUNTS) }).await?.into_parts().0)
 }
 
 #[derive(Deserialize)]
@@ -93,9 +91,8 @@ struct ListParameters {
 }
 
 async fn list(visit: &Visit, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
-    let mut found: Value = visit.run(&Operation::ListAccounts { kind, last, limit: PAGE_ROWS }, &()).await?;
-    let accounts: Vec<Account> = serde_json::from_value(found[plural(kind)].take()).unwrap_or_default();
-    let next = accounts.last().filter(|_| found["more"] == true).map(|last| query([("last", &last.name)]));
+    let (accounts, next) = visit.call(ListAccounts { kind, last, limit: Limit(PAGE_ROWS) }).await?.into_parts();
+    let next = next.map(|last| query([("last", &last)]));
     let frame = Frame::new(visit);
     let t = frame.language.texts();
     let row = |account: Account| {
@@ -132,7 +129,7 @@ async fn end_session(
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
-    visit.run::<Value>(&Operation::DeleteSession { id }, &()).await?;
+    visit.call(DeleteSession { id }).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
@@ -160,14 +157,11 @@ struct AccountDetailsPage {
 }
 
 async fn details(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
-    let account: Account = visit.run(&Operation::GetAccount { kind, name: name.clone() }, &()).await?;
-    let mut found: Value = visit.run(&Operation::ListTokens { kind, name }, &()).await?;
-    let tokens: Vec<Token> = serde_json::from_value(found["tokens"].take()).unwrap_or_default();
+    let account = visit.call(GetAccount { kind, name: name.clone() }).await?;
+    let tokens = visit.call(ListTokens { kind, name }).await?.tokens;
     let is_user = kind == AccountKind::User;
-    let sessions: Vec<SessionBody> = if is_user {
-        let operation = Operation::ListSessions { subject: Some(format!("user:{}", account.name)) };
-        let mut found: Value = visit.run(&operation, &()).await?;
-        serde_json::from_value(found["sessions"].take()).unwrap_or_default()
+    let sessions = if is_user {
+        visit.call(ListSessions { subject: Some(format!("user:{}", account.name)) }).await?.sessions
     } else {
         Vec::new()
     };
@@ -259,12 +253,12 @@ async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -
         password: Some(form.password).filter(|password| !password.is_empty()),
         change,
     };
-    visit.run::<Value>(&Operation::CreateAccount { kind }, &new).await?;
+    visit.send(CreateAccount { kind }, new).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
 async fn change(visit: &Visit, kind: AccountKind, name: String, form: AccountForm) -> PageResult {
-    visit.run::<Value>(&Operation::ChangeAccount { kind, name: name.clone() }, &form.change(kind)?).await?;
+    visit.send(ChangeAccount { kind, name: name.clone() }, form.change(kind)?).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
@@ -281,21 +275,19 @@ async fn change_robot(
 }
 
 async fn set_password(Extension(visit): Visitor, Path(name): Path<String>, Form(new): Form<NewPassword>) -> PageResult {
-    visit.run::<Value>(&Operation::SetPassword { name: name.clone() }, &new).await?;
+    visit.send(SetPassword { name: name.clone() }, new).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
 async fn delete(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
     let left = objects_left_by(visit, format!("{}:{name}", kind.as_str())).await?;
-    visit.run::<Value>(&Operation::DeleteAccount { kind, name: name.clone() }, &()).await?;
+    visit.call(DeleteAccount { kind, name: name.clone() }).await?;
     go_to(&format!("/-/{}", plural(kind)), Done::Gone.cookie_with(&name, &left))
 }
 
 /// What the notice of a deletion says about the objects of an author. Empty if there are none.
 pub async fn objects_left_by(visit: &Visit, subject: String) -> Result<Vec<String>, PageError> {
-    let mut found: Value = visit.run(&Operation::ListAuthored { subject }, &()).await?;
-    let objects: Vec<ObjectName> =
-        serde_json::from_value(found["objects"].take()).map_err(|error| internal_error().cause(error))?;
+    let objects = visit.call(ListAuthored { subject }).await?.objects;
     let names: Vec<_> = objects.iter().map(ToString::to_string).collect();
     let text = Frame::new(visit).language.texts().objects_go_on;
     Ok((!names.is_empty()).then(|| fill(text, &names.join(", "))).into_iter().collect())
@@ -315,7 +307,7 @@ struct IdForm {
 }
 
 async fn delete_token(visit: &Visit, kind: AccountKind, name: String, id: String) -> PageResult {
-    visit.run::<Value>(&Operation::DeleteToken { kind, name: name.clone(), id: id.clone() }, &()).await?;
+    visit.call(DeleteToken { kind, name: name.clone(), id: id.clone() }).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Gone.cookie(&id, None))
 }
 
@@ -340,9 +332,8 @@ async fn create_robot_token(
     Path(name): Path<String>,
     Form(form): Form<TokenForm>,
 ) -> PageResult {
-    let operation = Operation::CreateToken { kind: AccountKind::Robot, name: name.clone() };
     let new = form.new_token(visit.context.app.index.time())?;
-    let issued: IssuedToken = visit.run(&operation, &new).await?;
+    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name: name.clone() }, new.clone()).await?;
     show_token(&visit, issued, new, &[], &format!("/-/robots/{name}"))
 }
 
@@ -355,8 +346,7 @@ struct GroupsPage {
 }
 
 async fn groups(Extension(visit): Visitor) -> PageResult {
-    let mut found: Value = visit.run(&Operation::ListGroups, &()).await?;
-    let groups = serde_json::from_value(found["groups"].take()).unwrap_or_default();
+    let groups = visit.call(ListGroups {}).await?.groups;
     let frame = Frame::new(&visit);
     page(&GroupsPage { t: frame.language.texts(), groups, frame })
 }
@@ -375,7 +365,7 @@ async fn change_group(Extension(visit): Visitor, Form(form): Form<GroupForm>) ->
         |text: &str| text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
     let name = form.group.trim().to_owned();
     let change = ChangeGroup { add: names(&form.add), remove: names(&form.remove) };
-    visit.run::<Value>(&Operation::ChangeGroup { name: name.clone() }, &change).await?;
+    visit.send(ChangeMembers { name: name.clone() }, change).await?;
     go_to("/-/groups", Done::Saved.cookie(&name, None))
 }
 

@@ -5,7 +5,6 @@ use axum::extract::Query;
 use axum::routing::get;
 use axum::{Extension, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::access::rule_text;
 use super::browse::PAGE_ROWS;
@@ -13,11 +12,12 @@ use super::forms::{given, invalid_field, time_field};
 use super::frame::{Frame, Moment, query, short};
 use super::texts::{Texts, fill};
 use super::{PageResult, Visitor, page};
-use crate::admin_api::operation::{AuditOrder, AuditQuery, Operation};
 use crate::display_size::display_size;
+use roadstead_api::audit::{AuditOrder, AuditRecord, ListAudit};
+use roadstead_api::parameters::Limit;
+use roadstead_api::quotas::QuotaBody;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, SubjectPattern};
-use roadstead_protocol::admin_api::{AuditRecord, QuotaBody};
 
 pub fn routes() -> Router {
     Router::new().route("/-/audit", get(list))
@@ -64,12 +64,11 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<AuditParameter
         .map(str::parse)
         .transpose()
         .map_err(|_| invalid_field("this is not the name of a repository"))?;
-    let wanted = AuditQuery { order, limit: PAGE_ROWS, repository: name, who: given(who).map(str::to_owned) };
-    let mut found: Value = visit.run(&Operation::Audit(wanted), &()).await?;
-    let records: Vec<AuditRecord> = serde_json::from_value(found["records"].take()).unwrap_or_default();
+    let wanted = ListAudit { order, limit: Limit(PAGE_ROWS), repository: name, who: given(who).map(str::to_owned) };
+    let found = visit.call(wanted).await?;
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
-    let next = found["next"].as_u64().map(|next| {
+    let next = found.next.map(|next| {
         query([
             ("repository", repository),
             ("who", who),
@@ -92,7 +91,7 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<AuditParameter
         details: record.detail.map(|detail| details(t, &record.action, detail)).unwrap_or_default(),
         is_allowed: record.allowed,
     };
-    page(&AuditPage { rows: records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
+    page(&AuditPage { rows: found.records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
 }
 
 impl Texts {

@@ -12,17 +12,17 @@ use super::notes::ShownNotes;
 use super::pull_command::pull_command;
 use super::texts::{Texts, fill};
 use super::{PageResult, Visit, Visitor, deleted, not_found, page};
-use crate::admin_api::browse::ListQuery;
 use crate::api_error::ApiError;
 use crate::display_size::display_size;
 use crate::image_kind::is_container_image;
+use roadstead_api::browse::{
+    AttachmentBody, ImageBody, LayerBody, ListQuery, PlatformBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
+};
+use roadstead_api::parameters::Limit;
+use roadstead_api::uses::{ImageUseBody, ImageUses};
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::browse::{
-    AttachmentBody, ImageBody, LayerBody, PlatformBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
-};
-use roadstead_protocol::admin_api::images::ImageUses;
 use roadstead_protocol::browse::ListOrder;
 use roadstead_types::image_name::ImageName;
 
@@ -43,7 +43,7 @@ pub struct ListParameters {
 impl ListParameters {
     fn list(&self) -> ListQuery {
         let last = self.last.clone().filter(|last| !last.is_empty());
-        ListQuery { contains: self.q.trim().to_owned(), order: self.order(), last, limit: PAGE_ROWS }
+        ListQuery { contains: self.q.trim().to_owned(), order: self.order(), last, limit: Limit(PAGE_ROWS) }
     }
 
     fn order(&self) -> ListOrder {
@@ -290,7 +290,7 @@ struct AttachmentRow {
 
 /// What uses an image, one line for each cluster.
 pub fn use_lines(t: &Texts, uses: &ImageUses) -> Vec<String> {
-    let line = |used: &roadstead_protocol::admin_api::images::ImageUseBody| {
+    let line = |used: &ImageUseBody| {
         let more = if used.more > 0 { format!(" +{}", used.more) } else { String::new() };
         format!("{}: {}{more}", used.cluster, used.workloads.join(", "))
     };

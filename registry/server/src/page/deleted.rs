@@ -12,10 +12,10 @@ use super::changes::person;
 use super::frame::{Frame, Moment, query, repository_address, short};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visit, Visitor, not_found, page};
-use crate::admin_api::image_operation::EventQuery;
-use crate::admin_api::images::list_deleted;
+use roadstead_api::events::{EventBody, EventQuery};
+use roadstead_api::history::{DeletedManifestBody, ListDeleted};
+use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::admin_api::images::{DeletedManifestBody, EventBody};
 use roadstead_protocol::changes::EventOrder;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -72,8 +72,7 @@ pub async fn manifests(
     name: &RepositoryName,
     limit: usize,
 ) -> Result<Vec<DeletedManifestBody>, PageError> {
-    let (_, mut found) = list_deleted(visit.api(), name.clone(), None, limit).await?;
-    Ok(serde_json::from_value(found["deleted"].take()).unwrap_or_default())
+    Ok(visit.call(ListDeleted { repository: name.clone(), last: None, limit: Limit(limit) }).await?.deleted)
 }
 
 /// The tags that were deleted lately and do not exist again.

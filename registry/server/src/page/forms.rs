@@ -16,10 +16,10 @@ use super::frame::{Done, Frame, address, repository_address, theme};
 use super::questions::Question;
 use super::texts::{Language, Texts};
 use super::{PageError, PageResult, Visit, Visitor, page};
-use crate::admin_api::{ApiResult, images};
-use crate::api_error::{ActionError, ApiError, Code, bad_request, internal_error};
-use roadstead_protocol::admin_api::images::{Changes, TagMoveBody, TagMoves, UndoBody};
-use roadstead_protocol::admin_api::preview::{PlannedChange, first_names};
+use crate::admin_api::{ApiResult, Handler};
+use crate::api_error::{ActionError, ApiError, Code, bad_request};
+use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves, Undo, UndoBody};
+use roadstead_api::preview::{PlannedChange, first_names};
 use roadstead_types::image_name::ImageName;
 use roadstead_types::time::{self, Time};
 
@@ -71,9 +71,8 @@ pub fn time_field(text: &str) -> Result<Option<RangeInclusive<Time>>, PageError>
 }
 
 /// What a change did, and the position with which it can be undone if it was one.
-pub fn changes(result: ApiResult) -> Result<Option<u64>, PageError> {
-    let (_, body) = result?;
-    let changes: Changes = serde_json::from_value(body).map_err(|error| internal_error().cause(error))?;
+pub fn changes(result: ApiResult<Changes>) -> Result<Option<u64>, PageError> {
+    let changes = result?;
     if changes.tags + changes.manifests == 0
         && let Some(skipped) = changes.skips.first()
     {
@@ -158,9 +157,9 @@ pub async fn delete(Extension(visit): Visitor, Form(form): Form<DeleteForm>) -> 
         return page;
     }
     let result = if is_tag {
-        images::move_tags(visit.api(), TagMoves { moves, ..TagMoves::default() }).await
+        MoveTags {}.handle(visit.api(), TagMoves { moves, ..TagMoves::default() }).await
     } else {
-        images::delete(visit.api(), &name, form.what == "now").await
+        DeleteImages { permanent: Permanent(form.what == "now"), image: name.clone() }.handle(visit.api(), ()).await
     };
     let undo = changes(result)?;
     let next = if name.reference().is_some() { repository_address(&name.repository) } else { "/".to_owned() };
@@ -189,7 +188,7 @@ pub async fn move_tag(Extension(visit): Visitor, Form(form): Form<MoveForm>) -> 
         return page;
     }
     let moves = TagMoves { moves, ..TagMoves::default() };
-    let undo = changes(images::move_tags(visit.api(), moves).await)?;
+    let undo = changes(MoveTags {}.handle(visit.api(), moves).await)?;
     go_to(&format!("/-/history/{name}"), Done::Moved.cookie(name, undo))
 }
 
@@ -221,7 +220,7 @@ pub async fn undo(Extension(visit): Visitor, Form(form): Form<UndoForm>) -> Page
     if let Some(page) = question.ask(&visit, &form.confirmed, &fields) {
         return page;
     }
-    let undo = changes(images::undo(visit.api(), body).await)?;
+    let undo = changes(Undo {}.handle(visit.api(), body).await)?;
     go_to(&form.next, Done::Undone.cookie(&form.image, undo))
 }
 

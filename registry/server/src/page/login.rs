@@ -9,23 +9,21 @@ use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use http::header::{HeaderValue, SET_COOKIE};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::cookies::{self, PENDING_LOGIN_COOKIE, cookie, set_cookie};
 use super::forms::{go_to, own_path};
 use super::frame::Frame;
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
-use crate::admin_api::operation::Operation;
 use crate::api_error::ApiError;
 use crate::login::authenticate::session::NewSession;
 use crate::login::authenticate::{AuthError, Credentials};
 use crate::login::page_login::PendingLogin;
 use crate::request_context::RequestContext;
+use roadstead_api::accounts::{CreateFirstAdmin, TakeFirst};
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind};
 use roadstead_protocol::access::messages::{GetFirstAdministratorStatus, RequestedPermission, SessionIdentity};
-use roadstead_protocol::admin_api::TakeFirst;
 
 /// How long a login with a provider can take, in seconds.
 const PENDING_LOGIN_SECONDS: u64 = 600;
@@ -195,7 +193,7 @@ async fn complete(Extension(visit): Visitor) -> PageResult {
 async fn take_first(Extension(visit): Visitor, Form(form): Form<TakeFirst>) -> PageResult {
     let take = TakeFirst { token: form.token.trim().to_owned(), name: form.name.trim().to_owned(), ..form };
     let (name, password) = (take.name.clone(), take.password.clone());
-    visit.run::<Value>(&Operation::TakeFirst, &take).await?;
+    visit.send(CreateFirstAdmin {}, take).await?;
     let caller =
         check_password(&visit, &name, password).await.map_err(|error| PageError::from(ApiError::from(error)))?;
     start(&visit, session_of(caller, &visit), "/").await

@@ -4,15 +4,12 @@ use askama::Template;
 use axum::extract::Path;
 use axum::routing::get;
 use axum::{Extension, Form, Router};
-use serde_json::Value;
 
 use super::forms::{given, go_to};
 use super::frame::{Done, Frame, repository_address};
 use super::texts::{Texts, fill};
 use super::{PageResult, Visit, Visitor, not_found, page};
-use crate::admin_api::operation::Operation;
-use crate::admin_api::upkeep_operation::UpkeepOperation;
-use roadstead_protocol::admin_api::notes::{NoteChange, NotesBody};
+use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::upkeep::Deprecation;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
@@ -26,7 +23,7 @@ pub struct ShownNotes(NotesBody);
 
 impl ShownNotes {
     pub async fn of(visit: &Visit, image: &ImageName) -> Self {
-        Self(visit.api().notes(image).await.unwrap_or_default())
+        Self(visit.call(GetNotes { image: image.clone() }).await.unwrap_or_default())
     }
 
     pub fn description(&self) -> std::str::Lines<'_> {
@@ -65,13 +62,13 @@ struct NotesPage {
 async fn form(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
     let repository: RepositoryName = text.parse().map_err(|_| not_found())?;
     let (frame, repository_address) = (Frame::new(&visit), repository_address(&repository));
-    let notes = visit.api().notes(&ImageName { repository, tag: None, digest: None }).await?;
+    let notes = visit.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
     page(&NotesPage { t: frame.language.texts(), name: text, repository_address, notes, frame })
 }
 
 async fn save(Extension(visit): Visitor, Path(text): Path<String>, Form(mut change): Form<NoteChange>) -> PageResult {
     let repository = text.parse().map_err(|_| not_found())?;
     change.tags = change.tags.as_deref().and_then(given).map(str::to_owned);
-    visit.run::<Value>(&Operation::Upkeep(UpkeepOperation::ChangeNotes { repository }), &change).await?;
+    visit.send(ChangeNotes { repository }, change).await?;
     go_to(&format!("/-/notes/{text}"), Done::Saved.cookie(&text, None))
 }

@@ -5,7 +5,6 @@ use axum::extract::Query;
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::account::SessionRow;
 use super::browse::PAGE_ROWS;
@@ -13,8 +12,8 @@ use super::forms::go_to;
 use super::frame::{Done, Frame, Moment, query};
 use super::texts::Texts;
 use super::{PageResult, Visitor, page};
-use crate::admin_api::operation::Operation;
-use roadstead_protocol::admin_api::{PersonBody, SessionBody};
+use roadstead_api::parameters::Limit;
+use roadstead_api::people::{DeletePerson, DeleteSession, ListPeople, ListSessions, PersonBody, SessionBody};
 
 pub fn routes() -> Router {
     Router::new()
@@ -51,8 +50,7 @@ struct PersonParameters {
 }
 
 async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParameters>) -> PageResult {
-    let mut found: Value = visit.run(&Operation::ListPeople { last: parameters.last, limit: PAGE_ROWS }, &()).await?;
-    let people: Vec<PersonBody> = serde_json::from_value(found["people"].take()).unwrap_or_default();
+    let found = visit.call(ListPeople { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
     let row = |person: PersonBody| PersonRow {
         groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
         seen: person.seen.clone().into(),
@@ -61,14 +59,13 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParamete
     let subject = parameters.subject.trim().to_owned();
     let mut sessions: Vec<SessionBody> = Vec::new();
     if !subject.is_empty() {
-        let mut found: Value = visit.run(&Operation::ListSessions { subject: Some(subject.clone()) }, &()).await?;
-        sessions = serde_json::from_value(found["sessions"].take()).unwrap_or_default();
+        sessions = visit.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
     }
     let frame = Frame::new(&visit);
     page(&PeoplePage {
         t: frame.language.texts(),
-        rows: people.into_iter().map(row).collect(),
-        next: found["next"].as_str().map(|last| query([("last", last)])),
+        rows: found.people.into_iter().map(row).collect(),
+        next: found.next.map(|last| query([("last", &last)])),
         sessions: sessions.into_iter().map(SessionRow::from).collect(),
         subject,
         frame,
@@ -77,11 +74,11 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParamete
 
 async fn delete(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
     let left = super::accounts::objects_left_by(&visit, form.subject.clone()).await?;
-    visit.run::<Value>(&Operation::DeletePerson { subject: form.subject.clone() }, &()).await?;
+    visit.call(DeletePerson { subject: form.subject.clone() }).await?;
     go_to("/-/people", Done::Gone.cookie_with(&form.subject, &left))
 }
 
 async fn end_session(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
-    visit.run::<Value>(&Operation::DeleteSession { id: form.id }, &()).await?;
+    visit.call(DeleteSession { id: form.id }).await?;
     go_to(&format!("/-/people{}", query([("subject", &form.subject)])), None)
 }

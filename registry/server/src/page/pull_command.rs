@@ -1,7 +1,7 @@
 //! The command with which people pull an artifact.
 
 use crate::image_kind::is_container_image;
-use roadstead_protocol::admin_api::browse::SummaryBody;
+use roadstead_api::browse::SummaryBody;
 
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
 pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {

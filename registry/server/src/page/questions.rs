@@ -6,9 +6,9 @@ use super::documents::fingerprint;
 use super::frame::Frame;
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, page};
+use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview};
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::protections::{Protection, lifted};
-use roadstead_protocol::admin_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview};
 
 /// What a change would override, for people.
 #[derive(Debug)]

@@ -4,15 +4,14 @@ use askama::Template;
 use axum::routing::{get, post};
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::forms::{given, go_to, invalid_field};
 use super::frame::{Done, Frame};
 use super::texts::Texts;
 use super::{PageError, PageResult, Visitor, page};
-use crate::admin_api::operation::Operation;
 use crate::display_size::display_size;
-use roadstead_protocol::admin_api::{NamedQuota, QuotaBody};
+use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
+use roadstead_api::resource::Resource;
 
 pub fn routes() -> Router {
     Router::new().route("/-/quotas", get(quotas).post(save_quota)).route("/-/quotas/delete", post(delete_quota))
@@ -71,8 +70,7 @@ fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
 }
 
 async fn quotas(Extension(visit): Visitor) -> PageResult {
-    let mut found: Value = visit.run(&Operation::ListQuotas, &()).await?;
-    let quotas: Vec<NamedQuota> = serde_json::from_value(found["quotas"].take()).unwrap_or_default();
+    let quotas = visit.call(Quotas::list()).await?.0;
     let frame = Frame::new(&visit);
     page(&QuotasPage { t: frame.language.texts(), rows: quotas.into_iter().flat_map(rows_of).collect(), frame })
 }
@@ -111,11 +109,11 @@ async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> P
         tags: given(&form.tags).map(count).transpose()?,
     };
     let name = form.name.trim().to_owned();
-    visit.run::<Value>(&Operation::PutQuota { name: name.clone() }, &body).await?;
+    visit.send(Quotas::put(&name), body).await?;
     go_to("/-/quotas", Done::Saved.cookie(&name, None))
 }
 
 async fn delete_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
-    visit.run::<Value>(&Operation::DeleteQuota { name: form.name.clone() }, &()).await?;
+    visit.call(Quotas::delete(&form.name)).await?;
     go_to("/-/quotas", Done::Gone.cookie(&form.name, None))
 }

@@ -9,12 +9,11 @@ use axum::{Extension, Router};
 use super::frame::{Frame, Moment, repository_address};
 use super::texts::{Texts, fill};
 use super::{PageError, PageResult, Visit, Visitor, page};
-use crate::admin_api::browse::ListQuery;
-use crate::admin_api::operation::Operation;
 use crate::display_size::display_size;
+use roadstead_api::browse::{ListQuery, RepositoryBody};
+use roadstead_api::parameters::Limit;
+use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
 use roadstead_config::{Config, StorageKind};
-use roadstead_protocol::admin_api::browse::RepositoryBody;
-use roadstead_protocol::admin_api::status::{BackupBody, NodeBody, StatusBody};
 use roadstead_protocol::browse::ListOrder;
 use roadstead_store::disk_space::free_bytes;
 
@@ -57,7 +56,7 @@ const LARGEST_REPOSITORIES: usize = 10;
 async fn largest(visit: &Visit) -> Result<Vec<(String, String, String)>, PageError> {
     let (mut all, mut compared, mut last) = (Vec::new(), 0, None);
     while compared < MAX_COMPARED_REPOSITORIES {
-        let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: 1000 };
+        let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: Limit(1000) };
         let found = visit.api().repositories(list).await?;
         compared += found.items.len();
         all.extend(found.items);
@@ -81,7 +80,7 @@ fn free_space(config: &Config) -> Option<u64> {
 }
 
 async fn show(Extension(visit): Visitor) -> PageResult {
-    let status: StatusBody = visit.run(&Operation::Status, &()).await?;
+    let status = visit.call(GetStatus {}).await?;
     let frame = Frame::new(&visit);
     let t = frame.language.texts();
     let storage = &status.storage;

@@ -12,9 +12,11 @@ use super::frame::{Done, Frame, query, repository_address, short};
 use super::questions::Question;
 use super::texts::Texts;
 use super::{PageResult, Visitor, not_found, page};
-use crate::admin_api::images;
-use roadstead_protocol::admin_api::images::{PastTag, TagMoveBody, TagMoves};
-use roadstead_protocol::admin_api::preview::PlannedChange;
+use crate::admin_api::Handler;
+use roadstead_api::history::{ListTagsAt, PastTag};
+use roadstead_api::images::{MoveTags, TagMoveBody, TagMoves};
+use roadstead_api::parameters::Limit;
+use roadstead_api::preview::PlannedChange;
 use roadstead_protocol::changes::Moment;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -62,7 +64,7 @@ async fn promote(Extension(visit): Visitor, Form(form): Form<PromoteForm>) -> Pa
     }
     let release = Some(form.release.trim().to_owned()).filter(|name| !name.is_empty());
     let name = release.clone().or_else(|| moves.first().map(|first| first.tag.clone())).unwrap_or_default();
-    let undo = changes(images::move_tags(visit.api(), TagMoves { moves, partial: false, release }).await)?;
+    let undo = changes(MoveTags {}.handle(visit.api(), TagMoves { moves, partial: false, release }).await)?;
     go_to("/-/changes", Done::Moved.cookie(&name, undo))
 }
 
@@ -94,14 +96,13 @@ async fn past(
     let name: RepositoryName = text.parse().map_err(|_| not_found())?;
     let PastParameters { at, last } = parameters;
     let moment = Moment::Time(time_field(&at)?.map_or_else(|| visit.context.app.index.time(), |minute| *minute.end()));
-    let (_, mut found) = images::list_tags_at(visit.api(), name.clone(), moment, last, PAGE_ROWS).await?;
-    let tags: Vec<PastTag> = serde_json::from_value(found["tags"].take()).unwrap_or_default();
+    let found = visit.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
     let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));
     let frame = Frame::new(&visit);
     page(&PastPage {
         t: frame.language.texts(),
-        rows: tags.into_iter().map(row).collect(),
-        next: found["next"].as_str().map(|last| query([("at", &at), ("last", last)])),
+        rows: found.tags.into_iter().map(row).collect(),
+        next: found.next.map(|last| query([("at", &at), ("last", &last)])),
         repository_address: repository_address(&name),
         name: name.to_string(),
         at,

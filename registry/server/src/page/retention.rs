@@ -2,46 +2,46 @@
 
 use askama::Template;
 use axum::extract::{Path, Query};
-use axum::routing::{get, post};
+use axum::routing::post;
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
-use serde_json::Value;
 
-use super::documents::{DocumentForm, current, documents_page, fingerprint, yaml};
+use super::documents::{self, ResourcePages, fingerprint, yaml};
 use super::forms::{given, go_to, invalid_field};
 use super::frame::{Done, Frame, Moment, address, query};
 use super::texts::Texts;
 use super::{PageResult, Visit, Visitor, page};
-use crate::admin_api::operation::Operation;
-use crate::admin_api::upkeep_operation::{RetentionVerb, UpkeepOperation};
-use roadstead_protocol::admin_api::retention::{BrakeBody, NamedRetention, ReportItem, RetentionBody, RetentionReport};
+use roadstead_api::resource::Resource;
+use roadstead_api::retention::{
+    BrakeBody, ConfirmRetention, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
+    RetentionReport, Retentions, TryRetention,
+};
 use roadstead_protocol::retention::DAY_MS;
 
-const EXAMPLE: &str = "repositories: [\"team/**\"]\nkeep: [\"v*\", latest]\nremove:\n  - {tags: [\"pr-*\"], idleFor: 14d}\nuntaggedFor: 7d\nmode: Report\n";
-
 pub fn routes() -> Router {
-    Router::new()
-        .route("/-/retentions", get(list))
-        .route("/-/retentions/{name}", get(show))
+    documents::routes::<Retentions>()
         .route("/-/retentions/{name}/try", post(try_out))
         .route("/-/retentions/{name}/confirm", post(confirm))
-        .route("/-/retentions/save", post(save))
-        .route("/-/retentions/delete", post(delete))
 }
 
-fn operation(name: &str, verb: RetentionVerb) -> Operation {
-    Operation::Upkeep(UpkeepOperation::Retentions { name: name.trim().to_owned(), verb })
-}
+impl ResourcePages for Retentions {
+    const EXAMPLE: &str = "repositories: [\"team/**\"]\nkeep: [\"v*\", latest]\nremove:\n  - {tags: [\"pr-*\"], idleFor: 14d}\nuntaggedFor: 7d\nmode: Report\n";
 
-async fn list(Extension(visit): Visitor) -> PageResult {
-    let mut found: Value = visit.run(&operation("", RetentionVerb::List), &()).await?;
-    let all: Vec<NamedRetention> = serde_json::from_value(found["retentions"].take()).unwrap_or_default();
-    let row = |named: NamedRetention| {
+    fn title(t: &Texts) -> &'static str {
+        t.retentions
+    }
+
+    fn summary(named: NamedRetention) -> String {
         let summary = format!("{:?}: {}", named.definition.mode, named.definition.repositories.join(", "));
-        let texts: Vec<_> = std::iter::once(summary).chain(named.brake_text()).chain(named.paused).collect();
-        (named.name, texts.join("; "))
-    };
-    documents_page(&visit, (|t| t.retentions, "retentions"), EXAMPLE, all.into_iter().map(row).collect())
+        std::iter::once(summary).chain(named.brake_text()).chain(named.paused).collect::<Vec<_>>().join("; ")
+    }
+
+    async fn object_page(visit: &Visit, named: NamedRetention) -> PageResult {
+        let parameters = Query::try_from_uri(&visit.request.uri).map_err(|error| invalid_field(error.body_text()))?;
+        let ReportParameters { last } = parameters.0;
+        let report = visit.call(ReportRetention { name: named.name.clone(), last }).await?;
+        report_page(visit, named, report, None)
+    }
 }
 
 #[derive(Template)]
@@ -107,16 +107,6 @@ struct ReportParameters {
     last: Option<String>,
 }
 
-async fn show(
-    Extension(visit): Visitor,
-    Path(name): Path<String>,
-    Query(parameters): Query<ReportParameters>,
-) -> PageResult {
-    let named = visit.run(&operation(&name, RetentionVerb::Get), &()).await?;
-    let report = visit.run(&operation(&name, RetentionVerb::Report { last: parameters.last }), &()).await?;
-    report_page(&visit, named, report, None)
-}
-
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct TrialForm {
@@ -134,8 +124,8 @@ async fn try_out(Extension(visit): Visitor, Path(name): Path<String>, Form(form)
         .transpose()
         .map_err(|_| invalid_field("write the days as a number"))?;
     let since = days.map(|days| visit.context.app.index.time().before(u64::from(days) * DAY_MS));
-    let named = visit.run(&operation(&name, RetentionVerb::Get), &()).await?;
-    let report = visit.run(&operation(&name, RetentionVerb::Try { last: None, since }), &body).await?;
+    let named = visit.call(Retentions::get(&name)).await?;
+    let report = visit.send(TryRetention { name, since, last: None }, body).await?;
     report_page(&visit, named, report, Some(form))
 }
 
@@ -146,19 +136,6 @@ struct ConfirmForm {
 
 async fn confirm(Extension(visit): Visitor, Path(name): Path<String>, Form(form): Form<ConfirmForm>) -> PageResult {
     let repository = Some(form.repository.parse().map_err(|_| invalid_field("this is not a repository"))?);
-    visit.run::<Value>(&operation(&name, RetentionVerb::Confirm { repository }), &()).await?;
+    visit.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
     go_to(&format!("/-/retentions/{name}"), Done::Saved.cookie(&name, None))
-}
-
-async fn save(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
-    let before: Option<NamedRetention> = current(&visit, &operation(&form.name, RetentionVerb::Get)).await?;
-    let after = form.read::<RetentionBody>()?;
-    form.check(before.map(|named| named.definition).as_ref())?;
-    let saved: NamedRetention = visit.run(&operation(&form.name, RetentionVerb::Put), &after).await?;
-    go_to(&format!("/-/retentions/{}", saved.name), Done::Saved.cookie(&saved.name, None))
-}
-
-async fn delete(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
-    visit.run::<Value>(&operation(&form.name, RetentionVerb::Delete), &()).await?;
-    go_to("/-/retentions", Done::Gone.cookie(&form.name, None))
 }

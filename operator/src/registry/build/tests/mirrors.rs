@@ -1,7 +1,7 @@
 //! The files that give mirrors to the pods, and the permission of the chart for nodes.
 
+use roadstead_api::mirrors::MirrorsFile;
 use roadstead_config::input::document;
-use roadstead_protocol::admin_api::mirrors::MirrorsFile;
 
 use super::*;
 

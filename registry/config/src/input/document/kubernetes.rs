@@ -10,13 +10,12 @@ pub trait Definition: DeserializeOwned {
     const KIND: Kind;
 }
 
-/// What a definition defines.
+/// Where Kubernetes objects have a definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    Policy,
-    Issuer,
-    Retention,
-    Webhook,
+    /// The `spec` of objects with this `kind`.
+    Spec(&'static str),
+    /// The `spec` of a RegistryRelease, with the name of the object.
     Release,
     /// An item of `spec.mirrors` of a Registry.
     Mirror,
@@ -26,10 +25,7 @@ impl Kind {
     /// The `kind` of the objects that have such a definition.
     fn of_object(self) -> &'static str {
         match self {
-            Self::Policy => "RegistryPolicy",
-            Self::Issuer => "RegistryIssuer",
-            Self::Retention => "RegistryRetention",
-            Self::Webhook => "RegistryWebhook",
+            Self::Spec(kind) => kind,
             Self::Release => "RegistryRelease",
             Self::Mirror => "Registry",
         }

@@ -5,8 +5,8 @@ mod fills;
 mod without_upstream;
 
 use super::*;
+use roadstead_api::mirrors::MirrorBody;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::admin_api::mirrors::MirrorBody;
 use roadstead_protocol::changes::{MountManifest, MoveTags, TagMove, Undo};
 use roadstead_protocol::command::{MountBlob, RaiseLevel};
 use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RESTORE_LEVEL};

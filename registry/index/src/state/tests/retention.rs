@@ -11,9 +11,9 @@ mod unknown;
 
 use super::changes::{changed, has_manifest, undo};
 use super::*;
+use roadstead_api::retention::RetentionBody;
 use roadstead_config::input::document;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::admin_api::retention::RetentionBody;
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::query::ListRepositories;

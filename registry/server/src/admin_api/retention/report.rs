@@ -7,9 +7,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::super::{ApiContext, RequestOrigin};
 use crate::api_error::{ApiError, bad_request};
+use roadstead_api::retention::{FateBody, ReportItem, RetentionReport};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::admin_api::retention::{FateBody, ReportItem, RetentionReport};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{

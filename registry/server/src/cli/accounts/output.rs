@@ -1,12 +1,12 @@
 //! Prints accounts and tokens as text.
 
-use serde_json::Value;
-
 use super::now;
 use crate::cli::api::{print_json, print_warnings};
 use crate::cli::authors::by_author;
 use crate::cli::terminal::print_line;
-use roadstead_protocol::admin_api::{Account, GrantBody, Token};
+use roadstead_api::accounts::Account;
+use roadstead_api::grants::GrantBody;
+use roadstead_api::tokens::Token;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -73,12 +73,12 @@ fn grant_text(grant: &GrantBody) -> String {
 }
 
 /// Prints an account in an answer of the API.
-pub fn show(answer: &Value, as_json: bool) -> anyhow::Result<()> {
-    print_warnings(answer);
+pub fn show(account: &Account, as_json: bool) -> anyhow::Result<()> {
+    print_warnings(&account.warnings);
     if as_json {
-        return print_json(answer);
+        return print_json(account);
     }
-    print_account(&serde_json::from_value(answer.clone())?, now());
+    print_account(account, now());
     Ok(())
 }
 

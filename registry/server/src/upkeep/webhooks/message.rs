@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use roadstead_protocol::admin_api::images::EventBody;
+use roadstead_api::events::EventBody;
 use roadstead_protocol::changes::{Event, EventChange};
 use roadstead_protocol::webhook::{EventType, Format};
 

@@ -60,6 +60,7 @@ async fn cve_2024_22278_each_operation_checks_its_own_permission() {
         ("DELETE", "clusters/main/uses", NONE, [401, 204, 404]),
         ("GET", "quotas", NONE, [401, 403, 200]),
         ("PUT", "quotas/mine", json!({ "repositories": "a/**", "tags": 1 }), [401, 403, 200]),
+        ("GET", "quotas/mine", NONE, [401, 403, 200]),
         ("DELETE", "quotas/mine", NONE, [401, 403, 204]),
         ("GET", "explain?verb=pull&repository=a", NONE, [401, 403, 200]),
         ("DELETE", "robots/ci", NONE, [401, 403, 204]),
@@ -183,7 +184,8 @@ async fn an_invalid_request_is_explained_and_changes_nothing() {
         ("PUT", "policies/X", json!({ "rules": [] }), "name of a policy"),
         ("PUT", "quotas/x", json!({ "repositories": "a/**" }), "limits bytes, tags or both"),
         ("PUT", "quotas/x", json!({ "repositories": "a**", "tags": 1 }), "repositories of a quota"),
-        ("GET", "explain?verb=fly&repository=a", NONE, "verb or repository is missing"),
+        ("GET", "explain?verb=fly&repository=a", NONE, "verb must be pull, push"),
+        ("GET", "explain?repository=a", NONE, "the verb is missing"),
         ("GET", "explain?subject=group:dev&verb=pull&repository=a", NONE, "group:dev is not a single caller"),
     ] {
         let answer = api(&team.root, method, path, &body).await.expect(400);
@@ -203,23 +205,29 @@ async fn an_invalid_request_is_explained_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn the_openapi_description_has_every_operation() {
+async fn the_openapi_description_has_every_operation_with_its_schemas() {
     let registry = Registry::start().await;
     let described = api(&registry, "GET", "openapi.json", &NONE).await.expect(200).json();
-    let mut names = std::collections::BTreeSet::new();
+    let mut count = 0;
     for (path, methods) in described["paths"].as_object().unwrap() {
         let path = path.strip_prefix("/api/v1/").unwrap().replace("{kind}", "users").replace(['{', '}'], "");
-        for method in methods.as_object().unwrap().keys() {
-            let method = method.to_uppercase().parse().unwrap();
+        for (method, operation) in methods.as_object().unwrap() {
             let query = if path == "explain" { "repository=a&verb=pull" } else { "repository=a&tag=b" };
-            let operation = Operation::parse(&method, &path, Some(query))
+            let parsed = Operation::parse(&method.to_uppercase().parse().unwrap(), &path, Some(query))
                 .unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-            names.insert(operation.name());
+            assert_eq!(parsed.name().strip_prefix("api_"), operation["operationId"].as_str());
+            let (status, success) = operation["responses"].as_object().unwrap().iter().next().unwrap();
+            assert_eq!(success["content"]["application/json"]["schema"].is_null(), status == "204", "{method} {path}");
+            count += 1;
         }
     }
-    // All operations except the description itself, and the tags of the past, which have the path of the tags.
-    assert_eq!(names.len(), 73, "{names:?}");
-    assert!(described["components"]["schemas"]["NewAccount"].is_object());
+    // The tags of the past have the path of the tags.
+    assert_eq!(count, 75);
+    for reference in described.to_string().split(r##""$ref":"#"##).skip(1) {
+        let pointer = reference.split('"').next().unwrap();
+        assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");
+    }
+    assert!(described["components"]["schemas"]["Rule"]["properties"]["deny"].is_object());
 }
 
 #[tokio::test]

@@ -126,3 +126,46 @@ async fn a_password_from_a_file_equals_the_typed_password() {
         assert_eq!(answer.code, Some(0), "{}", answer.text);
     }
 }
+
+#[tokio::test]
+async fn every_kind_of_document_is_applied_as_it_is_shown() {
+    let server = Server::with(Options::set(&["server.public_url=https://registry.example.com"])).await;
+    for (kind, text) in [
+        ("policy", "rules: [{subjects: [everyone], repositories: [a], role: pull}]"),
+        ("issuer", "{issuer: 'https://login.example.com', audiences: [a], rules: [{claims: {sub: a}}]}"),
+        ("quota", "{repositories: a/**, bytes: 2KiB, tags: 3}"),
+        ("mirror", "from: []"),
+        ("retention", "{repositories: [a], untaggedFor: 7d}"),
+        ("webhook", "{url: 'https://hooks.example.com', repositories: [a]}"),
+    ] {
+        let run = |arguments: &[&str], input: &str| {
+            let answer = admin(&server, &[&[kind], arguments].concat(), input.as_bytes());
+            assert_eq!(answer.code, Some(0), "{kind} {arguments:?}: {}", answer.text);
+            answer.text
+        };
+        run(&["apply", "mine", "-"], text);
+        let shown = run(&["show", "mine"], "");
+        assert!(run(&["apply", "mine", "-", "--json"], &shown).contains(r#""name": "mine""#), "{kind}");
+        assert_eq!(run(&["show", "mine"], ""), shown, "{kind}");
+        assert!(run(&["list"], "").contains("mine"), "{kind}");
+        run(&["delete", "mine"], "");
+        assert_eq!(admin(&server, &[kind, "show", "other"], b"").code, Some(1), "{kind}");
+    }
+}
+
+#[tokio::test]
+async fn a_quota_is_read_from_its_custom_resource_and_needs_the_values_of_its_limits() {
+    let server = start_without_anonymous_access().await;
+    let apply = |limit: &str| {
+        let text = format!(
+            "apiVersion: roadstead.dev/v1alpha1\nkind: RegistryQuota\nspec:\n  registry: images\n  repositories: a\n  tags: 1\n  {limit}\n"
+        );
+        admin(&server, &["quota", "apply", "team", "-"], text.as_bytes())
+    };
+    assert!(apply("bytes: 2Ki").text.contains("a: 2048 bytes, 1 tags"));
+    for (limit, cause) in [("bytes:", "`bytes`"), ("bytes: much", "is not a size")] {
+        let answer = apply(limit);
+        assert!(answer.code == Some(1) && answer.text.contains(cause), "{limit}: {}", answer.text);
+    }
+    assert!(admin(&server, &["quota", "show", "team"], b"").text.contains("bytes: 2048"));
+}

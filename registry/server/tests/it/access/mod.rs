@@ -22,10 +22,11 @@ mod trusted_proxies;
 mod unknown_hosts;
 mod without_quorum;
 
+use roadstead_api::accounts::{ChangeAccountFields, NewAccount};
+use roadstead_api::grants::GrantBody;
 use roadstead_config::{AnonymousAccess, Config};
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, PutAccount};
 use roadstead_protocol::access::policy::Policy;
-use roadstead_protocol::admin_api::{ChangeAccountFields, GrantBody, NewAccount};
 use roadstead_protocol::command::Command;
 use serde_json::{Value, json};
 

@@ -15,10 +15,10 @@ mod tags;
 mod unusual_upstreams;
 
 use bytes::Bytes;
+use roadstead_api::mirrors::MirrorBody;
 use roadstead_config::Config;
 use roadstead_config::input::document;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::admin_api::mirrors::MirrorBody;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::mirror::{ListMirrors, MAX_DEFINITIONS_AGE, MirrorKeeper, MirrorUsage};
 use roadstead_types::digest::Digest;

@@ -1,10 +1,10 @@
 //! When retention stops, and who may manage it.
 
 use super::*;
+use roadstead_api::webhooks::WebhookBody;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind};
 use roadstead_protocol::access::messages::{AccountKind, OnBehalf, PutAccount};
-use roadstead_protocol::admin_api::webhooks::WebhookBody;
 use roadstead_protocol::feature_level::MIRRORS_LEVEL;
 use roadstead_protocol::retention::{Brake, Hold};
 use roadstead_protocol::webhook::{Resend, StoredSecrets};

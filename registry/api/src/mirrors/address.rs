@@ -3,7 +3,7 @@
 use http::Uri;
 use http::uri::Authority;
 
-use crate::mirror::{DOCKER_HUB, DOCKER_HUB_ALIASES};
+use roadstead_protocol::mirror::{DOCKER_HUB, DOCKER_HUB_ALIASES};
 use roadstead_types::repository_name::RepositoryName;
 
 const MAX_MIRROR_NAME_BYTES: usize = 128;

@@ -3,17 +3,62 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::images::EventBody;
-use super::retention::{repository_patterns, tag_patterns};
-use crate::access::delegation::Authored;
-use crate::webhook::{EventType, Failure, Format, StoredSecrets, Webhook, WebhookRecord};
+use crate::endpoint::endpoints;
+use crate::events::EventBody;
+use crate::resource::{ManagerAccess, Resource};
+use crate::retention::{repository_patterns, tag_patterns};
+use roadstead_config::input::document::{Definition, Kind};
 use roadstead_config::input::pem;
+use roadstead_protocol::access::delegation::Authored;
+use roadstead_protocol::changes::EventCursor;
+use roadstead_protocol::webhook::{EventType, Failure, Format, StoredSecrets, Webhook, WebhookRecord};
 use roadstead_types::time::rfc3339;
 
+#[derive(Clone, Debug)]
+pub struct Webhooks;
+
+impl Resource for Webhooks {
+    const NOUN: &str = "webhook";
+    const PLURAL: &str = "webhooks";
+    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const PUT: &str = "Creates a webhook, which gets the events from now on, or changes and enables it.";
+    const DELETE: &str = "Deletes a webhook with its pending events and its failures.";
+
+    type Spec = WebhookBody;
+    type Object = NamedWebhook;
+
+    fn name(object: &NamedWebhook) -> &str {
+        &object.name
+    }
+
+    fn spec(object: NamedWebhook) -> WebhookBody {
+        object.definition
+    }
+}
+
+endpoints! {
+    /// Lists the events whose delivery has failed, the oldest first.
+    ListFailures {
+        name: String,
+        /// The `next` of the previous page
+        last: Option<EventCursor>,
+    } = GET "webhooks/{name}/failures" () -> FailurePage,
+        name "api_list_webhook_failures", needs Administrator, managers true, about name;
+
+    /// Enables a webhook, sends its failures again, and attempts its pending events at once.
+    ResendWebhook {
+        name: String,
+        /// Only this failure
+        id: Option<EventCursor>,
+    } = POST "webhooks/{name}/resend" () -> (),
+        name "api_resend_webhook", needs Administrator, managers true, about name;
+}
+
 /// The definition of a webhook. The API never returns `url`, `secret` and `authorization`.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WebhookBody {
     /// The URL of the receiver. Without it, an existing webhook keeps its URL, its secret and its authorization.
@@ -44,6 +89,10 @@ pub struct WebhookBody {
     /// Statuses that count as delivered besides 2xx, such as 302 for Jenkins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub success_codes: Vec<u16>,
+}
+
+impl Definition for WebhookBody {
+    const KIND: Kind = Kind::Spec("RegistryWebhook");
 }
 
 /// Omits the secrets.
@@ -90,7 +139,7 @@ impl WebhookBody {
 }
 
 /// A webhook with its state, which is a few seconds old.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NamedWebhook {
     pub name: String,
@@ -144,7 +193,7 @@ impl NamedWebhook {
 }
 
 /// An event whose delivery was given up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailureBody {
     pub event: EventBody,
     pub error: String,
@@ -154,4 +203,11 @@ impl From<Failure> for FailureBody {
     fn from(failure: Failure) -> Self {
         Self { event: failure.event.into(), error: failure.error }
     }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailurePage {
+    pub failures: Vec<FailureBody>,
+    #[schemars(with = "Option<String>")]
+    pub next: Option<EventCursor>,
 }

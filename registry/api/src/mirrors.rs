@@ -6,17 +6,44 @@ mod tests;
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::access::pattern::Pattern;
-use crate::mirror::{DOCKER_HUB, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished};
+use crate::resource::{ManagerAccess, Resource};
 pub use address::check_name;
-use roadstead_config::input::document::not_null;
+use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::{pem, quantities};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::mirror::{
+    DOCKER_HUB, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished,
+};
 use roadstead_types::reference::Tag;
 use roadstead_types::time::Time;
+
+#[derive(Clone, Debug)]
+pub struct Mirrors;
+
+impl Resource for Mirrors {
+    const NOUN: &str = "mirror";
+    const PLURAL: &str = "mirrors";
+    const MANAGERS: ManagerAccess = ManagerAccess::None;
+    const PUT: &str = "Creates or replaces a mirror.";
+    const DELETE: &str = "Deletes a mirror. Its images are evicted when they have not been used for a day.";
+    const PUT_REFUSALS: &[(u16, &str)] = &[(409, "The configuration or a Registry manages the mirror")];
+
+    type Spec = MirrorBody;
+    type Object = NamedMirror;
+
+    fn name(object: &NamedMirror) -> &str {
+        &object.name
+    }
+
+    fn spec(object: NamedMirror) -> MirrorBody {
+        object.definition
+    }
+}
 
 const DEFAULT_FRESH: &str = "5m";
 const DEFAULT_UNUSED: &str = "30d";
@@ -24,7 +51,7 @@ const MIN_UNUSED_MS: u64 = 24 * 3_600_000;
 const FOREVER: &str = "forever";
 
 /// The definition of a mirror. All fields are optional. Durations are written as `90s`, `5m`, `7d` or `forever`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct MirrorBody {
     /// The first part of the names of its repositories, such as `docker.io`.
@@ -61,8 +88,12 @@ pub struct MirrorBody {
     pub bytes: Option<String>,
 }
 
+impl Definition for MirrorBody {
+    const KIND: Kind = Kind::Mirror;
+}
+
 /// An address of an upstream. A string stands for an object with only `url`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SourceBody {
     /// `https://host`. A path is the prefix of the repositories, unless it contains `/v2`.
@@ -79,7 +110,7 @@ pub struct SourceBody {
 }
 
 /// How long some tags are served without a check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TagsBody {
     /// A tag in which `*` matches any characters.
@@ -101,7 +132,7 @@ pub struct MirrorsFile {
 }
 
 /// A mirror with its usage. The numbers are those of all processes together.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NamedMirror {
     pub name: String,
@@ -123,7 +154,7 @@ pub struct NamedMirror {
 }
 
 /// How many more manifests an upstream allows to download.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LimitBody {
     pub url: String,
     pub remaining: u64,

@@ -2,20 +2,93 @@
 
 mod report;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::access::pattern::Pattern;
-use crate::retention::{Count, DAY_MS, Mode, OrderBy, RemoveRule, Retention};
+use crate::endpoint::endpoints;
+use crate::parameters::{Parameter, ParameterError, ParameterInfo, Parameters, optional};
+use crate::resource::{ManagerAccess, Resource};
 pub use report::{BrakeBody, FateBody, NamedRetention, ReportItem, RetentionReport};
-use roadstead_config::input::document::not_null;
+use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::retention::{Count, DAY_MS, Mode, OrderBy, RemoveRule, Retention};
 use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+#[derive(Clone, Debug)]
+pub struct Retentions;
+
+impl Resource for Retentions {
+    const NOUN: &str = "retention";
+    const PLURAL: &str = "retentions";
+    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const PUT: &str = "Creates or replaces a retention.";
+    const DELETE: &str =
+        "Deletes a retention. The deletions that it has announced do not happen, and its `keep` no longer protects.";
+    const PUT_REFUSALS: &[(u16, &str)] = &[(409, "The mode is Remove, and nothing reports what runs in Kubernetes")];
+
+    type Spec = RetentionBody;
+    type Object = NamedRetention;
+
+    fn name(object: &NamedRetention) -> &str {
+        &object.name
+    }
+
+    fn spec(object: NamedRetention) -> RetentionBody {
+        object.definition
+    }
+}
+
+endpoints! {
+    /// Reports what is deleted when, and what is kept, in the repositories of a retention. Changes nothing.
+    ReportRetention {
+        name: String,
+        /// The `next` of the previous page
+        last: Option<String>,
+    } = GET "retentions/{name}/report" () -> RetentionReport,
+        name "api_report_retention", needs Administrator, managers true, about name;
+
+    /// Reports on a retention as if it was applied under this name, or replays it over the history. Changes nothing.
+    TryRetention {
+        name: String,
+        /// Replay it from this time on
+        since: Option<Time>,
+        /// The `next` of the previous page
+        last: Option<String>,
+    } = POST "retentions/{name}/try" (RetentionBody) -> RetentionReport,
+        name "api_try_retention", needs Administrator, managers true, about name;
+
+    /// Releases the brake of a retention, for as many tags as it has shown.
+    ConfirmRetention { name: String, only: OnlyRepository } = POST "retentions/{name}/confirm" () -> (),
+        name "api_confirm_retention", needs Administrator, managers true, about name;
+}
+
+/// `None` means all repositories.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OnlyRepository(pub Option<RepositoryName>);
+
+impl Parameter for OnlyRepository {
+    /// A misspelled parameter must not confirm all repositories.
+    fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
+        (!from.query.is_empty()).then(|| from.get("repository")).transpose().map(Self)
+    }
+
+    fn write(&self, _: &'static str, to: &mut Parameters) {
+        to.add("repository", &self.0);
+    }
+
+    fn describe(_: &'static str, _: &'static str) -> Vec<ParameterInfo> {
+        optional::<RepositoryName>("repository", "Only in this repository")
+    }
+}
 
 const MAX_LIST_ITEMS: usize = 50;
 const MAX_NEWEST: u32 = 10_000;
 
 /// Which tags and untagged images of some repositories may be deleted. Durations are written as `12h`, `14d` or `8w`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RetentionBody {
     /// Patterns of repositories, such as `team/**`.
@@ -45,8 +118,12 @@ pub struct RetentionBody {
     pub ignore_running: bool,
 }
 
+impl Definition for RetentionBody {
+    const KIND: Kind = Kind::Spec("RegistryRetention");
+}
+
 /// Tags that may be deleted when all conditions hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RemoveBody {
     /// `*` matches any characters.
@@ -76,7 +153,7 @@ fn check_length<T>(field: &str, list: &[T], least: usize) -> Result<(), String> 
 }
 
 /// Parses patterns of repositories that are the same for all callers.
-pub(super) fn repository_patterns(texts: &[String]) -> Result<Vec<Pattern>, String> {
+pub(crate) fn repository_patterns(texts: &[String]) -> Result<Vec<Pattern>, String> {
     check_length("repositories", texts, 1)?;
     let parse = |text: &String| match text.parse() {
         Ok(_) if text.contains('{') => {
@@ -98,7 +175,7 @@ pub fn check_tag_pattern(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn tag_patterns(field: &str, texts: &[String], least: usize) -> Result<Vec<String>, String> {
+pub(crate) fn tag_patterns(field: &str, texts: &[String], least: usize) -> Result<Vec<String>, String> {
     check_length(field, texts, least)?;
     texts.iter().try_for_each(|text| check_tag_pattern(text)).map_err(|why| format!("{field}: {why}"))?;
     Ok(texts.to_vec())

@@ -1,15 +1,16 @@
 //! What the API says about retentions: their state, and the fate of each tag. Pure.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::RetentionBody;
-use crate::access::delegation::Authored;
-use crate::retention::{Count, Hold, Mode, OrderBy, Removal, RetentionView, Verdict};
 use roadstead_config::input::quantities::format_milliseconds;
+use roadstead_protocol::access::delegation::Authored;
+use roadstead_protocol::retention::{Count, Hold, Mode, OrderBy, Removal, RetentionView, Verdict};
 use roadstead_types::time::rfc3339;
 
 /// A retention with its state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NamedRetention {
     pub name: String,
@@ -27,7 +28,7 @@ pub struct NamedRetention {
 }
 
 /// A repository in which a retention would take too many tags.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BrakeBody {
     pub repository: String,
     pub tags: u64,
@@ -68,7 +69,7 @@ impl NamedRetention {
 }
 
 /// What retention does with a tag or an untagged image if nothing changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FateBody {
     /// The earliest time of its deletion. Absent: it stays.
@@ -126,7 +127,7 @@ impl FateBody {
 }
 
 /// A tag or an untagged image in a report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportItem {
     /// Such as `team/app:pr-7` or `team/app@sha256:…`.
@@ -139,7 +140,7 @@ pub struct ReportItem {
 }
 
 /// A page of a report or a replay.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RetentionReport {
     pub items: Vec<ReportItem>,

@@ -1,11 +1,19 @@
-//! The JSON documents that say what a change would take away, so that a person can be asked first.
+//! What a change would take away, so that a person can be asked first.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::images::{TagMoveBody, UndoBody};
+use crate::endpoint::endpoints;
+use crate::images::{TagMoveBody, UndoBody};
+
+endpoints! {
+    /// Says which tags a deletion, moves or an undo would delete or move, and which of them are write-once. Changes nothing.
+    PreviewChange {} = POST "preview" (PlannedChange) -> Preview,
+        name "api_preview", needs Index;
+}
 
 /// A change that is not made yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PlannedChange {
     /// The deletion of an image or a whole repository, such as `team/app:1.4` or `team/app`.
@@ -15,7 +23,7 @@ pub enum PlannedChange {
 }
 
 /// What a change would take away now.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Preview {
     /// The number of existing tags that would be deleted or moved, and the first of them, such as `team/app:1.4`.
@@ -27,7 +35,7 @@ pub struct Preview {
 }
 
 /// A write-once tag, and what protects it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WriteOnceTag {
     /// Such as `team/app:v1.4`.

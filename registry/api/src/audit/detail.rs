@@ -1,14 +1,15 @@
 //! Describes a change of accounts or policies for the reader of the audit log. The log stores the change itself, and the description is
 //! made when the log is read. Pure.
 
-use crate::access::issuer::Issuer;
-use crate::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
-use crate::access::policy::Grant;
-use crate::admin_api::mirrors::MirrorBody;
-use crate::admin_api::retention::RetentionBody;
-use crate::admin_api::webhooks::WebhookBody;
-use crate::admin_api::{GrantBody, QuotaBody};
-use crate::upkeep::UpkeepChange;
+use crate::grants::GrantBody;
+use crate::mirrors::MirrorBody;
+use crate::quotas::QuotaBody;
+use crate::retention::RetentionBody;
+use crate::webhooks::WebhookBody;
+use roadstead_protocol::access::issuer::Issuer;
+use roadstead_protocol::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
+use roadstead_protocol::access::policy::Grant;
+use roadstead_protocol::upkeep::UpkeepChange;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -131,8 +132,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::access::messages::AccountKind;
-    use crate::access::policy::{Role, Verb, Verbs};
+    use roadstead_protocol::access::messages::AccountKind;
+    use roadstead_protocol::access::policy::{Role, Verb, Verbs};
 
     fn grant(verbs: Verbs) -> Grant {
         Grant { repositories: "team/**".parse().unwrap(), verbs }

@@ -1,15 +1,121 @@
-//! The JSON documents about what the registry has: repositories, tags, images and search results.
+//! What the registry has: repositories, tags, images and search results.
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::browse::{ImageSummary, RepositoryDetails, SearchHit, TagDetails};
-use crate::query::Referrer;
+use crate::endpoint::endpoints;
+use crate::parameters::{LargeLimit, Parameter, ParameterError, ParameterInfo, Parameters, optional};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::browse::{ImageSummary, ListOrder, RepositoryDetails, SearchHit, TagDetails};
+use roadstead_protocol::query::Referrer;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time;
 
+endpoints! {
+    /// Lists the repositories that the caller can pull, with their sizes.
+    ListRepositories {
+        /// Only names that contain this text
+        list: ListQuery,
+    } = GET "repositories" () -> RepositoryPage,
+        name "api_list_repositories", needs Index;
+
+    /// Lists the tags of a repository with their images.
+    ListTags {
+        repository: RepositoryName,
+        /// Only tags that contain this text
+        list: ListQuery,
+    } = GET "tags" () -> TagPage,
+        name "api_list_tags", needs Index, about repository;
+
+    /// Returns an image with its platforms, tags, layers, configuration and attachments.
+    GetImage {
+        image: ImageName,
+        /// The platform whose layers are returned, such as `linux/arm64`. Default: `linux/amd64`, or else the first
+        platform: Option<String>,
+    } = GET "images" () -> ImageBody,
+        name "api_get_image", needs Index, about image.repository;
+
+    /// Searches the repositories that the caller can pull. The results are sorted by name.
+    Search {
+        /// A part of a name, the beginning of a tag or of a digest, or an image
+        list: ListQuery,
+    } = GET "search" () -> SearchPage,
+        name "api_search", needs Index;
+
+    /// Returns what the caller may do in a repository.
+    GetPermissions { repository: RepositoryName } = GET "permissions" () -> Permissions,
+        name "api_get_permissions", needs Index, about repository;
+}
+
+/// Which part of a list is wanted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListQuery {
+    /// Only names that contain this text.
+    pub contains: String,
+    pub order: ListOrder,
+    pub last: Option<String>,
+    pub limit: LargeLimit,
+}
+
+impl Parameter for ListQuery {
+    fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
+        let order = match from.all("sort").next() {
+            None | Some("name" | "") => ListOrder::Name,
+            Some("pushed") => ListOrder::Pushed,
+            Some(_) => return Err(ParameterError::Invalid("sort must be name or pushed")),
+        };
+        let contains = from.all("q").next().unwrap_or_default().to_owned();
+        Ok(Self { contains, order, last: from.get("last")?, limit: from.get("n")? })
+    }
+
+    fn write(&self, _: &'static str, to: &mut Parameters) {
+        to.add("q", &self.contains);
+        to.add("sort", &(self.order == ListOrder::Pushed).then(|| "pushed".to_owned()));
+        to.add("last", &self.last);
+        to.add("n", &self.limit);
+    }
+
+    fn describe(_: &'static str, text: &'static str) -> Vec<ParameterInfo> {
+        [
+            optional::<String>("q", text),
+            optional::<String>("sort", "`name`, which is the default, or `pushed` for the latest push first"),
+            optional::<String>("last", "The `next` of the previous page"),
+            LargeLimit::describe("n", ""),
+        ]
+        .concat()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RepositoryPage {
+    pub repositories: Vec<RepositoryBody>,
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TagPage {
+    pub repository: String,
+    pub tags: Vec<TagBody>,
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SearchPage {
+    pub results: Vec<SearchHitBody>,
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Permissions {
+    pub repository: String,
+    pub verbs: Vec<Verb>,
+}
+
 /// A repository with its size.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RepositoryBody {
     pub name: String,
@@ -32,7 +138,7 @@ impl From<RepositoryDetails> for RepositoryBody {
 }
 
 /// A tag with its image.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TagBody {
     pub tag: String,
@@ -46,7 +152,7 @@ pub struct TagBody {
 }
 
 /// An image in a line.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SummaryBody {
     pub digest: String,
@@ -76,7 +182,7 @@ impl From<TagDetails> for TagBody {
 }
 
 /// An image with its platforms, tags, layers, configuration and attachments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageBody {
     pub repository: String,
@@ -105,7 +211,7 @@ pub struct ImageBody {
 }
 
 /// An image of an image index.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlatformBody {
     pub platform: String,
@@ -116,7 +222,7 @@ pub struct PlatformBody {
 }
 
 /// The image of one platform.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SelectedImage {
     pub digest: String,
@@ -131,7 +237,7 @@ pub struct SelectedImage {
 }
 
 /// A layer of an image, or a file of another artifact.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayerBody {
     pub digest: String,
@@ -143,7 +249,7 @@ pub struct LayerBody {
 }
 
 /// How a container with the image runs by default.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -160,7 +266,7 @@ pub struct ConfigBody {
 }
 
 /// An artifact that is attached to an image.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AttachmentBody {
     pub digest: String,
@@ -179,7 +285,7 @@ impl From<Referrer> for AttachmentBody {
 }
 
 /// A repository that was found. Without tags and digests, its name matches.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SearchHitBody {
     pub repository: String,

@@ -1,12 +1,26 @@
-//! The JSON documents about the notes of repositories and tags.
+//! The notes of repositories and tags.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::retention::FateBody;
-use crate::upkeep::{Deprecation, Notes};
+use crate::endpoint::endpoints;
+use crate::retention::FateBody;
+use roadstead_protocol::upkeep::{Deprecation, Notes};
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
+
+endpoints! {
+    /// Returns the description and the deprecations of a repository, and what retention does with a tag.
+    GetNotes { image: ImageName } = GET "notes" () -> NotesBody,
+        name "api_get_notes", needs Index, about image.repository;
+
+    /// Describes a repository, or deprecates it or some of its tags. Needs the role `push`.
+    ChangeNotes { repository: RepositoryName } = PATCH "notes" (NoteChange) -> (),
+        name "api_change_notes", needs Index, about repository;
+}
 
 /// Changes notes. An absent field stays as it is, and an empty text removes the note.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct NoteChange {
     /// What the repository is for, as plain text.
@@ -21,7 +35,7 @@ pub struct NoteChange {
 }
 
 /// The notes of a repository.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NotesBody {
     pub description: String,

@@ -1,12 +1,21 @@
 //! A release as users write it in files, custom resources and requests. Pure.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::images::{TagMoveBody, TagMoves};
-use roadstead_config::input::document::not_null;
+use crate::endpoint::endpoints;
+use crate::images::{Changes, TagMoveBody, TagMoves};
+use roadstead_config::input::document::{Definition, Kind, not_null};
+
+endpoints! {
+    /// Points tags at images, all at one position of the log or none. A release that is in place already succeeds without a change,
+    /// whatever its conditions are, so a client can repeat it.
+    Release {} = POST "releases" (ReleaseBody) -> Changes,
+        name "api_release", needs Index, 409 "A condition has failed, and no tag was moved";
+}
 
 /// Tags that move at one position of the log, all or none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReleaseBody {
     /// Events and the history show it as the cause `release:<name>`.
@@ -15,8 +24,12 @@ pub struct ReleaseBody {
     pub moves: Vec<ReleaseMove>,
 }
 
+impl Definition for ReleaseBody {
+    const KIND: Kind = Kind::Release;
+}
+
 /// An image and the tag to point at it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReleaseMove {
     /// The image, such as `build/api:7f3c` or `build/api@sha256:…`.

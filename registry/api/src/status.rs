@@ -1,12 +1,20 @@
-//! The JSON document about the state of the registry.
+//! The state of the registry.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::mirrors::NamedMirror;
-use crate::access::delegation::ObjectName;
+use crate::endpoint::endpoints;
+use crate::mirrors::NamedMirror;
+use roadstead_protocol::access::delegation::ObjectName;
+
+endpoints! {
+    /// Returns what is stored, the index nodes, the backups, and the mirrors.
+    GetStatus {} = GET "status" () -> StatusBody,
+        name "api_status", needs Administrator;
+}
 
 /// The state of the registry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StatusBody {
     /// The version of the process that answers.
@@ -31,7 +39,7 @@ pub struct StatusBody {
 }
 
 /// What is stored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageBody {
     pub repositories: u64,
@@ -49,7 +57,7 @@ pub struct StorageBody {
 }
 
 /// What the caches of all registry processes have done today and yesterday, in UTC.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CacheBody {
     /// What downloads have got.
@@ -61,7 +69,7 @@ pub struct CacheBody {
 }
 
 /// A node of the index.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeBody {
     pub name: String,
@@ -76,7 +84,7 @@ pub struct NodeBody {
 }
 
 /// A backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupBody {
     pub name: String,

@@ -1,0 +1,58 @@
+//! The API at `/api/v1/`. Each endpoint is declared once, next to its JSON documents. The router, the OpenAPI description, the command
+//! line, the web UI and the operator all use that declaration. Comments on endpoints, types and fields are also in the description.
+
+pub mod accounts;
+pub mod audit;
+pub mod browse;
+pub mod call;
+pub mod endpoint;
+pub mod events;
+pub mod grants;
+pub mod history;
+pub mod images;
+pub mod issuers;
+pub mod managed_by;
+pub mod mirrors;
+pub mod notes;
+pub mod openapi;
+pub mod parameters;
+pub mod people;
+pub mod policies;
+pub mod preview;
+pub mod quotas;
+pub mod releases;
+pub mod resource;
+pub mod retention;
+pub mod status;
+pub mod tokens;
+pub mod uses;
+pub mod webhooks;
+
+/// All endpoints. The server does not compile without a handler for each.
+pub type AllEndpoints = endpoint::list![
+    accounts::Endpoints,
+    audit::Endpoints,
+    browse::Endpoints,
+    events::Endpoints,
+    history::Endpoints,
+    images::Endpoints,
+    issuers::Endpoints,
+    managed_by::Endpoints,
+    notes::Endpoints,
+    openapi::Endpoints,
+    people::Endpoints,
+    policies::Endpoints,
+    preview::Endpoints,
+    releases::Endpoints,
+    retention::Endpoints,
+    status::Endpoints,
+    tokens::Endpoints,
+    uses::Endpoints,
+    webhooks::Endpoints,
+    resource::Endpoints<issuers::Issuers>,
+    resource::Endpoints<mirrors::Mirrors>,
+    resource::Endpoints<policies::Policies>,
+    resource::Endpoints<quotas::Quotas>,
+    resource::Endpoints<retention::Retentions>,
+    resource::Endpoints<webhooks::Webhooks>,
+];

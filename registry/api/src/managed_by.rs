@@ -1,0 +1,33 @@
+//! The records of which Kubernetes object manages an account, a policy or another definition.
+
+use crate::endpoint::endpoints;
+use crate::parameters::{ParameterError, Value};
+use roadstead_protocol::access::managed_by::{ManagedBy, ManagedKind};
+
+endpoints! {
+    /// Returns the Kubernetes object that manages a user, a robot, a policy, a quota, an issuer, a retention, a webhook or a release.
+    GetManagedBy { kind: ManagedKind, name: String } = GET "managed-by/{kind}/{name}" () -> ManagedBy,
+        name "api_get_managed_by", needs Administrator, about name;
+
+    /// Records the Kubernetes object that manages it, until it is deleted.
+    PutManagedBy { kind: ManagedKind, name: String } = PUT "managed-by/{kind}/{name}" (ManagedBy) -> (),
+        name "api_put_managed_by", needs Administrator, about name;
+
+    /// Removes the record. What it describes stays.
+    DeleteManagedBy { kind: ManagedKind, name: String } = DELETE "managed-by/{kind}/{name}" () -> (),
+        name "api_delete_managed_by", needs Administrator, about name;
+}
+
+impl Value for ManagedKind {
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ParameterError::Invalid("the kind is unknown"))
+    }
+
+    fn text(&self) -> String {
+        self.as_str().to_owned()
+    }
+
+    fn choices() -> Vec<&'static str> {
+        Self::ALL.map(Self::as_str).into()
+    }
+}

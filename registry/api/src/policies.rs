@@ -1,0 +1,80 @@
+//! Policies, and the explanation of an access decision.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::endpoint::endpoints;
+use crate::parameters::{ParameterError, Value};
+use crate::resource::{ManagerAccess, Resource};
+use roadstead_protocol::access::policy::{Policy, Verb};
+use roadstead_types::repository_name::RepositoryName;
+
+#[derive(Clone, Debug)]
+pub struct Policies;
+
+impl Resource for Policies {
+    const NOUN: &str = "policy";
+    const PLURAL: &str = "policies";
+    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const PUT: &str = "Creates or replaces a policy. The response has warnings about likely mistakes.";
+    const DELETE: &str = "Deletes a policy. Its rules are no longer in force.";
+
+    type Spec = Policy;
+    type Object = NamedPolicy;
+
+    fn name(object: &NamedPolicy) -> &str {
+        &object.name
+    }
+
+    fn spec(object: NamedPolicy) -> Policy {
+        object.policy
+    }
+}
+
+endpoints! {
+    /// Explains whether a subject has a permission on a repository, and which rule decides.
+    Explain {
+        /// `user:<name>`, `robot:<name>`, `ldap:<name>`, `<issuer>:<name>` or `anonymous`
+        subject: Option<String>,
+        /// Groups that the subject has from LDAP or an issuer
+        group: BTreeSet<String>,
+        verb: Verb,
+        repository: RepositoryName,
+    } = GET "explain" () -> Explanation,
+        name "api_explain", needs Administrator, managers true;
+}
+
+impl Value for Verb {
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        text.parse().map_err(|_| ParameterError::Invalid("verb must be pull, push, overwrite, delete or admin"))
+    }
+
+    fn text(&self) -> String {
+        self.as_str().to_owned()
+    }
+
+    fn choices() -> Vec<&'static str> {
+        Self::ALL.map(Self::as_str).into()
+    }
+}
+
+/// A policy with its name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedPolicy {
+    pub name: String,
+    #[serde(flatten)]
+    pub policy: Policy,
+    /// Likely mistakes in the policy, which is in force all the same.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// Whether a permission is granted, and why.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Explanation {
+    pub allowed: bool,
+    pub reason: String,
+}
