@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use super::{Browser, text};
 use crate::access::{BOB, CAROL, ROOT, Team, api};
+use crate::support::cli::admin;
+use crate::support::server::{Options, Server};
 
 const POLICY: &str = r#"{"rules": [{"subjects": ["user:carol"], "repositories": ["read/**"], "role": "pull"}]}"#;
 const ISSUER: &str = r#"{"issuer": "https://127.0.0.1:1", "audiences": ["registry"], "rules": [{"groups": ["ci"]}]}"#;
@@ -130,4 +132,28 @@ async fn a_manager_gives_access_although_a_hidden_policy_has_the_name_of_the_rep
     let form = [("subject", "bob"), ("role", "push"), ("repositories", "shop/**")];
     logged_in(&team, "carol", CAROL).await.post("/-/access", &form).await.expect(303);
     team.bob.push_image("shop/app", "v1", "one").await;
+}
+
+#[tokio::test]
+async fn the_delete_button_on_the_page_of_an_object_deletes_that_object() {
+    let server = Server::with(Options::set(&["server.public_url=https://registry.example.com"])).await;
+    let (client, administrator) = (server.client(), &["user", "create", "root", "--administrator"]);
+    assert_eq!(admin(&server, administrator, ROOT.as_bytes()).code, Some(0));
+    let (root, browser) = (client.as_user("root", ROOT), Browser::new(client));
+    browser.log_in("root", ROOT).await;
+    for (kind, body) in [
+        ("policies", serde_json::from_str(POLICY).unwrap()),
+        ("issuers", serde_json::from_str(ISSUER).unwrap()),
+        ("mirrors", json!({ "from": [] })),
+        ("retentions", json!({ "repositories": ["a"], "untaggedFor": "7d" })),
+        ("webhooks", json!({ "repositories": ["a"], "url": "https://hooks.example.com" })),
+    ] {
+        api(&root, "PUT", &format!("{kind}/mine"), &body).await.expect(200);
+        let (page, action) = (browser.read(&format!("/-/{kind}/mine")).await, format!("/-/{kind}/delete"));
+        let form = page.split_once(&format!(r#"action="{action}""#)).unwrap().1;
+        let attribute = |name: &str| form.split_once(&format!(r#" {name}=""#)).unwrap().1.split('"').next().unwrap();
+        browser.post(&action, &[(attribute("name"), attribute("value"))]).await.expect(303);
+        let after = api(&root, "GET", &format!("{kind}/mine"), &Value::Null).await;
+        assert!(after.status == 404 || after.json()["deleted"] == true, "{kind}: {}", text(&after));
+    }
 }
