@@ -10,6 +10,7 @@ use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
+use roadstead_types::repository_name::RepositoryName;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
 pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
@@ -76,6 +77,12 @@ async fn is_managed(
 impl Handler for api::ListAudit {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuditPage> {
         let Self { order, limit: Limit(limit), repository, who } = self;
+        let is_shown =
+            |name: &RepositoryName| context.shows(&Pattern::exactly(name)) && context.reaches(Verb::Pull, name);
+        // The filter would also match the hidden part of a record, and so confirm the name.
+        if repository.as_ref().is_some_and(|name| !is_shown(name)) {
+            return Ok(api::AuditPage { records: Vec::new(), next: None });
+        }
         let who = match who {
             Some(who) => Some(subject(context, who).await?),
             None => None,
@@ -94,8 +101,7 @@ impl Handler for api::ListAudit {
             let shown = match (context.area, audited.change.as_deref()) {
                 (None, _) => Some(audited),
                 (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
-                (Some(area), None) => audited
-                    .restricted_to(|name| area.contains(&Pattern::exactly(name)) && context.reaches(Verb::Pull, name)),
+                (Some(_), None) => audited.restricted_to(is_shown),
             };
             records.extend(shown.map(AuditRecord::from));
         }

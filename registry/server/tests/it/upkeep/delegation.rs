@@ -98,3 +98,16 @@ async fn a_promotion_that_a_quota_refuses_publishes_nothing() {
     assert_has(&refused, &["quota one"]);
     server.client().get("/v2/prod/app/tags/list").await.expect(404);
 }
+
+#[tokio::test]
+async fn a_filter_of_the_audit_log_does_not_confirm_the_name_of_a_hidden_repository() {
+    let (server, olga) = start_with_manager(&[]).await;
+    deny(&server);
+    push(&server, "build/app:1").await;
+    cli(&server, "promote build/app:1 team/app:1 build/app:1 bank/app:1 build/app:1 team/secret/db:1", "").unwrap();
+    for (repository, is_shown) in [("team/app", true), ("bank/app", false), ("team/secret/db", false)] {
+        let answer =
+            api(&olga, "GET", &format!("audit?repository={repository}"), &Value::Null).await.expect(200).json();
+        assert_eq!(answer["records"] != json!([]), is_shown, "{repository}: {answer}");
+    }
+}
