@@ -26,7 +26,8 @@ kill_when() { # WHAT ORDINAL
     # A new operator waits for the lease of the killed one, so it is suspended before it does anything.
     wait_for 60 stop_operator
     until "$@" >/dev/null 2>&1; do
-        slice
+        # An operator that is suspended for too long loses its lease and exits. Then the restarted one goes on.
+        slice || wait_for 60 stop_operator
         slices=$((slices + 1))
         [ $SECONDS -lt $deadline ] || { echo "timed out waiting for $1 $2"; print_status images; return 1; }
     done
