@@ -80,7 +80,17 @@ impl Handler for api::ReportRetention {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<RetentionReport> {
         let found = views(context).await?.into_iter().find(|view| view.name == self.name);
         let view = found.ok_or_else(|| Retentions::unknown(&self.name))?;
-        Reporter::of_stored(context, (view.name, view.retention)).page(self.last.as_deref()).await
+        let removes = view.retention.mode == Mode::Remove;
+        let mut report = Reporter::of_stored(context, (view.name, view.retention)).page(self.last.as_deref()).await?;
+        let only_reported =
+            report.items.iter().find(|item| item.fate.report_only && item.fate.by.as_ref() == Some(&self.name));
+        if let Some(item) = only_reported.filter(|_| removes) {
+            report.warnings.push(format!(
+                "it only reports where its author lacks pull, delete or admin, as for {}; to delete there, an administrator applies it again",
+                item.image
+            ));
+        }
+        Ok(report)
     }
 }
 

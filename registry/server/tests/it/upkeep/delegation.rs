@@ -111,3 +111,18 @@ async fn a_filter_of_the_audit_log_does_not_confirm_the_name_of_a_hidden_reposit
         assert_eq!(answer["records"] != json!([]), is_shown, "{repository}: {answer}");
     }
 }
+
+#[tokio::test]
+async fn a_report_says_where_the_author_of_a_retention_cannot_delete() {
+    let (server, olga) = start_with_manager(&[]).await;
+    let rules =
+        json!({ "repositories": ["team/**"], "remove": [{ "tags": ["*"], "idleFor": "9d" }], "mode": "Remove" });
+    api(&olga, "PUT", "retentions/own", &rules).await.expect(200);
+    push(&server, "team/app:1 team/secret/db:1").await;
+    let warnings = || super::json(&server, "retention report own")["warnings"].to_string();
+    assert!(!warnings().contains("its author"), "{}", warnings());
+    deny(&server);
+    assert_has(&warnings(), &["its author lacks", "team/secret/db:1"]);
+    cli(&server, "retention apply own -", &rules.to_string()).unwrap();
+    assert!(!warnings().contains("its author"), "{}", warnings());
+}
