@@ -242,7 +242,7 @@ impl Verbs {
     }
 }
 
-/// Write-once tags, which are immutable: once created, only callers with [`Verb::Admin`] on the repository can move or delete them.
+/// Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WriteOnce {
