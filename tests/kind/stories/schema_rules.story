@@ -26,6 +26,8 @@ accepts "$(with_claim '{}')"
 rejects "$(with_claim '{"replicas":2}')" "set replicas to 1"
 rejects "$(with_claim '{"index":{"replicas":3}}')" "set index.replicas to 1"
 rejects "$(with_claim '{"autoscaling":{"maxReplicas":3}}')" "remove autoscaling"
+accepts "$(spec '{"cache":{"size":"1Gi"}}')"
+rejects "$(with_claim '{"cache":{"size":"1Gi"}}')" "only a registry on storage.s3 has a cache"
 accepts "$(spec '{"bootstrap":{"archive":{}}}')"
 rejects "$(with_claim '{"bootstrap":{"archive":{}}}')" "a registry on storage.claim cannot be restored from a backup"
 accepts "$(spec '{"autoscaling":{"minReplicas":2,"maxReplicas":2}}')"
@@ -58,6 +60,9 @@ rejects "$(spec '{"nodes":{"certsDirectory":"/etc"}}')" spec.nodes.certsDirector
 accepts "$(spec '{"mirrors":[{"name":"docker.io"}],"nodes":{"trust":true,"mirrors":["docker.io"]}}')"
 rejects "$(spec '{"nodes":{"mirrors":["docker.io"]}}')" "nodes.mirrors needs nodes.trust"
 rejects "$(spec '{"nodes":{"trust":true,"mirrors":["../a"]}}')" spec.nodes.mirrors
+accepts "$(spec '{"nodes":{"trust":true,"peers":"Spegel"}}')"
+rejects "$(spec '{"nodes":{"peers":"Spegel"}}')" "nodes.peers needs nodes.trust"
+rejects "$(spec '{"nodes":{"trust":true,"peers":"Dragonfly","certsDirectory":"/etc/containers/certs.d"}}')" "nodes.peers works only with containerd"
 rejects "$(spec '{"mirrors":[{"name":"docker.io"},{"name":"docker.io"}]}')" "Duplicate value"
 ldap() { jq -c '{spec: {access: {ldap: ({url: "ldaps://a", userBase: "b"} * .)}}}' <<<"$1"; }
 accepts "$(ldap '{}')"
