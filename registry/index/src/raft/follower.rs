@@ -1,6 +1,6 @@
 //! How a follower takes entries and snapshots from its leader.
 
-use openraft::raft::AppendEntriesResponse;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Snapshot, SnapshotMeta};
 
 use super::log_conflict::LocalLog;
@@ -10,66 +10,47 @@ use super::state_machine::StateSnapshot;
 use super::types::{StoredVote, log_id};
 use crate::state::store::StateStore;
 use roadstead_protocol::rpc::messages::Fault;
+use roadstead_protocol::rpc::volume_progress::Position;
 
 impl Node {
-    /// Appends entries, and returns when they are durable.
-    pub(super) async fn append(&self, append: AppendMessage) -> Result<AppendReply, Fault> {
-        let _no_snapshot = self.installing().read().await;
-        self.append_now(append).await
+    /// The vote of this node, which names the leader that it follows.
+    pub(super) fn vote(&self) -> StoredVote {
+        (&self.raft().metrics().borrow_watched().vote).into()
     }
 
-    /// Replaces the state by a received one, unless the log already has its entries. Returns the vote of this node.
-    ///
-    /// No entries are appended meanwhile. openraft would apply them before it has answered the pending writes of a former leader, and panic
-    /// (databendlabs/openraft#2247).
-    pub(super) async fn install(self, header: SnapshotMessageHeader, store: StateStore) -> Result<StoredVote, Fault> {
-        let _no_entries = self.installing().write().await;
-        // An empty append finds out whether the log reaches the snapshot, and waits until it is durable up to there. openraft would
-        // acknowledge such a snapshot before that, or move its position in the log back.
-        let probe = AppendMessage {
-            vote: header.vote,
-            before: header.position,
-            entries: Vec::new(),
-            committed: None,
-            leads: false,
-        };
-        match self.append_now(probe).await? {
-            AppendReply::All => return Ok(header.vote),
-            AppendReply::HigherVote(vote) => return Ok(vote),
-            AppendReply::Conflict | AppendReply::Until(_) => {}
+    /// Appends entries, and returns when they are durable.
+    pub(super) async fn append(&self, append: AppendMessage) -> Result<AppendReply, Fault> {
+        let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
+        self.check_history(append.vote, sent)?;
+        let committed = append.committed_by_sender().filter(|_| append.leads).map(|position| position.index);
+        let reply = AppendReply::from(self.raft().append_entries(append.into()).await.map_err(stopped)?);
+        if !matches!(reply, AppendReply::HigherVote(_)) {
+            self.record_leader_message(committed);
         }
+        Ok(reply)
+    }
+
+    /// Replaces the state by a received one, unless this node has committed its entries already. Returns the vote of this node.
+    pub(super) async fn install(&self, header: SnapshotMessageHeader, store: StateStore) -> Result<StoredVote, Fault> {
+        self.check_history(header.vote, header.position.into_iter())?;
         let meta = SnapshotMeta { last_log_id: header.position.map(log_id), last_membership: (&header.members).into() };
         let snapshot = Snapshot { meta, snapshot: StateSnapshot::Received(store) };
         let response = self.raft().install_full_snapshot(header.vote.into(), snapshot).await.map_err(stopped)?;
         Ok(StoredVote::from(&response.vote))
     }
 
-    async fn append_now(&self, append: AppendMessage) -> Result<AppendReply, Fault> {
-        if let Some(position) = self.conflicting_index(&append) {
-            self.report_log_conflict(position);
-            return Err(Fault::Refused {
-                reason: format!(
-                    "entry {position} is applied here and would be replaced: the logs conflict with each other"
-                ),
-            });
-        }
-        let committed = append.committed.filter(|_| append.leads).map(|position| position.index);
-        let appended = self.raft().append_entries(append.into()).await.map_err(stopped)?;
-        if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {
-            self.record_leader_message(committed);
-        }
-        Ok(appended.into())
-    }
-
-    /// The first position at which a message would replace an applied entry.
-    fn conflicting_index(&self, append: &AppendMessage) -> Option<u64> {
+    /// Refuses a message that would replace an applied entry.
+    fn check_history(&self, sender: StoredVote, sent: impl Iterator<Item = Position>) -> Result<(), Fault> {
+        let Some(applied) = self.applied_position() else { return Ok(()) };
         let local = LocalLog {
-            applied: self.applied_position()?,
+            applied,
             has_leader: || self.has_leader_contact(),
             position_at: |index| Some(self.log().read_entries(index..index + 1, 1).ok()??.first()?.position),
         };
-        let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
-        local.first_conflict(append.vote, sent)
+        let Some(index) = local.first_conflict(sender, sent) else { return Ok(()) };
+        self.report_log_conflict(index);
+        let reason = format!("entry {index} is applied here and would be replaced: the logs conflict with each other");
+        Err(Fault::Refused { reason })
     }
 }
 
@@ -84,12 +65,12 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
+    use super::super::messages::VoteMessage;
     use super::super::types::{EntryContent, Members, StoredEntry};
     use super::super::{NodeOptions, snapshot_transfer};
     use super::*;
     use crate::metrics::IndexMetrics;
     use roadstead_protocol::rpc::dial::{Dialer, PeerStream};
-    use roadstead_protocol::rpc::volume_progress::Position;
 
     #[derive(Debug)]
     struct NoPeers;
@@ -140,15 +121,44 @@ mod tests {
         assert_eq!(commit(&node, at(1, 3)).await, Some(3));
     }
 
+    /// Installs the state of another follower, which has applied the entries up to `position`.
+    async fn install(node: &Node, vote: StoredVote, position: Position) -> Result<StoredVote, Fault> {
+        let directory = tempfile::tempdir().unwrap();
+        let other = follower(directory.path()).await;
+        commit(&other, at(1, position.index)).await;
+        other.raft().wait(None).applied_index_at_least(Some(position.index), "applied").await.unwrap();
+        let store = snapshot_transfer::copy_state(&other.view(), &node.states()).unwrap();
+        node.install(SnapshotMessageHeader { vote, position: Some(position), members: members() }, store).await
+    }
+
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_snapshot_that_ends_inside_the_log_is_acknowledged_and_replaces_nothing() {
+    async fn a_snapshot_that_ends_inside_the_log_keeps_the_entries_after_it() {
+        for index in [1, 2] {
+            let directory = tempfile::tempdir().unwrap();
+            let node = follower(directory.path()).await;
+            assert_eq!(install(&node, FIRST_LEADER, at(1, index)).await.unwrap(), FIRST_LEADER);
+            assert_eq!(commit(&node, at(1, 3)).await, Some(3));
+            node.raft().wait(None).applied_index_at_least(Some(3), "applied").await.unwrap();
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_snapshot_of_another_history_does_not_replace_applied_entries() {
         let directory = tempfile::tempdir().unwrap();
         let node = follower(directory.path()).await;
         node.raft().wait(None).applied_index_at_least(Some(1), "applied").await.unwrap();
-        let store = snapshot_transfer::copy_state(&node.view(), &node.states()).unwrap();
-        let header = SnapshotMessageHeader { vote: FIRST_LEADER, position: Some(at(1, 2)), members: members() };
-        assert_eq!(node.clone().install(header, store).await.unwrap(), FIRST_LEADER);
-        assert_eq!(node.log().purged().unwrap(), None);
+        let installed = install(&node, StoredVote { term: 2, ..FIRST_LEADER }, at(2, 1)).await;
+        assert!(matches!(installed, Err(Fault::Refused { .. })), "{installed:?}");
         assert_eq!(commit(&node, at(1, 3)).await, Some(3));
+    }
+
+    #[test]
+    fn a_transfer_ends_only_the_lease_of_the_leader_before_it() {
+        let ends_lease = |term, transfer| {
+            let message = VoteMessage { vote: StoredVote { term, node: 3, committed: false }, last: None, transfer };
+            message.into_request(FIRST_LEADER).leadership_transfer_from == Some(FIRST_LEADER.into())
+        };
+        assert!(ends_lease(2, true));
+        assert!(!ends_lease(2, false) && !ends_lease(1, true) && !ends_lease(3, true));
     }
 }

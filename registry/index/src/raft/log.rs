@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
-use futures::{Stream, StreamExt, stream};
 use openraft::alias::{EntryOf, LogIdOf, VoteOf};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
@@ -36,9 +35,6 @@ pub const PURGED_KEY: &[u8] = b"purged";
 
 /// Maximum size of the journal, which holds entries until they are written to sorted tables.
 const LOG_JOURNAL_MAX_BYTES: u64 = 64 << 20;
-
-/// Entries of a long range that are read together: a replay must not hold the whole log in memory.
-const LOG_READ_AHEAD_ENTRIES: u64 = 32;
 
 /// Maximum bytes of entries in one append message. A larger entry is sent alone.
 const APPEND_MESSAGE_BYTES: usize = 8 << 20;
@@ -215,8 +211,7 @@ impl Log {
 
     /// The entries of a range, without purged ones at its start.
     fn entries(&self, range: Range<u64>) -> Result<Vec<EntryOf<Types>>, io::Error> {
-        let mut entries =
-            Vec::with_capacity(range.end.saturating_sub(range.start).min(LOG_READ_AHEAD_ENTRIES) as usize);
+        let mut entries = Vec::new();
         for index in range {
             let recent = self.recent().entries.get(&index).map(|(entry, _)| entry.clone());
             match recent.map_or_else(|| self.read(index), |entry| Ok(Some(entry)))? {
@@ -319,31 +314,6 @@ impl RaftLogReader<Types> for Log {
         range: RB,
     ) -> Result<Vec<EntryOf<Types>>, io::Error> {
         self.entries(self.bounds(&range))
-    }
-
-    async fn entries_stream<RB>(
-        &mut self,
-        range: RB,
-    ) -> impl Stream<Item = Result<EntryOf<Types>, io::Error>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        let range = self.bounds(&range);
-        let log = self.clone();
-        stream::unfold(range, move |range| {
-            let read = if range.is_empty() {
-                None
-            } else {
-                let middle = range.end.min(range.start + LOG_READ_AHEAD_ENTRIES);
-                let items = match log.entries(range.start..middle) {
-                    Ok(entries) => entries.into_iter().map(Ok).collect(),
-                    Err(error) => vec![Err(error)],
-                };
-                Some((stream::iter(items), middle..range.end))
-            };
-            std::future::ready(read)
-        })
-        .flatten()
     }
 
     /// At most as many entries as fit into one message: an entry may be as large as a manifest.

@@ -215,7 +215,7 @@ impl Node {
         if to == self.id() {
             return Ok(Some(to)); // it is the leader already
         }
-        // openraft would reject proposals until that node is the leader, which can never happen.
+        // That node cannot take over, and openraft would reject proposals until the transfer has expired.
         if !voters.contains(&to) {
             return Err(NodeError::NoVoter { node: to });
         }

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use openraft::alias::VoteOf;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 
@@ -47,23 +47,28 @@ pub struct AnyAppendMessage {
     pub entries: Vec<AnyEntry>,
 }
 
-/// The commit position of a message, if its sender can have committed it: a leader commits only entries of its own term (Raft thesis §3.6.2).
-///
-/// openraft may combine the vote of a deposed leader with a position that the same node has committed in a later term
-/// (databendlabs/openraft#2245). A follower would then apply entries of the old term that the cluster has replaced. Sender and receiver both
-/// drop such a position, since the other one may have an older version.
-fn committed_by(vote: StoredVote, committed: Option<Position>) -> Option<Position> {
-    committed.filter(|position| position.leader() == (vote.term, vote.node))
+impl AppendMessage {
+    /// The position that a follower has reached when it has taken the whole message.
+    pub fn last(&self) -> Option<Position> {
+        self.entries.last().map(|entry| entry.position).or(self.before)
+    }
+
+    /// The commit position, if the sender can have committed it: a leader commits only entries of its own term (Raft thesis §3.6.2).
+    ///
+    /// Roadstead 0.2 may combine the vote of a deposed leader with a position that the same node has committed in a later term
+    /// (databendlabs/openraft#2245). A follower would then apply entries of the old term that the cluster has replaced.
+    pub fn committed_by_sender(&self) -> Option<Position> {
+        self.committed.filter(|position| position.leader() == (self.vote.term, self.vote.node))
+    }
 }
 
 impl From<AppendEntriesRequest<Types>> for AppendMessage {
     fn from(request: AppendEntriesRequest<Types>) -> Self {
-        let vote = (&request.vote).into();
         Self {
-            vote,
+            vote: (&request.vote).into(),
             before: request.prev_log_id.as_ref().map(position_of),
             entries: request.entries.iter().map(StoredEntry::from).collect(),
-            committed: committed_by(vote, request.leader_commit.as_ref().map(position_of)),
+            committed: request.leader_commit.as_ref().map(position_of),
             leads: false,
         }
     }
@@ -74,39 +79,39 @@ impl From<AppendMessage> for AppendEntriesRequest<Types> {
         Self {
             vote: append.vote.into(),
             prev_log_id: append.before.map(log_id),
+            leader_commit: append.committed_by_sender().map(log_id),
             entries: append.entries.into_iter().map(Into::into).collect(),
-            leader_commit: committed_by(append.vote, append.committed).map(log_id),
         }
     }
 }
 
+/// A follower takes all entries of a message or none.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum AppendReply {
     All,
-    Until(Option<Position>),
     Conflict,
     HigherVote(StoredVote),
 }
 
-impl From<AppendEntriesResponse<Types>> for AppendReply {
-    fn from(response: AppendEntriesResponse<Types>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::All,
-            AppendEntriesResponse::PartialSuccess(until) => Self::Until(until.as_ref().map(position_of)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote((&vote).into()),
+impl From<AppendResult<Types>> for AppendReply {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::All,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote((&vote).into()),
         }
     }
 }
 
-impl From<AppendReply> for AppendEntriesResponse<Types> {
-    fn from(appended: AppendReply) -> Self {
-        match appended {
-            AppendReply::All => Self::Success,
-            AppendReply::Until(until) => Self::PartialSuccess(until.map(log_id)),
-            AppendReply::Conflict => Self::Conflict,
-            AppendReply::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
+impl AppendReply {
+    /// What this means for a message with the entries after `before` up to `last`. `None` if it cannot be a reply to that message: the
+    /// beginning of a log conflicts with nothing.
+    pub fn into_result(self, before: Option<Position>, last: Option<Position>) -> Option<AppendResult<Types>> {
+        Some(match self {
+            Self::All => Ok(last.map(log_id)),
+            Self::Conflict => Err(AppendError::Conflict { log_id: log_id(before?), hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
     }
 }
 
@@ -114,6 +119,7 @@ impl From<AppendReply> for AppendEntriesResponse<Types> {
 pub struct VoteMessage {
     pub vote: StoredVote,
     pub last: Option<Position>,
+    /// Whether the leader of the previous term has asked for this election. Its lease then does not prevent the vote.
     #[serde(default)]
     pub transfer: bool,
 }
@@ -123,16 +129,18 @@ impl From<VoteRequest<Types>> for VoteMessage {
         Self {
             vote: (&request.vote).into(),
             last: request.last_log_id.as_ref().map(position_of),
-            transfer: request.leadership_transfer,
+            transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteMessage> for VoteRequest<Types> {
-    fn from(message: VoteMessage) -> Self {
-        let mut request = Self::new(message.vote.into(), message.last.map(log_id));
-        request.leadership_transfer = message.transfer;
-        request
+impl VoteMessage {
+    /// The request for a node that follows the leader with the vote `followed`. openraft wants to know which leader has asked for the
+    /// election. The message names it only by its term, which is enough, since no read relies on a lease.
+    pub fn into_request(self, followed: StoredVote) -> VoteRequest<Types> {
+        let is_its_transfer = self.transfer && self.vote.term.checked_sub(1) == Some(followed.term);
+        let leadership_transfer_from = is_its_transfer.then(|| followed.into());
+        VoteRequest { vote: self.vote.into(), last_log_id: self.last.map(log_id), leadership_transfer_from }
     }
 }
 

@@ -133,8 +133,6 @@ struct Shared {
     observed_progress: ObservedProgress,
     /// Held while a snapshot is received: two would be written into the same directory.
     receiving: Arc<tokio::sync::Mutex<()>>,
-    /// Held for writing while a snapshot is installed, and for reading while entries are appended.
-    installing: tokio::sync::RwLock<()>,
     began: Instant,
     /// When this node last heard from a leader, in milliseconds since `began`, plus one; 0 means never.
     last_leader_contact: AtomicU64,
@@ -200,10 +198,8 @@ impl Node {
             max_in_snapshot_log_to_keep: u64::MAX,
             max_payload_entries: 256,
             install_snapshot_timeout: 1_800_000,
-            // A leader sends entries before they are durable on its own disk. After a restart without some of them it
-            // must not continue in its old term: its new entries would get the ids of different entries that followers
-            // hold.
-            enable_leader_restore: Some(options.dialer.is_none()),
+            // A leader that restarts would campaign without a pre-vote, and could depose its successor.
+            enable_leader_restore: Some(false),
             ..Config::default()
         };
         let config = config.validate().map_err(|error| NodeError::Stopped(error.to_string()))?;
@@ -238,7 +234,6 @@ impl Node {
             network,
             states,
             receiving: Arc::default(),
-            installing: tokio::sync::RwLock::default(),
             generation,
             observed_progress: ObservedProgress::default(),
             began: Instant::now(),
@@ -257,7 +252,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Forms the cluster of a standalone node. A single voter elects itself without waiting for its election timeout.
+    /// Forms the cluster of a standalone node. Waits until a single voter has elected itself, which it does at once.
     async fn begin(&self, alone: bool) -> Result<(), NodeError> {
         let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
         if self.raft.is_initialized().await.map_err(|error| stopped(&error))? {
@@ -265,7 +260,6 @@ impl Node {
             if !voters.map(|member| member.id).eq([self.shared.id]) {
                 return Ok(());
             }
-            self.raft.trigger().elect(false).await.map_err(|error| stopped(&error))?;
         } else if alone {
             let members = std::collections::BTreeMap::from([(self.shared.id, BasicNode::new("self"))]);
             self.raft.initialize(members).await.map_err(|error| stopped(&error))?;
@@ -309,10 +303,6 @@ impl Node {
     /// The guard for receiving a snapshot; `None` while another one is received.
     pub(super) fn try_lock_snapshot(&self) -> Option<tokio::sync::OwnedMutexGuard<()>> {
         Arc::clone(&self.shared.receiving).try_lock_owned().ok()
-    }
-
-    pub(super) fn installing(&self) -> &tokio::sync::RwLock<()> {
-        &self.shared.installing
     }
 
     /// The connections to other members.

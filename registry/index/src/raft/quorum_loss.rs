@@ -3,7 +3,7 @@
 //! A follower votes for no other node while it hears its leader. So a leader that can send but receives nothing, or that reaches only a
 //! minority, would prevent elections. It pauses for long enough that the others can elect a leader, and tries again between the pauses.
 //!
-//! openraft's `quorum_loss_probe_interval` does that only for heartbeats: a repeated append would still renew the lease of a follower.
+//! openraft's `quorum_loss_probe_interval` pauses after one lease, 200 ms by default. A busy machine would then cause elections.
 
 use std::time::Duration;
 

@@ -15,8 +15,8 @@ use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use serde::Serialize;
@@ -251,12 +251,15 @@ impl RaftNetworkV2<Types> for MemberClient {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let deadline = if request.entries.is_empty() { option.soft_ttl() } else { APPEND_TIMEOUT };
         let leads = self.network.check_leadership((&request.vote).into()).map_err(RPCError::Unreachable)?;
         let append = AppendMessage { leads, ..AppendMessage::from(request) };
-        let appended: AppendReply = self.ask(messages::APPEND_PATH, append, deadline).await?;
-        Ok(appended.into())
+        let (before, last) = (append.before, append.last());
+        let reply: AppendReply = self.ask(messages::APPEND_PATH, append, deadline).await?;
+        let impossible =
+            || NetworkError::new(&io::Error::other("the member reports a conflict before its first entry"));
+        reply.into_result(before, last).ok_or_else(|| RPCError::Network(impossible()))
     }
 
     async fn vote(

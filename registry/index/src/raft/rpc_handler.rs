@@ -48,12 +48,12 @@ pub async fn handle_raft_call(
         }
         messages::VOTE_PATH => {
             let message: VoteMessage = decode_message(node, &bytes)?;
-            let voted = node.raft().vote(message.into()).await.map_err(stopped)?;
+            let voted = node.raft().vote(message.into_request(node.vote())).await.map_err(stopped)?;
             encode_answer(&VoteReply::from(voted))
         }
         messages::PRE_VOTE_PATH => {
             let message: VoteMessage = decode_message(node, &bytes)?;
-            let voted = node.raft().pre_vote(message.into()).await.map_err(stopped)?;
+            let voted = node.raft().pre_vote(message.into_request(node.vote())).await.map_err(stopped)?;
             encode_answer(&VoteReply::from(voted))
         }
         messages::TRANSFER_PATH => {
@@ -116,7 +116,7 @@ async fn snapshot(node: &Node, mut body: Incoming, has_reserve: impl Fn() -> boo
         received.extend_from_slice(&more.ok_or_else(|| unreadable("the snapshot ends within its header".into()))?);
     };
     let busy = || Fault::Unavailable { reason: "another snapshot is being received".into() };
-    let _receiving = node.try_lock_snapshot().ok_or_else(busy)?;
+    let receiving = node.try_lock_snapshot().ok_or_else(busy)?;
     let (sender, channel) = mpsc::channel::<io::Result<Bytes>>(CHANNEL_CHUNKS);
     let (states, cluster) = (node.states(), node.cluster().unwrap_or_default());
     let reading = read_with(channel, move |input| snapshot_transfer::read_snapshot(input, &cluster, &states));
@@ -141,7 +141,11 @@ async fn snapshot(node: &Node, mut body: Incoming, has_reserve: impl Fn() -> boo
         failed(&error)
     })?;
     // A task of its own, so that the installation keeps its lock if the leader hangs up.
-    let installing = tokio::spawn(node.clone().install(header, store));
+    let node = node.clone();
+    let installing = tokio::spawn(async move {
+        let _receiving = receiving;
+        node.install(header, store).await
+    });
     encode_answer(&installing.await.map_err(|error| failed(&error))??)
 }
 
