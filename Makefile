@@ -1,12 +1,7 @@
 # Each target installs what it needs; see CONTRIBUTING.md. `check` never writes to the working tree.
 
-ifeq ($(shell command -v clippy-driver 2>/dev/null),)
-$(error could not find clippy; install it with `rustup component add clippy`)
-endif
-
 ifeq ($(PROFILE),release)
-# As image/build does: without the features of the tests and the flags of .cargo/config.toml.
-build = RUSTFLAGS="$${RUSTFLAGS:-}" RUSTC_WORKSPACE_WRAPPER= cargo build --locked --release -p roadstead -p roadstead-operator --bin
+build = cargo build --locked --release --bin
 built = exec $${CARGO_TARGET_DIR:-target}/release
 else ifeq ($(filter-out dev,$(PROFILE)),)
 # `--workspace` selects the features that the tests use, so `make run` and `make test` share one build.
@@ -15,7 +10,7 @@ built = exec $${CARGO_TARGET_DIR:-target}/debug
 else
 $(error unknown PROFILE '$(PROFILE)'; use dev or release)
 endif
-.PHONY: run demo demo-down deploy test check torture e2e bench build image dist generate tools
+.PHONY: run demo demo-down deploy test test-system check torture e2e bench build image dist generate tools
 
 # Start a registry on 127.0.0.1:5000 that stores its data in ./data. It is a debug build, unless PROFILE=release.
 run: build
@@ -35,13 +30,17 @@ demo-down:
 deploy:
 	@deploy/operator
 
-# Run every test that takes minutes. Each change must pass.
+# Run the tests that need only cargo.
 test:
-	tests/run
+	tests/run cargo
+
+# Run the tests with real clients, a browser, faults and Kubernetes. ONLY=clients,browser selects suites: see tests/run.
+test-system:
+	tests/run $(or $(ONLY),system)
 
 # Run the long form of all tests, which takes hours.
 torture:
-	TORTURE=1 tests/run
+	TORTURE=1 tests/run cargo system
 
 # Run all end-to-end tests of the operator on a kind cluster.
 e2e:

@@ -1,8 +1,19 @@
-# Sourced by scripts that compile the registry for tests. The compiler flags are in .cargo/config.toml.
+# Sourced by scripts that compile the registry for tests.
 #
 # Builds select the whole workspace (`--workspace`, then the targets): cargo unifies the features of all selected packages, so each
 # dependency is compiled once.
 # shellcheck disable=SC2034 # the scripts that source this file read the variables
+
+# The simulation runs tokio with a seed, which tokio supports only with this flag. Cargo compiles all dependencies again for it.
+enable_simulation() {
+    [[ ${RUSTFLAGS:-} = *tokio_unstable* ]] || export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg tokio_unstable"
+}
+
+# Builds report what `cargo clippy` would. Unlike its results, theirs can be run, so one build serves the checks and the tests.
+enable_lints() {
+    command -v clippy-driver >/dev/null || { echo "could not find clippy; install it with 'rustup component add clippy'" >&2; exit 1; }
+    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+}
 
 # Sets roadstead to the binary under test: $ROADSTEAD, or a new build in the repository $root. An existing binary is not reused, since
 # the last build may have fault injection or simulation enabled.

@@ -1,5 +1,7 @@
 //! Tests of the registry over HTTP, grouped by subject. The names of the test functions are the rules that the product
 //! keeps.
+//!
+//! Tests that need more than this build, such as a cluster or an S3 server, have `#[ignore]`: `make test-system ONLY=faults` runs them.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -8,6 +8,7 @@ use crate::support::cluster::Cluster;
 use crate::support::wait::eventually;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn an_acknowledged_change_applies_on_every_process_and_survives_the_leader() {
     let cluster = Cluster::up(3, 3, &["access.anonymous=nothing"]);
     cluster.administer_with_input(&["user", "create", "root", "--administrator"], "the administrator's");

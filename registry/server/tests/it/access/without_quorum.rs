@@ -31,6 +31,7 @@ async fn pull(client: &Client, repository: &str, image: &Digest) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn known_and_anonymous_callers_get_tokens_to_pull_by_digest() {
     let cluster = Cluster::up(3, 2, &["access.anonymous=nothing"]);
     cluster.administer_with_input(&["user", "create", "root", "--administrator"], ROOT);

@@ -9,7 +9,7 @@ use crate::support::archive::{
 use crate::support::cluster::Cluster;
 use crate::support::image;
 use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
-use crate::support::server::{Server, roadstead};
+use crate::support::server::{Server, faulty_binary, roadstead};
 use crate::support::wait::eventually;
 
 /// The keys that contain `part`, in order.
@@ -269,6 +269,7 @@ async fn an_index_with_a_filesystem_store_is_archived_if_enabled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_cluster_restored_from_its_archive_accepts_new_members() {
     let bucket = FakeS3::start().await;
     let set = settings(&bucket);
@@ -324,14 +325,11 @@ async fn a_cluster_restored_from_its_archive_accepts_new_members() {
     .await;
 }
 
-/// Until the restore is complete, no process starts with its data. `NEXT` names a binary with fail points; `tests/run`
-/// builds it.
+/// Until the restore is complete, no process starts with its data.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs fail points: make test-system ONLY=faults"]
 async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let (bucket, mut tags) = (FakeS3::start().await, vec!["first".to_owned()]);
     let set = settings(&bucket);
     let mut server = Server::with(options(set.clone())).await;

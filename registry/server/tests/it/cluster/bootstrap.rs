@@ -33,6 +33,7 @@ async fn init(cluster: &Cluster, arguments: &[&str]) -> std::process::Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_bootstrapped_cluster_cannot_be_bootstrapped_again() {
     let (cluster, digest) = start_with_two_empty_nodes().await;
     let output = init(&cluster, &[]).await;
@@ -53,6 +54,7 @@ async fn a_bootstrapped_cluster_cannot_be_bootstrapped_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_new_cluster_with_the_same_id_does_not_replace_applied_entries() {
     let (cluster, digest) = start_with_two_empty_nodes().await;
     let id = cluster.status()["cluster"].as_str().unwrap().to_owned();

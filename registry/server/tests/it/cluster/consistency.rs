@@ -7,6 +7,7 @@ use crate::support::cluster::Cluster;
 use crate::support::{OCI_IMAGE, image};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn every_process_serves_acknowledged_pushes_while_one_node_is_killed_paused_or_wiped() {
     let cluster = Cluster::up(3, 2, &[]);
     let clients = cluster.clients();
@@ -65,6 +66,7 @@ async fn every_process_serves_acknowledged_pushes_while_one_node_is_killed_pause
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn tags_pushed_through_two_processes_are_listed_once_and_in_order() {
     let cluster = Cluster::up(3, 2, &[]);
     let clients = cluster.clients();
@@ -104,6 +106,7 @@ async fn tags_pushed_through_two_processes_are_listed_once_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn only_one_conditional_write_succeeds_across_all_processes() {
     let cluster = Cluster::up(3, 2, &[]);
     let clients = cluster.clients();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fmt, fs};
 
 use crate::support::cluster::Cluster;
+use crate::support::server::faulty_binary;
 use crate::support::wait::{WAIT_TIMEOUT, within};
 
 /// The ID of the node, if it is a voter.
@@ -42,6 +43,7 @@ fn follower(cluster: &Cluster, leader: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_with_a_damaged_log_is_rebuilt_from_its_peers() {
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
@@ -64,6 +66,7 @@ async fn a_node_with_a_damaged_log_is_rebuilt_from_its_peers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_volume_restored_from_an_older_copy_is_not_used() {
     let (cluster, victim, old) = start_with_older_copy().await;
     cluster.start(&victim);
@@ -72,6 +75,7 @@ async fn a_volume_restored_from_an_older_copy_is_not_used() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_with_an_older_copy_waits_for_members_that_do_not_answer() {
     let (cluster, victim, old) = start_with_older_copy().await;
     let others: Vec<_> = cluster.index.iter().filter(|name| **name != victim).collect();
@@ -116,11 +120,9 @@ async fn start_with_older_copy() -> (Cluster, String, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_with_a_diverged_state_is_detected_by_checksums_and_rebuilt() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature mutants; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
     // This binary compares checksums every 100 entries.
     cluster.use_binary(&next);
@@ -155,11 +157,9 @@ async fn a_node_with_a_diverged_state_is_detected_by_checksums_and_rebuilt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_fails_again_during_its_rebuild_still_replaces_its_first_id() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let cluster = Cluster::up(3, 1, &["cluster.snapshot_entries=10"]);
     let client = cluster.client(0);
     let image = client.image("a/b", "content").await;

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::support::cluster::Cluster;
 use crate::support::image;
+use crate::support::server::faulty_binary;
 use crate::support::wait::eventually;
 
 /// `server.min_free_bytes`. The reserve is a quarter of it.
@@ -28,6 +29,7 @@ fn fill(cluster: &Cluster, name: &str, left: u64) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
     let cluster = Cluster::up(3, 1, &[&format!("server.min_free_bytes={MIN_FREE_BYTES}")]);
     let client = cluster.client(0);
@@ -75,13 +77,10 @@ async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
     cluster.wait_until_caught_up("index-3").await;
 }
 
-/// `NEXT` names a binary with fail points; `tests/run` builds it.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
     let manifest = client.image("a", "one").await;

@@ -2,22 +2,21 @@
 //! have.
 //!
 //! It must not continue as the leader of the same term, since its followers would mistake its new entries for those
-//! that they have. `NEXT` names a binary with fail points; `tests/run` builds it.
+//! that they have.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::support::cluster::Cluster;
 use crate::support::digest_of;
+use crate::support::server::faulty_binary;
 use crate::support::wait::eventually;
 
 const WRITERS: usize = 8;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn acknowledged_writes_survive_a_leader_that_lost_the_end_of_its_log() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     // The leader restarts before another node becomes a candidate.
     let cluster = Cluster::up(3, 1, &["cluster.election_milliseconds=3000"]);
     let manifest = cluster.client(0).image("a", "one").await;

@@ -5,6 +5,7 @@ use crate::support::cluster::{Cluster, text};
 use crate::support::wait::{WAIT_TIMEOUT, within};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn members_are_removed_and_added_one_by_one() {
     let cluster = Cluster::up(3, 1, &["cluster.snapshot_entries=50"]);
     let client = cluster.client(0);
@@ -71,6 +72,7 @@ async fn members_are_removed_and_added_one_by_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_of_another_cluster_at_the_address_of_a_member_is_ignored() {
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
@@ -102,6 +104,7 @@ async fn a_node_of_another_cluster_at_the_address_of_a_member_is_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_registry_certificate_cannot_change_the_membership() {
     let cluster = Cluster::up(1, 1, &[]);
     let text = std::fs::read_to_string(cluster.path().join("admin.toml")).unwrap();

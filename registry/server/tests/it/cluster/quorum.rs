@@ -8,6 +8,7 @@ use crate::support::wait::{WAIT_TIMEOUT, within};
 use crate::support::{OCI_IMAGE, image};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn without_a_quorum_pulls_by_digest_get_a_warning_and_tags_and_writes_get_503() {
     let cluster = Cluster::up(3, 2, &[]);
     let client = cluster.client(0);
@@ -80,6 +81,7 @@ async fn without_a_quorum_pulls_by_digest_get_a_warning_and_tags_and_writes_get_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn without_a_quorum_stale_tags_are_served_with_a_warning_if_enabled() {
     let cluster = Cluster::up(3, 1, &["manifests.stale_tags=true"]);
     let client = cluster.client(0);
@@ -109,6 +111,7 @@ async fn without_a_quorum_stale_tags_are_served_with_a_warning_if_enabled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn the_log_does_not_grow_without_a_quorum() {
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);

@@ -1,4 +1,4 @@
-//! New nodes join with a snapshot. `NEXT` names a binary with fail points; `tests/run` builds it.
+//! New nodes join with a snapshot.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -6,17 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use roadstead_index::fail_points::FAIL_POINTS;
 
 use crate::support::cluster::Cluster;
+use crate::support::server::faulty_binary;
 use crate::support::wait::{WAIT_TIMEOUT, within};
 
 const SLOW_RECEIVE_POINT: &str = "index::snapshot::after_receive";
 const SNAPSHOT_ENTRIES: u64 = 10;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_receives_a_snapshot_slowly_joins_during_many_writes() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     assert!(FAIL_POINTS.contains(&SLOW_RECEIVE_POINT));
     let cluster = Cluster::up(3, 1, &[&format!("cluster.snapshot_entries={SNAPSHOT_ENTRIES}")]);
     let client = cluster.client(0);
@@ -78,11 +77,9 @@ const RECEIVE_FAIL_POINTS: [(&str, &str); 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_crashes_while_receiving_a_snapshot_still_joins() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     for (point, action) in RECEIVE_FAIL_POINTS {
         assert!(FAIL_POINTS.contains(&point));
         let cluster = Cluster::up(3, 1, &["cluster.snapshot_entries=20"]);

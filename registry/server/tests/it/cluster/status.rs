@@ -7,6 +7,7 @@ use crate::support::server::roadstead;
 use crate::support::wait::{WAIT_TIMEOUT, within};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn the_certificate_of_any_process_shows_the_status_with_all_nodes_and_administers_nothing() {
     let cluster = Cluster::up(3, 1, &[]);
     cluster.client(0).push_image("a/b", "v1", "one").await;

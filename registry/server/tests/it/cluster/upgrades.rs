@@ -1,7 +1,6 @@
 //! Rolling upgrades and downgrades with real binaries.
 //!
-//! `RELEASED` names the binary of the previous release. `NEXT` names one that supports one more feature level;
-//! `tests/run` builds it with the feature `next-level`.
+//! `RELEASED` names the binary of the previous release.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +9,7 @@ use roadstead_protocol::feature_level::MAX_SUPPORTED_LEVEL;
 use roadstead_types::digest::Digest;
 
 use crate::support::cluster::{Cluster, text};
+use crate::support::server::faulty_binary;
 use crate::support::wait::{WAIT_TIMEOUT, within};
 use crate::support::{Client, OCI_IMAGE, digest_of, image};
 
@@ -61,11 +61,9 @@ async fn restart_with(cluster: &Cluster, name: &str, binary: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn two_versions_work_together_until_the_feature_level_is_raised() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature next-level; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let this = env!("CARGO_BIN_EXE_roadstead");
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
@@ -118,6 +116,7 @@ const NEW_SETTING: (&str, &str) = ("OPTIONAL_ROADSTEAD_SERVER_PUBLIC_URL", "http
 
 /// The cluster begins with the previous release, because a new one has the newest feature level.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn every_process_can_be_upgraded_and_downgraded_one_release_while_clients_push_and_pull() {
     let Ok(released) = std::env::var("RELEASED") else {
         println!("skipped: RELEASED names no binary of the previous release");

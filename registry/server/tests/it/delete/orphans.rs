@@ -93,6 +93,7 @@ async fn an_old_orphan_is_deleted_from_a_filesystem_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an S3 server: make test-system ONLY=faults"]
 async fn an_old_orphan_is_deleted_from_a_bucket() {
     let bucket = Versitygw::start().await;
     let server = Server::with(Options { set: bucket.settings(), ..Options::default() }).await;

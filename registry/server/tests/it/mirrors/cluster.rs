@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::*;
 use crate::support::cluster::Cluster;
+use crate::support::server::faulty_binary;
 use crate::support::upstream::content;
 use crate::support::wait::eventually;
 
@@ -61,6 +62,7 @@ async fn pull_resuming(clients: Vec<Client>, path: String, size: usize) -> Vec<u
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_hundred_clients_on_three_processes_are_one_download() {
     let mirror = up(3, "", 60).await;
     let image = mirror.upstream.add_image("library/app", "v1", content(1, 6 * MIB));
@@ -99,17 +101,20 @@ async fn interrupted_by(lease_seconds: u64, fault: impl AsyncFnOnce(&Cluster, &F
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn another_process_goes_on_from_the_recorded_offset_when_the_holder_dies() {
     interrupted_by(3, async |cluster, _| cluster.kill(&cluster.registries[0])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_process_that_stops_gives_its_lease_back() {
     // The lease is longer than the test may take.
     interrupted_by(3600, async |cluster, _| cluster.stop(&cluster.registries[0])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_holder_that_has_slept_writes_nothing() {
     interrupted_by(3, async |cluster, upstream| {
         cluster.pause(&cluster.registries[0]);
@@ -125,6 +130,7 @@ async fn a_holder_that_has_slept_writes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_slow_line_keeps_its_lease_and_its_followers() {
     let mirror = up(2, "", 3).await;
     let (image, path) = mirror.cold_layer(1, 2 * MIB + MIB / 2).await;
@@ -137,11 +143,9 @@ async fn a_slow_line_keeps_its_lease_and_its_followers() {
 
 /// `make torture` kills the holder 100 times, and then at each step on a line of 2 Mbit/s.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn every_client_gets_the_right_bytes_when_the_holder_is_killed_at_any_step() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     let steps = FILL_FAIL_POINTS.len();
     let (fast, slow) = if std::env::var("TORTURE").is_ok() { (100, steps) } else { (steps, 0) };
     let mirror = up(3, "", 1).await;
@@ -185,6 +189,7 @@ async fn every_client_gets_the_right_bytes_when_the_holder_is_killed_at_any_step
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn all_processes_spend_the_rest_of_the_pull_limit_on_images_that_are_not_cached() {
     let mirror = up(2, "fresh: 0", 60).await;
     let (upstream, [first, second]) = (&mirror.upstream, [0, 1].map(|number| mirror.cluster.client(number)));

@@ -88,6 +88,7 @@ async fn a_registry_serves_although_the_socket_of_systemd_is_missing() {
 
 /// Otherwise `systemctl start` would hang on the first machine of a cluster.
 #[test]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 fn an_index_node_notifies_systemd_without_a_quorum() {
     let cluster = Cluster::up(3, 1, &[]);
     for node in ["index-1", "index-2", "index-3"] {

@@ -60,6 +60,7 @@ async fn a_later_store_outage_is_reported_but_the_process_stays_ready() {
 }
 
 #[tokio::test]
+#[ignore = "needs an S3 server: make test-system ONLY=faults"]
 async fn the_report_has_the_error_code_of_the_object_storage() {
     let (registry, bucket) = (Registry::start().await, Versitygw::start().await);
     for (secret, name, expected) in [

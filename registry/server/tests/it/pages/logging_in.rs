@@ -48,6 +48,7 @@ async fn logout_and_a_new_password_end_sessions_with_the_next_click() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_logout_a_lost_group_and_a_new_password_count_on_every_process_with_the_next_click() {
     let cluster = Cluster::up(3, 2, &["access.anonymous=nothing"]);
     cluster.administer_with_input(&["user", "create", "root", "--administrator"], ROOT);

@@ -1,11 +1,11 @@
 //! Crashes at each fail point of a push. Acknowledged images are complete, others are complete or absent, and the
-//! client can repeat the push. `NEXT` names a binary with fail points; `tests/run` builds it.
+//! client can repeat the push.
 
 use roadstead::push::fail_points::FAIL_POINTS;
 use roadstead_types::digest::Digest;
 use serde_json::Value;
 
-use crate::support::server::{Options, Server};
+use crate::support::server::{Options, Server, faulty_binary};
 use crate::support::{Client, OCI_IMAGE, descriptor, image};
 
 /// The layer of image `number`, which is too large for the index.
@@ -51,11 +51,9 @@ async fn image_exists(client: &Client, number: usize) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs fail points: make test-system ONLY=faults"]
 async fn a_push_can_be_repeated_after_a_crash_at_any_step() {
-    let Ok(next) = std::env::var("NEXT") else {
-        println!("skipped: NEXT names no binary that was built with the feature failpoints; tests/run sets it");
-        return;
-    };
+    let next = faulty_binary();
     for point in FAIL_POINTS {
         // On the first pass, and on the fourth.
         for action in ["return", "3*off->return"] {

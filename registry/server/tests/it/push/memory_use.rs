@@ -67,6 +67,7 @@ async fn a_large_layer_needs_little_memory_with_a_filesystem_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an S3 server: make test-system ONLY=faults"]
 async fn a_large_layer_needs_little_memory_with_an_s3_store() {
     let bucket = Versitygw::start().await;
     push_and_pull(Server::with(Options { set: bucket.settings(), ..Options::default() }).await, "versitygw").await;

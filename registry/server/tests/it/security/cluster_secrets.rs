@@ -55,6 +55,7 @@ fn keys_in(snapshot: &[u8]) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn no_log_error_or_response_of_a_cluster_contains_a_secret() {
     let bucket = FakeS3::start().await;
     let mut set = settings(&bucket);

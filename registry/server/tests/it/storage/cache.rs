@@ -63,6 +63,7 @@ fn count_reads(store: &FakeS3) -> Arc<AtomicU64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn each_process_reads_a_layer_once_and_serves_it_while_the_bucket_is_down() {
     let store = FakeS3::start().await;
     let cluster = cluster(&store, &["blobs.scrub_days=0"]);
@@ -87,6 +88,7 @@ async fn each_process_reads_a_layer_once_and_serves_it_while_the_bucket_is_down(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn the_index_decides_about_cached_layers_and_a_permanent_deletion_purges_every_process() {
     let store = FakeS3::start().await;
     let cluster = cluster(&store, &["access.anonymous=nothing", "reclaim.interval_seconds=1"]);
@@ -147,6 +149,7 @@ async fn changed_files_a_lost_directory_and_kills_fail_no_pull() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
 async fn the_cache_leaves_the_index_its_space_and_gives_way_on_a_full_volume() {
     let store = FakeS3::start().await;
     let set = settings(&store, &["cache.memory_bytes=0", "server.min_free_bytes=16MiB"]);

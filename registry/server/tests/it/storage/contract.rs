@@ -132,6 +132,7 @@ async fn an_s3_store_keeps_the_contract_under_a_key_prefix() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an S3 server: make test-system ONLY=faults"]
 async fn an_s3_store_keeps_the_contract_with_versitygw() {
     let server = Versitygw::start().await;
     let store = s3(server.endpoint(), "").await;

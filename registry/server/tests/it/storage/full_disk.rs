@@ -39,6 +39,7 @@ fn fill(server: &Server, left: u64) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
 async fn below_the_minimum_free_space_writes_are_rejected_and_deletes_succeed() {
     let options = Options::set(&["server.min_free_bytes=16777216"]).on_a_volume(128);
     let server = Server::with(options).await;
@@ -62,6 +63,7 @@ async fn below_the_minimum_free_space_writes_are_rejected_and_deletes_succeed() 
 }
 
 #[tokio::test]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
 async fn below_the_reserve_deletes_are_rejected_until_space_is_free() {
     let options = Options::set(&["server.min_free_bytes=33554432"]).on_a_volume(160);
     let server = Server::with(options).await;
@@ -86,6 +88,7 @@ async fn below_the_reserve_deletes_are_rejected_until_space_is_free() {
 }
 
 #[tokio::test]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
 async fn a_blob_that_does_not_fit_is_rejected_and_removed() {
     let options = Options::set(&["server.min_free_bytes=8388608"]).on_a_volume(96);
     let mut server = Server::with(options).await;
@@ -110,6 +113,7 @@ async fn a_blob_that_does_not_fit_is_rejected_and_removed() {
 }
 
 #[tokio::test]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
 async fn a_volume_filled_by_pushes_keeps_acknowledged_blobs_and_allows_deletes() {
     let options = Options::set(&["server.min_free_bytes=16777216"]).on_a_volume(128);
     let server = Server::with(options).await;

@@ -18,6 +18,7 @@ async fn store_state(cluster: &Cluster, part: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_registry_process_waits_for_its_volume_and_logs_its_path_once() {
     let cluster = Cluster::up(1, 1, &[]);
     cluster.client(0).push_image("a", "latest", "one").await;

@@ -223,6 +223,7 @@ async fn stalled_clients_do_not_block_the_pushes_of_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_new_leader_keeps_running_during_an_outage() {
     let store = FakeS3::start().await;
     let settings = [store.settings(), short_store_timeouts()].concat();

@@ -249,6 +249,11 @@ fn clean(binary: &str) -> Command {
     command
 }
 
+/// The binary with fail points, deliberate bugs and one more feature level.
+pub fn faulty_binary() -> String {
+    std::env::var("FAULTY").expect("FAULTY names no binary; run `make test-system ONLY=faults`, which builds it")
+}
+
 fn command(data: &Path, options: &Options) -> Command {
     let binary = options.binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_roadstead"));
     let mut command = match (options.volume_mib, options.open_files) {
