@@ -241,7 +241,7 @@ impl Index {
         who: Option<&str>,
         command: Command,
     ) -> Result<Outcome, IndexError> {
-        let name = command.name();
+        let name = command.traits().name;
         let _turn = self.inner.deletions.wait(CommandKind::of(&command)).await;
         // Boxed, since these futures hold several copies of the command, and would be a part of every request.
         let reply = match &self.inner.backend {

@@ -5,9 +5,6 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use roadstead_config::telemetry::LogDedup;
-use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::Command;
-use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_store::disk_space::free_bytes;
 
 /// How long a measurement of the free space is used. Little can be written in that time, compared with the floor.
@@ -63,53 +60,5 @@ impl FreeSpace {
         });
         *measured = Some((Instant::now(), free));
         free
-    }
-}
-
-/// Whether a command makes the index larger. Such commands are refused when space runs out; the others must still be
-/// accepted. Uses are among the others: as long as retention can delete, it must learn what to keep.
-pub fn adds_data(command: &Command) -> bool {
-    match command {
-        Command::RecordUpload(_)
-        | Command::CommitBlob(_)
-        | Command::MountBlob(_)
-        | Command::PutManifest(_)
-        | Command::ReplaceSegments(_)
-        | Command::Promote(_)
-        | Command::MountManifest(_) => true,
-        Command::Bootstrap(_)
-        | Command::SetPolicy(_)
-        | Command::CancelUpload(_)
-        | Command::RenewLink(_)
-        | Command::DeleteBlob(_)
-        | Command::DeleteTag(_)
-        | Command::DeleteManifest(_)
-        | Command::Expire(_)
-        | Command::CloseDay(_)
-        | Command::ForgetObjects(_)
-        | Command::MarkDamaged(_)
-        | Command::PinBackup(_)
-        | Command::ForgetBackup(_)
-        | Command::RaiseLevel(_)
-        | Command::MoveTags(_)
-        | Command::DeleteImages(_)
-        | Command::Undo(_)
-        | Command::Upkeep(_)
-        | Command::RecordPulls(_)
-        | Command::ReportUses(_)
-        | Command::ForgetUses(_) => false,
-        Command::Access(change) => matches!(**change, AccessChange::PutAccount(_) | AccessChange::PutToken(_)),
-        Command::Mirror(command) => matches!(
-            **command,
-            MirrorCommand::PutManifest(_)
-                | MirrorCommand::ClaimFill(_)
-                | MirrorCommand::RecordFill(_)
-                | MirrorCommand::FinishFill(_)
-                | MirrorCommand::RecordAttachments { .. }
-                | MirrorCommand::AddTraffic { .. }
-        ),
-        Command::OnBehalf(on_behalf) => adds_data(&on_behalf.command),
-        #[cfg(feature = "next-level")]
-        Command::Note(_) => true,
     }
 }

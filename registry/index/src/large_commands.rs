@@ -7,8 +7,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Commands of this estimated size or more take milliseconds to apply. A manifest reaches it at about 300 layers.
-pub const LARGE_COMMAND_BYTES: usize = 64 << 10;
+use roadstead_protocol::command::LARGE_COMMAND_BYTES;
 
 #[derive(Debug)]
 pub struct LargeCommands {

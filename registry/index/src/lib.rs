@@ -11,7 +11,6 @@ mod blocking_threads;
 pub mod client;
 pub mod clock;
 pub mod cluster_monitor;
-mod command_size;
 mod deletion_queue;
 pub mod fail_points;
 mod feature_level;

@@ -1,1 +1,38 @@
-lib.rs
+//! The index: the replicated metadata of the registry, such as tags, manifests, links from repositories to blobs, and uploads.
+//!
+//! [`Index`] is its interface: it submits commands and answers queries, which `roadstead_protocol` defines. [`raft`]
+//! replicates each command as a log entry, and [`state`] applies it deterministically, without a clock, random numbers
+//! or the network. Code outside this crate must not depend on how the state is stored, and only [`raft`] may name
+//! openraft.
+
+pub mod archive;
+pub mod atomic_file;
+mod blocking_threads;
+pub mod client;
+pub mod clock;
+pub mod cluster_monitor;
+mod deletion_queue;
+pub mod fail_points;
+mod feature_level;
+pub mod free_space;
+mod fsync_failure;
+mod journal_repair;
+mod large_commands;
+pub mod local;
+mod manifest_cache;
+mod memtable;
+pub mod metrics;
+#[cfg(feature = "mutants")]
+mod mutants;
+pub mod raft;
+pub mod rebuild;
+pub mod remote;
+pub mod rpc_server;
+pub mod snapshot;
+pub mod state;
+#[cfg(test)]
+mod tests;
+mod use_gap;
+
+use client::unavailable;
+pub use client::{Index, IndexError, IndexOptions, OpenError, QueryAnswer};

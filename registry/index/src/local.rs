@@ -10,15 +10,15 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::client::OVERLOAD_REASON;
 use super::clock::{IndexClock, WallClock};
-use super::free_space::{FreeSpace, adds_data};
+use super::free_space::FreeSpace;
 use super::large_commands::LargeCommands;
 use super::metrics::IndexMetrics;
 use super::raft::{Node, NodeError};
 use super::state::query::Query;
 use super::state::small_view;
 use super::use_gap::{UseGap, is_use};
-use super::{IndexError, blocking_threads, command_size, unavailable};
-use roadstead_protocol::command::{Command, Proposal, Reply, RequestId};
+use super::{IndexError, blocking_threads, unavailable};
+use roadstead_protocol::command::{Command, Proposal, Reply, RequestId, Traits};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, FIRST_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
@@ -195,8 +195,8 @@ impl LocalIndex {
         command: Command,
     ) -> Result<Result<Reply, NodeError>, IndexError> {
         let inner = &self.inner;
-        let name = command.name();
-        if (adds_data(&command) && !inner.space.is_above_floor()) || !inner.space.has_reserve() {
+        let Traits { name, bytes, adds_data, .. } = command.traits();
+        if (adds_data && !inner.space.is_above_floor()) || !inner.space.has_reserve() {
             if is_use(&command) {
                 self.extend_use_gap();
             }
@@ -215,7 +215,7 @@ impl LocalIndex {
         if let Some(refusal) = inner.node.level_refusal(&command).map_err(IndexError::State)? {
             return Ok(Ok(Err(refusal)));
         }
-        let bytes = command_size::estimate(&command).min(MAX_COMMAND_BYTES_IN_FLIGHT) as u32;
+        let bytes = bytes.min(MAX_COMMAND_BYTES_IN_FLIGHT) as u32;
         let (number, size) = (Arc::clone(&inner.in_flight), Arc::clone(&inner.in_flight_bytes));
         let permits = async {
             let large = inner.large.wait(bytes as usize).await;

@@ -20,13 +20,12 @@ use tokio::time::Instant;
 
 use super::client::OVERLOAD_REASON;
 use super::clock::IndexClock;
-use super::large_commands::LARGE_COMMAND_BYTES;
 use super::local::{DISK_FULL_OUTCOME_UNKNOWN, INDEX_CALL_TIMEOUT};
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
 use super::state::query::Query;
-use super::{IndexError, command_size, unavailable};
-use roadstead_protocol::command::{Command, Reply, RequestId};
+use super::{IndexError, unavailable};
+use roadstead_protocol::command::{Command, LARGE_COMMAND_BYTES, Reply, RequestId, Traits};
 use roadstead_protocol::query::Cluster;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
@@ -155,9 +154,8 @@ impl RemoteIndex {
     }
 
     pub async fn submit(&self, request: RequestId, who: Option<&str>, command: Command) -> Result<Reply, IndexError> {
-        let name = command.name();
+        let Traits { name, bytes, .. } = command.traits();
         let timer = self.inner.metrics.command_seconds.with_label_values(&[name]).start_timer();
-        let bytes = command_size::estimate(&command);
         let submitted = SubmittedCommand { request, who: who.map(str::to_owned), command };
         let result = if bytes < LARGE_COMMAND_BYTES {
             enqueue(&self.commands, submitted, bytes).await

@@ -2,6 +2,7 @@
 //! index node, and calls by administrators. The role in a caller's certificate decides what it may do.
 
 mod permissions;
+mod queries;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +15,7 @@ use hyper::body::Incoming;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use permissions::{check_role, is_allowed_for_registry};
+use permissions::check_role;
 
 use super::client::{IndexError, bootstrap_cluster};
 use super::local::{self, LocalIndex};
@@ -22,19 +23,8 @@ use super::raft::NodeError;
 use super::raft::rpc_handler::handle_raft_call;
 use super::state::query::Query;
 use super::{cluster_monitor, feature_level};
-use roadstead_protocol::access::managed_by::GetManagedBy;
-use roadstead_protocol::access::{delegation, messages};
-use roadstead_protocol::browse::{GetImage, ListRepositoryDetails, ListTagDetails, SearchImages};
-use roadstead_protocol::changes::{
-    CheckPromotion, CheckUndo, GetEventRange, GetLatestEvent, ListDeleted, ListEvents, ListTagsAt,
-};
-use roadstead_protocol::command::Reply;
-use roadstead_protocol::mirror::{GetFill, GetMirrors, GetRestriction, ListMirrors};
-use roadstead_protocol::query::{
-    BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects, ListBackups,
-    ListBlobs, ListReferrers, ListRepositories, ListTags, TagHistory,
-};
-use roadstead_protocol::retention::{ListRetentions, ReplayRetention, Survey};
+use roadstead_protocol::command::{Reply, Sender};
+use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::messages::{
     BootstrapCluster, ClusterInfo, CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, Fault, JoinCluster,
     JoinReply, MembershipChange, NodeStatus, QueryBatch, QueryReplies, ReplaceNodeId, SubmittedCommand, decode, encode,
@@ -45,9 +35,6 @@ use roadstead_protocol::rpc::paths::{
 };
 use roadstead_protocol::rpc::server::{CallHandler, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
-use roadstead_protocol::upkeep::{GetCacheTraffic, GetNotes, GetUpkeep};
-use roadstead_protocol::uses::{GetUses, ListClusters, ListUsedImages};
-use roadstead_protocol::webhook::{ListFailures, ListWebhooks};
 
 /// How long the bootstrap of a cluster may take, including the election of its first leader.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -98,7 +85,7 @@ impl NodeRpcServer {
     async fn commands(&self, caller: Role, commands: CommandBatch) -> Result<CommandReplies, Fault> {
         self.check_cluster(&commands.cluster, commands.epoch)?;
         let replies = join_all(commands.commands.into_iter().map(|submitted| async {
-            if caller == Role::Registry && !is_allowed_for_registry(&submitted.command) {
+            if caller == Role::Registry && submitted.command.traits().sender != Sender::Registry {
                 return Err(Fault::Forbidden { needs: Role::Index.uri().into() });
             }
             self.command(submitted).await
@@ -137,124 +124,6 @@ impl NodeRpcServer {
             join_all(queries.queries.iter().map(|encoded| async { budget.take(self.answer_query(encoded).await?) }))
                 .await;
         Ok(QueryReplies { time: self.local.time(), replies })
-    }
-
-    async fn answer_query(&self, encoded: &EncodedQuery) -> Result<EncodedAnswer, Fault> {
-        match encoded.name.as_str() {
-            GetManifest::NAME => self.answer_as::<GetManifest>(encoded).await,
-            GetBlob::NAME => self.answer_as::<GetBlob>(encoded).await,
-            FindParts::NAME => self.answer_as::<FindParts>(encoded).await,
-            GetUpload::NAME => self.answer_as::<GetUpload>(encoded).await,
-            ListTags::NAME => self.answer_as::<ListTags>(encoded).await,
-            ListRepositories::NAME => self.answer_as::<ListRepositories>(encoded).await,
-            ListReferrers::NAME => self.answer_as::<ListReferrers>(encoded).await,
-            TagHistory::NAME => self.answer_as::<TagHistory>(encoded).await,
-            BlobRepositories::NAME => self.answer_as::<BlobRepositories>(encoded).await,
-            DueObjects::NAME => self.answer_as::<DueObjects>(encoded).await,
-            KnownObjects::NAME => self.answer_as::<KnownObjects>(encoded).await,
-            ListBackups::NAME => self.answer_as::<ListBackups>(encoded).await,
-            ListBlobs::NAME => self.answer_as::<ListBlobs>(encoded).await,
-            GetStatus::NAME => self.answer_as::<GetStatus>(encoded).await,
-            GetLatestEvent::NAME => self.answer_as::<GetLatestEvent>(encoded).await,
-            GetEventRange::NAME => self.answer_as::<GetEventRange>(encoded).await,
-            ListClusters::NAME => self.answer_as::<ListClusters>(encoded).await,
-            ListUsedImages::NAME => self.answer_as::<ListUsedImages>(encoded).await,
-            GetMirrors::NAME => self.answer_as::<GetMirrors>(encoded).await,
-            ListMirrors::NAME => self.answer_as::<ListMirrors>(encoded).await,
-            GetRestriction::NAME => self.answer_as::<GetRestriction>(encoded).await,
-            GetFill::NAME => self.answer_as::<GetFill>(encoded).await,
-            GetUpkeep::NAME => self.answer_as::<GetUpkeep>(encoded).await,
-            GetCacheTraffic::NAME => self.answer_as::<GetCacheTraffic>(encoded).await,
-            ListRetentions::NAME => self.answer_as::<ListRetentions>(encoded).await,
-            Survey::NAME => self.answer_as::<Survey>(encoded).await,
-            ReplayRetention::NAME => self.answer_as::<ReplayRetention>(encoded).await,
-            ListWebhooks::NAME => self.answer_as::<ListWebhooks>(encoded).await,
-            ListFailures::NAME => self.answer_as::<ListFailures>(encoded).await,
-            <messages::AuthorizedQuery<GetNotes>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetNotes>>(encoded).await
-            }
-            name => match self.access(name, encoded).await {
-                Some(answered) => answered,
-                None => Err(Fault::NoSuchCall),
-            },
-        }
-    }
-
-    /// Queries on behalf of a caller, and about accounts.
-    async fn access(&self, name: &str, encoded: &EncodedQuery) -> Option<Result<EncodedAnswer, Fault>> {
-        Some(match name {
-            <messages::AuthorizedQuery<GetManifest>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetManifest>>(encoded).await
-            }
-            <messages::AuthorizedQuery<FindParts>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<FindParts>>(encoded).await
-            }
-            <messages::AuthorizedQuery<GetBlob>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetBlob>>(encoded).await
-            }
-            <messages::AuthorizedQuery<GetUpload>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetUpload>>(encoded).await
-            }
-            <messages::AuthorizedQuery<ListTags>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<ListTags>>(encoded).await
-            }
-            <messages::AuthorizedQuery<ListReferrers>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<ListReferrers>>(encoded).await
-            }
-            <messages::AuthorizedQuery<TagHistory>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<TagHistory>>(encoded).await
-            }
-            <messages::AuthorizedQuery<ListTagsAt>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<ListTagsAt>>(encoded).await
-            }
-            <messages::AuthorizedQuery<ListDeleted>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<ListDeleted>>(encoded).await
-            }
-            <messages::AuthorizedQuery<GetUses>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetUses>>(encoded).await
-            }
-            <messages::AuthorizedQuery<ListTagDetails>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<ListTagDetails>>(encoded).await
-            }
-            <messages::AuthorizedQuery<GetImage>>::NAME => {
-                self.answer_as::<messages::AuthorizedQuery<GetImage>>(encoded).await
-            }
-            ListRepositoryDetails::NAME => self.answer_as::<ListRepositoryDetails>(encoded).await,
-            SearchImages::NAME => self.answer_as::<SearchImages>(encoded).await,
-            ListEvents::NAME => self.answer_as::<ListEvents>(encoded).await,
-            CheckPromotion::NAME => self.answer_as::<CheckPromotion>(encoded).await,
-            delegation::CheckDelegation::NAME => self.answer_as::<delegation::CheckDelegation>(encoded).await,
-            delegation::GetAuthors::NAME => self.answer_as::<delegation::GetAuthors>(encoded).await,
-            delegation::ListAuthored::NAME => self.answer_as::<delegation::ListAuthored>(encoded).await,
-            delegation::ListAuthorless::NAME => self.answer_as::<delegation::ListAuthorless>(encoded).await,
-            delegation::WebhookReaches::NAME => self.answer_as::<delegation::WebhookReaches>(encoded).await,
-            CheckUndo::NAME => self.answer_as::<CheckUndo>(encoded).await,
-            messages::VisibleRepositories::NAME => self.answer_as::<messages::VisibleRepositories>(encoded).await,
-            messages::ReadableSources::NAME => self.answer_as::<messages::ReadableSources>(encoded).await,
-            messages::Authorize::NAME => self.answer_as::<messages::Authorize>(encoded).await,
-            messages::Allowed::NAME => self.answer_as::<messages::Allowed>(encoded).await,
-            messages::GetCredentials::NAME => self.answer_as::<messages::GetCredentials>(encoded).await,
-            messages::GetSession::NAME => self.answer_as::<messages::GetSession>(encoded).await,
-            messages::ListSessions::NAME => self.answer_as::<messages::ListSessions>(encoded).await,
-            messages::ListPeople::NAME => self.answer_as::<messages::ListPeople>(encoded).await,
-            messages::GetManager::NAME => self.answer_as::<messages::GetManager>(encoded).await,
-            messages::GetToken::NAME => self.answer_as::<messages::GetToken>(encoded).await,
-            messages::ListKeys::NAME => self.answer_as::<messages::ListKeys>(encoded).await,
-            messages::GetAccount::NAME => self.answer_as::<messages::GetAccount>(encoded).await,
-            messages::ListAccounts::NAME => self.answer_as::<messages::ListAccounts>(encoded).await,
-            messages::ListTokens::NAME => self.answer_as::<messages::ListTokens>(encoded).await,
-            messages::ListPolicies::NAME => self.answer_as::<messages::ListPolicies>(encoded).await,
-            messages::ListIssuers::NAME => self.answer_as::<messages::ListIssuers>(encoded).await,
-            GetManagedBy::NAME => self.answer_as::<GetManagedBy>(encoded).await,
-            messages::ListQuotas::NAME => self.answer_as::<messages::ListQuotas>(encoded).await,
-            messages::ListAudit::NAME => self.answer_as::<messages::ListAudit>(encoded).await,
-            messages::ListLatestAudit::NAME => self.answer_as::<messages::ListLatestAudit>(encoded).await,
-            messages::Explain::NAME => self.answer_as::<messages::Explain>(encoded).await,
-            messages::GetFirstAdministratorStatus::NAME => {
-                self.answer_as::<messages::GetFirstAdministratorStatus>(encoded).await
-            }
-            _ => return None,
-        })
     }
 
     async fn answer_as<Q: Query>(&self, encoded: &EncodedQuery) -> Result<EncodedAnswer, Fault> {

@@ -4,12 +4,15 @@
 //! `#[serde(default)]` or as an `Option`. Nothing may be renamed or removed, and a new variant needs a new feature level.
 //! `testdata/` has a sample of each released form.
 
+mod traits;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use self::traits::{LARGE_COMMAND_BYTES, Sender, Traits};
 use super::access::messages::{AccessChange, OnBehalf};
 use super::changes::{Changed, DeleteImages, MountManifest, MoveTags, Promote, Undo};
 use super::mirror::MirrorCommand;
@@ -57,7 +60,7 @@ pub struct Proposal {
 
 impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at {}", self.command.name(), self.time.0)
+        write!(f, "{} at {}", self.command.traits().name, self.time.0)
     }
 }
 
@@ -200,46 +203,6 @@ pub enum Command {
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     Note(Note),
-}
-
-impl Command {
-    /// The name in logs and metrics.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Bootstrap(_) => "bootstrap",
-            Self::SetPolicy(_) => "set_policy",
-            Self::RecordUpload(_) => "record_upload",
-            Self::CancelUpload(_) => "cancel_upload",
-            Self::CommitBlob(_) => "commit_blob",
-            Self::MountBlob(_) => "mount_blob",
-            Self::RenewLink(_) => "renew_link",
-            Self::DeleteBlob(_) => "delete_blob",
-            Self::PutManifest(_) => "put_manifest",
-            Self::DeleteTag(_) => "delete_tag",
-            Self::DeleteManifest(_) => "delete_manifest",
-            Self::Expire(_) => "expire",
-            Self::CloseDay(_) => "close_day",
-            Self::ForgetObjects(_) => "forget_objects",
-            Self::MarkDamaged(_) => "mark_damaged",
-            Self::ReplaceSegments(_) => "replace_segments",
-            Self::PinBackup(_) => "pin_backup",
-            Self::ForgetBackup(_) => "forget_backup",
-            Self::RaiseLevel(_) => "raise_level",
-            Self::Access(change) => change.name(),
-            Self::OnBehalf(on_behalf) => on_behalf.command.name(),
-            Self::MoveTags(_) | Self::Promote(_) => "move_tags",
-            Self::MountManifest(_) => "mount_manifest",
-            Self::DeleteImages(_) => "delete_images",
-            Self::Undo(_) => "undo",
-            Self::RecordPulls(_) => "record_pulls",
-            Self::ReportUses(_) => "report_uses",
-            Self::ForgetUses(_) => "forget_uses",
-            Self::Mirror(command) => command.name(),
-            Self::Upkeep(command) => command.name(),
-            #[cfg(feature = "next-level")]
-            Self::Note(_) => "note",
-        }
-    }
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

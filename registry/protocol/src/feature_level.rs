@@ -9,12 +9,6 @@
 //! A released level never changes. Everything new goes into [`DRAFT_LEVEL`], whose data also carries the number of its [`DRAFT`].
 //! CONTRIBUTING.md, "A command of the index", has the steps.
 
-// A catch-all would give a new command an old level, and members of an earlier release could not apply it.
-#![warn(clippy::wildcard_enum_match_arm)]
-
-use super::access::messages::AccessChange;
-use super::command::Command;
-
 /// The level in force until a higher one is put in force.
 pub const FIRST_LEVEL: u32 = 1;
 
@@ -105,87 +99,5 @@ pub fn check_supported(what: &'static str, level: u32, draft: Option<u32>) -> Re
         Err(UnsupportedLevel::OtherDraft { what, level, draft: draft.unwrap_or_default() })
     } else {
         Ok(())
-    }
-}
-
-impl Command {
-    /// The level that must be in force before this command is proposed or applied.
-    pub fn required_level(&self) -> u32 {
-        match self {
-            Self::SetPolicy(policy) if policy.undo > 0 => CHANGES_LEVEL,
-            Self::Bootstrap(_)
-            | Self::SetPolicy(_)
-            | Self::RecordUpload(_)
-            | Self::CancelUpload(_)
-            | Self::CommitBlob(_)
-            | Self::MountBlob(_)
-            | Self::RenewLink(_)
-            | Self::DeleteBlob(_)
-            | Self::PutManifest(_)
-            | Self::DeleteTag(_)
-            | Self::DeleteManifest(_)
-            | Self::Expire(_)
-            | Self::CloseDay(_)
-            | Self::ForgetObjects(_)
-            | Self::MarkDamaged(_)
-            | Self::ReplaceSegments(_)
-            | Self::PinBackup(_)
-            | Self::ForgetBackup(_)
-            | Self::RaiseLevel(_) => FIRST_LEVEL,
-            Self::Access(change) => match **change {
-                AccessChange::PutIssuer { .. } | AccessChange::DeleteIssuer { .. } => ISSUERS_LEVEL,
-                AccessChange::TakeFirst { from: Some(_), .. } => AUDIT_LEVEL,
-                AccessChange::PutKey { ref key, .. } if key.encrypted_with.is_some() => CHANGES_LEVEL,
-                AccessChange::PutSession(_) | AccessChange::DeleteSession { .. } | AccessChange::EditPolicy(_) => {
-                    SESSIONS_LEVEL
-                }
-                AccessChange::SuspendPerson { .. } | AccessChange::DeletePerson { .. } => RESTORE_LEVEL,
-                AccessChange::PutMirror { .. } | AccessChange::DeleteMirror { .. } => MIRRORS_LEVEL,
-                AccessChange::RenewSession { .. } | AccessChange::SetManagedBy(_) => DRAFT_LEVEL,
-                AccessChange::Upkeep(ref change) => change.required_level(),
-                AccessChange::PutAccount(_)
-                | AccessChange::DeleteAccount { .. }
-                | AccessChange::SetPassword { .. }
-                | AccessChange::PutToken(_)
-                | AccessChange::DeleteToken { .. }
-                | AccessChange::NoteUse { .. }
-                | AccessChange::ChangeGroup { .. }
-                | AccessChange::PutPolicy { .. }
-                | AccessChange::DeletePolicy { .. }
-                | AccessChange::PutQuota { .. }
-                | AccessChange::DeleteQuota { .. }
-                | AccessChange::PutKey { .. }
-                | AccessChange::OfferFirst { .. }
-                | AccessChange::TakeFirst { from: None, .. } => ACCESS_LEVEL,
-            },
-            Self::OnBehalf(on_behalf) => {
-                let is_plain = on_behalf.caller.vouched.is_none() && on_behalf.caller.grants.is_empty();
-                let caller = match on_behalf.caller.session {
-                    Some(_) => SESSIONS_LEVEL,
-                    None if is_plain => ACCESS_LEVEL,
-                    None => ISSUERS_LEVEL,
-                };
-                on_behalf.command.required_level().max(caller)
-            }
-            Self::RecordPulls(pulls) if pulls.reader.is_some() => DRAFT_LEVEL,
-            Self::MoveTags(_)
-            | Self::MountManifest(_)
-            | Self::DeleteImages(_)
-            | Self::Undo(_)
-            | Self::RecordPulls(_)
-            | Self::ReportUses(_)
-            | Self::ForgetUses(_) => CHANGES_LEVEL,
-            Self::Promote(_) => DRAFT_LEVEL,
-            Self::Mirror(command) => command.required_level(),
-            Self::Upkeep(command) => command.required_level(),
-            #[cfg(feature = "next-level")]
-            Self::Note(_) => MAX_SUPPORTED_LEVEL,
-        }
-    }
-
-    /// The level that a member must support to apply this command. To raise the level, it must support the new one, which the following
-    /// entries may need.
-    pub fn reader_level(&self) -> u32 {
-        if let Self::RaiseLevel(raise) = self { raise.level.max(FIRST_LEVEL) } else { self.required_level() }
     }
 }

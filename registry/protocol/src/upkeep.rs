@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use crate::retention::{ApplyRetention, Brake, Hold, Retention, Verdict};
 use crate::webhook::{RecordDeliveries, Resend, Webhook};
 use roadstead_types::reference::Tag;
@@ -58,34 +57,6 @@ pub enum UpkeepChange {
 }
 
 impl UpkeepChange {
-    pub fn required_level(&self) -> u32 {
-        match self {
-            Self::PutRetention { retention, .. } => retention.required_level(),
-            Self::PutWebhook { webhook, .. } if !webhook.success_codes.is_empty() => DRAFT_LEVEL,
-            Self::DeleteRetention { .. }
-            | Self::ConfirmRetention { .. }
-            | Self::PutWebhook { .. }
-            | Self::DeleteWebhook { .. }
-            | Self::ResendWebhook { .. }
-            | Self::Describe { .. }
-            | Self::Deprecate { .. } => UPKEEP_LEVEL,
-        }
-    }
-
-    /// The name in the audit log, logs and metrics.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::PutRetention { .. } => "put_retention",
-            Self::DeleteRetention { .. } => "delete_retention",
-            Self::ConfirmRetention { .. } => "confirm_retention",
-            Self::PutWebhook { .. } => "put_webhook",
-            Self::DeleteWebhook { .. } => "delete_webhook",
-            Self::ResendWebhook { .. } => "resend_webhook",
-            Self::Describe { .. } => "describe",
-            Self::Deprecate { .. } => "deprecate",
-        }
-    }
-
     /// The repository of a note.
     pub const fn repository(&self) -> Option<&RepositoryName> {
         match self {
@@ -152,28 +123,6 @@ impl CacheTraffic {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetCacheTraffic {
     pub now: Time,
-}
-
-impl UpkeepCommand {
-    pub const fn required_level(&self) -> u32 {
-        match self {
-            Self::ApplyRetention(_) | Self::SetBrake { .. } | Self::ResumeUses | Self::RecordDeliveries(_) => {
-                UPKEEP_LEVEL
-            }
-            Self::RecordUseGap { .. } | Self::AddCacheTraffic(_) => DRAFT_LEVEL,
-        }
-    }
-
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::ApplyRetention(_) => "apply_retention",
-            Self::SetBrake { .. } => "set_brake",
-            Self::ResumeUses => "resume_uses",
-            Self::RecordUseGap { .. } => "record_use_gap",
-            Self::RecordDeliveries(_) => "record_deliveries",
-            Self::AddCacheTraffic(_) => "add_cache_traffic",
-        }
-    }
 }
 
 /// Returns when retentions and webhooks were changed, from the local state.

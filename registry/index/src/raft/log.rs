@@ -24,8 +24,8 @@ use super::log_writer::{LogJob, LogWriter};
 use super::quarantine::{Halt, QuarantineReason};
 use super::types::{StoredEntry, StoredVote, Types, log_id, position_of};
 use crate::journal_repair::{self, JournalError, LaterBatches};
+use crate::memtable;
 use crate::metrics::IndexMetrics;
-use crate::{command_size, memtable};
 use roadstead_protocol::feature_level::UnsupportedLevel;
 use roadstead_protocol::rpc::volume_progress::Position;
 
@@ -338,7 +338,7 @@ impl RaftLogReader<Types> for Log {
 
 fn entry_bytes(entry: &EntryOf<Types>) -> usize {
     match &entry.payload {
-        EntryPayload::Normal(proposal) => command_size::estimate(&proposal.command),
+        EntryPayload::Normal(proposal) => proposal.command.traits().bytes,
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }

@@ -23,7 +23,7 @@ use crate::metrics::IndexMetrics;
 use crate::state::checksums::{CHECKSUM_INTERVAL_ENTRIES, StateChecksums};
 use crate::state::records::{RecordsError, Transaction};
 use crate::state::store::{StateStore, StateView};
-use crate::{blocking_threads, command_size, state};
+use crate::{blocking_threads, state};
 use roadstead_protocol::command::{Outcome, Reply};
 use roadstead_protocol::feature_level::{self, UnsupportedLevel};
 use roadstead_types::time::Time;
@@ -273,7 +273,7 @@ impl Batch {
     #[cfg_attr(not(feature = "mutants"), allow(unused_mut))]
     fn push(&mut self, (mut entry, responder): EntryResponder<Types>) {
         if let EntryPayload::Normal(proposal) = &entry.payload {
-            self.bytes += command_size::estimate(&proposal.command);
+            self.bytes += proposal.command.traits().bytes;
         }
         #[cfg(feature = "mutants")]
         if responder.is_none() && crate::mutants::skips_entry(entry.log_id.index) {

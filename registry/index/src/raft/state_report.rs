@@ -34,7 +34,7 @@ impl Node {
         if command.reader_level() > MAX_SUPPORTED_LEVEL {
             return Ok(Some(Refusal::LevelUnknown { level: command.reader_level(), known: MAX_SUPPORTED_LEVEL }));
         }
-        let needed = command.required_level();
+        let needed = command.traits().level;
         if needed == FIRST_LEVEL {
             return Ok(None);
         }

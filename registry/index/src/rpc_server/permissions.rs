@@ -1,12 +1,8 @@
 //! The calls that a process may make, by the role in its certificate. Pure.
 
-use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::Command;
-use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_protocol::rpc::Role;
 use roadstead_protocol::rpc::messages::Fault;
 use roadstead_protocol::rpc::paths::{REPLACE_PATH, STATUS_PATH};
-use roadstead_protocol::upkeep::UpkeepCommand;
 
 /// Whether a role may make a call.
 pub(super) fn check_role(role: Role, path: &str) -> Result<(), Fault> {
@@ -23,81 +19,27 @@ pub(super) fn check_role(role: Role, path: &str) -> Result<(), Fault> {
     if needs.contains(&role) { Ok(()) } else { Err(Fault::Forbidden { needs: needs[0].uri().into() }) }
 }
 
-/// Whether a command serves a client of the registry, so that a registry process may send it. The others maintain the
-/// index, and only its nodes propose them.
-pub(super) fn is_allowed_for_registry(command: &Command) -> bool {
-    let housekeeping = |change: &AccessChange| {
-        matches!(
-            change,
-            AccessChange::NoteUse { .. }
-                | AccessChange::PutKey { .. }
-                | AccessChange::TakeFirst { .. }
-                | AccessChange::PutSession(_)
-                | AccessChange::RenewSession { .. }
-| AccessChange::DeleteSession { .. }
-                | AccessChange::SuspendPerson { .. }
-                // From the configuration of the process.
-                | AccessChange::PutMirror { .. }
-                | AccessChange::DeleteMirror { .. }
-        )
-    };
-    match command {
-        Command::OnBehalf(on_behalf) => {
-            matches!(on_behalf.command, Command::Access(_)) || is_allowed_for_registry(&on_behalf.command)
-        }
-        Command::Access(change) => housekeeping(change),
-        Command::Mirror(command) => !matches!(**command, MirrorCommand::Evict { .. }),
-        Command::Upkeep(command) => {
-            matches!(**command, UpkeepCommand::RecordUseGap { .. } | UpkeepCommand::AddCacheTraffic(_))
-        }
-        Command::RecordUpload(_)
-        | Command::CancelUpload(_)
-        | Command::CommitBlob(_)
-        | Command::MountBlob(_)
-        | Command::RenewLink(_)
-        | Command::DeleteBlob(_)
-        | Command::PutManifest(_)
-        | Command::DeleteTag(_)
-        | Command::DeleteManifest(_)
-        | Command::MarkDamaged(_)
-        | Command::MoveTags(_)
-        | Command::MountManifest(_)
-        | Command::Promote(_)
-        | Command::DeleteImages(_)
-        | Command::Undo(_)
-        | Command::RecordPulls(_)
-        | Command::ReportUses(_)
-        | Command::ForgetUses(_) => true,
-        Command::Bootstrap(_)
-        | Command::SetPolicy(_)
-        | Command::Expire(_)
-        | Command::CloseDay(_)
-        | Command::ForgetObjects(_)
-        | Command::ReplaceSegments(_)
-        | Command::PinBackup(_)
-        | Command::ForgetBackup(_)
-        | Command::RaiseLevel(_) => false,
-        #[cfg(feature = "next-level")]
-        Command::Note(_) => false,
-    }
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::super::{COMMANDS_PATH, QUERIES_PATH};
     use super::*;
-    use roadstead_protocol::command::{BlobLink, CloseDay, Expire, ForgetObjects, RaiseLevel, RetentionSettings};
+    use roadstead_config::AnonymousAccess;
+    use roadstead_protocol::access::caller::Caller;
+    use roadstead_protocol::access::messages::{AccessChange, OnBehalf};
+    use roadstead_protocol::command::{
+        BlobLink, CloseDay, Command, Expire, ForgetObjects, RaiseLevel, RetentionSettings, Sender,
+    };
     use roadstead_protocol::rpc::paths::{CHANGE_MEMBERSHIP_PATH, JOIN_PATH};
     use roadstead_types::digest::Digest;
+    use roadstead_types::time::Time;
 
     #[test]
     fn maintenance_commands_are_not_accepted_from_a_registry_process() {
         let link = || BlobLink { repository: "a".parse().unwrap(), digest: Digest::of(b"") };
-        assert!(
-            is_allowed_for_registry(&Command::RenewLink(link()))
-                && is_allowed_for_registry(&Command::DeleteBlob(link()))
-        );
+        for command in [Command::RenewLink(link()), Command::DeleteBlob(link())] {
+            assert_eq!(command.traits().sender, Sender::Registry);
+        }
         for command in [
             Command::CloseDay(CloseDay { day: u32::MAX }),
             Command::SetPolicy(RetentionSettings::default()),
@@ -105,8 +47,20 @@ mod tests {
             Command::ForgetObjects(ForgetObjects { keys: Vec::new() }),
             Command::RaiseLevel(RaiseLevel { level: 9 }),
         ] {
-            assert!(!is_allowed_for_registry(&command), "{command:?}");
+            assert_eq!(command.traits().sender, Sender::Index, "{command:?}");
         }
+    }
+
+    #[test]
+    fn a_registry_process_changes_accounts_only_for_a_caller_and_maintains_the_index_for_none() {
+        let for_caller = |command| {
+            let caller = Caller::anonymous(AnonymousAccess::Nothing, None, Time(0));
+            Command::OnBehalf(Box::new(OnBehalf { caller, command })).traits().sender
+        };
+        let delete = Command::Access(Box::new(AccessChange::DeleteAccount { name: "a".into() }));
+        assert_eq!(delete.traits().sender, Sender::Caller);
+        assert_eq!(for_caller(delete), Sender::Registry);
+        assert_eq!(for_caller(Command::Expire(Expire { limit: 1 })), Sender::Index);
     }
 
     #[test]

@@ -156,8 +156,9 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     if !settings::is_bootstrapped(transaction)? {
         return Ok(Err(Refusal::NotBootstrapped));
     }
-    if command.required_level() > entry.level {
-        return Ok(Err(Refusal::LevelNotInForce { needed: command.required_level(), in_force: entry.level }));
+    let needed = command.traits().level;
+    if needed > entry.level {
+        return Ok(Err(Refusal::LevelNotInForce { needed, in_force: entry.level }));
     }
     if let Some(refusal) = mirrors::definitions::command_refusal(transaction, command)? {
         return Ok(Err(refusal));

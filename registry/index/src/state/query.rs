@@ -11,8 +11,18 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
+/// Implemented by the list in `rpc_server/queries.rs`, so that each query is also answered in a cluster.
+#[diagnostic::on_unimplemented(message = "add `{Self}` to the list in registry/index/src/rpc_server/queries.rs")]
+pub trait Listed {}
+
+/// Like [`Listed`], for the form of a query on behalf of a caller.
+#[diagnostic::on_unimplemented(
+    message = "add `{Self}` to `of_one_repository` in registry/index/src/rpc_server/queries.rs"
+)]
+pub trait ListedForCallers {}
+
 /// A read with a typed answer.
-pub trait Query: Serialize + DeserializeOwned + Send + Sync + 'static {
+pub trait Query: Listed + Serialize + DeserializeOwned + Send + Sync + 'static {
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
     /// Its name on the wire, which never changes.
@@ -63,7 +73,7 @@ pub trait Query: Serialize + DeserializeOwned + Send + Sync + 'static {
 }
 
 /// A query of one repository, which needs a permission on it.
-pub trait RepositoryQuery: Query {
+pub trait RepositoryQuery: Query + ListedForCallers {
     /// The name of the authorized form in the protocol between processes. Never changes.
     const AUTHORIZED_NAME: &'static str;
 

@@ -262,7 +262,7 @@ fn entries() -> Vec<(String, StoredEntry)> {
 
 fn commands_from(first: u64, commands: Vec<Command>) -> Vec<(String, StoredEntry)> {
     let entry = |(command, index): (Command, u64)| {
-        let name = format!("{index:02}-{}", command.name());
+        let name = format!("{index:02}-{}", command.traits().name);
         let request = RequestId::new(TIME, u128::from(index) << 64);
         let proposal = Proposal { time: TIME.after(index), request, who: Some("me".into()), command };
         let position = Position { term: 1, node: 1, index };

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{MirrorTraffic, PullLimit};
 use crate::command::{HashState, PutManifest};
-use crate::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -53,44 +52,6 @@ pub enum MirrorCommand {
         url: String,
         limit: PullLimit,
     },
-}
-
-impl MirrorCommand {
-    /// See [`crate::command::Command::required_level`].
-    pub const fn required_level(&self) -> u32 {
-        match self {
-            Self::PutManifest(_)
-            | Self::CheckTag(_)
-            | Self::RecordUse { .. }
-            | Self::LiftRestriction { .. }
-            | Self::ClaimFill(_)
-            | Self::RecordFill(_)
-            | Self::FinishFill(_)
-            | Self::ReleaseFill { .. }
-            | Self::Evict { .. }
-            | Self::AddTraffic { .. }
-            | Self::SetLimit { .. } => MIRRORS_LEVEL,
-            Self::RecordAttachments { .. } => DRAFT_LEVEL,
-        }
-    }
-
-    /// The name in logs and metrics.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::PutManifest(_) => "fetch_manifest",
-            Self::CheckTag(_) => "check_tag",
-            Self::RecordUse { .. } => "record_use",
-            Self::RecordAttachments { .. } => "record_attachments",
-            Self::LiftRestriction { .. } => "lift_restriction",
-            Self::ClaimFill(_) => "claim_fill",
-            Self::RecordFill(_) => "record_fill",
-            Self::FinishFill(_) => "finish_fill",
-            Self::ReleaseFill { .. } => "release_fill",
-            Self::Evict { .. } => "evict",
-            Self::AddTraffic { .. } => "add_traffic",
-            Self::SetLimit { .. } => "set_limit",
-        }
-    }
 }
 
 /// Stores a manifest from an upstream, whose parts may be missing.

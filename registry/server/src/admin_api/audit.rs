@@ -8,8 +8,6 @@ use roadstead_api::audit::{self as api, AuditOrder, AuditRecord};
 use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
-use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::Verb;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
@@ -77,8 +75,7 @@ async fn is_managed(
 impl Handler for api::ListAudit {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuditPage> {
         let Self { order, limit: Limit(limit), repository, who } = self;
-        let is_shown =
-            |name: &RepositoryName| context.shows(&Pattern::exactly(name)) && context.reaches(Verb::Pull, name);
+        let is_shown = |name: &RepositoryName| context.shows_repository(name);
         // The filter would also match the hidden part of a record, and so confirm the name.
         if repository.as_ref().is_some_and(|name| !is_shown(name)) {
             return Ok(api::AuditPage { records: Vec::new(), next: None });

@@ -1,4 +1,4 @@
-//! What a feature implements to serve an endpoint, or all four of a kind of document.
+//! What a feature implements to serve an endpoint, or the four endpoints of a resource.
 
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, IgnoredAny};

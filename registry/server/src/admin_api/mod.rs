@@ -191,6 +191,11 @@ impl<'d> ApiContext<'d> {
         self.area.is_none_or(|area| area.contains(pattern))
     }
 
+    /// Whether the answer can name a repository: one that the caller manages, and that no rule denies to it.
+    fn shows_repository(&self, name: &RepositoryName) -> bool {
+        self.shows(&Pattern::exactly(name)) && self.reaches(Verb::Pull, name)
+    }
+
     /// Whether the answer can be about a robot: one that can do something in the caller's repositories, and nothing elsewhere.
     fn shows_account(&self, account: &AccountView) -> bool {
         let is_managed = || {

@@ -86,7 +86,7 @@ impl Handler for api::ReportRetention {
             report.items.iter().find(|item| item.fate.report_only && item.fate.by.as_ref() == Some(&self.name));
         if let Some(item) = only_reported.filter(|_| removes) {
             report.warnings.push(format!(
-                "it only reports where its author lacks pull, delete or admin, as for {}; to delete there, an administrator applies it again",
+                "it only reports where its author lacks pull, delete or admin, as for {}; to delete there, ask an administrator to apply it again",
                 item.image
             ));
         }

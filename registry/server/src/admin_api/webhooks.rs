@@ -12,8 +12,6 @@ use crate::upstream::transport::Network;
 use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBody, Webhooks};
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
-use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::upkeep::UpkeepChange;
@@ -127,10 +125,7 @@ impl Handler for api::ListFailures {
         let page = context.index.query(ListFailures { name, after, limit: FAILURES_PER_PAGE }).await?;
         let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
         // An administrator may have narrowed the webhook to the repositories of this manager.
-        let shown = page.items.into_iter().filter(|failure| {
-            let repository = &failure.event.repository;
-            context.shows(&Pattern::exactly(repository)) && context.reaches(Verb::Pull, repository)
-        });
+        let shown = page.items.into_iter().filter(|failure| context.shows_repository(&failure.event.repository));
         Ok(api::FailurePage { failures: shown.map(FailureBody::from).collect(), next })
     }
 }

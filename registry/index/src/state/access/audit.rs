@@ -92,7 +92,7 @@ pub fn position_after(records: &dyn Records, time: Time) -> Result<Option<u64>, 
 
 fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
     let mut audited = AuditEntry {
-        action: command.name().to_owned(),
+        action: command.traits().name.to_owned(),
         from: caller.and_then(|caller| caller.from),
         ..AuditEntry::default()
     };

@@ -80,7 +80,7 @@ fn the_audit_records_the_address_from_which_the_first_administrator_was_created(
     let from = Some("192.0.2.7".parse().unwrap());
     let take = AccessChange::TakeFirst { hash: hash(), name: "root".into(), password: password(), from };
     let take = Command::Access(Box::new(take));
-    assert_eq!(take.required_level(), 4, "a member that does not know the field would leave it out");
+    assert_eq!(take.traits().level, 4, "a member that does not know the field would leave it out");
     let mut world = World::new();
     world.ok(Command::RaiseLevel(RaiseLevel { level: 4 }));
     world.ok(Command::Access(Box::new(changes().remove(0))));

@@ -21,7 +21,7 @@ fn a_level_is_raised_once_and_never_goes_back() {
 #[test]
 fn what_is_above_the_level_in_force_is_refused() {
     let commands = [raise(2), put(manifest("a/b", b"", &[], &[], &["t"]))];
-    assert!(commands.iter().all(|command| command.required_level() <= 1), "these commands need only the first level");
+    assert!(commands.iter().all(|command| command.traits().level <= 1), "these commands need only the first level");
     assert_eq!(raise(9).reader_level(), 9, "a member that does not know level 9 must stop at this entry");
     #[cfg(feature = "next-level")]
     {

@@ -13,5 +13,5 @@ fn the_managing_object_of_all_released_versions_can_be_read() {
     let set = SetManagedBy { kind: ManagedKind::Releases, name: "production".into(), by: Some(by) };
     let command = Command::Access(Box::new(AccessChange::SetManagedBy(Box::new(set))));
     check("set-managed-by", &command);
-    assert_eq!(command.required_level(), DRAFT_LEVEL);
+    assert_eq!(command.traits().level, DRAFT_LEVEL);
 }

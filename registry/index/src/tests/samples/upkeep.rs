@@ -81,7 +81,7 @@ fn a_webhook_with_success_codes_has_a_sample_and_needs_their_level() {
     let change = AccessChange::Upkeep(Box::new(UpkeepChange::PutWebhook { name: "jenkins".into(), webhook }));
     let command = Command::Access(Box::new(change));
     super::check("command-success-codes", &command);
-    assert_eq!(command.required_level(), roadstead_protocol::feature_level::DRAFT_LEVEL);
+    assert_eq!(command.traits().level, roadstead_protocol::feature_level::DRAFT_LEVEL);
 }
 
 fn webhook() -> Webhook {

@@ -97,38 +97,6 @@ pub struct AuditPage {
 }
 
 impl AccessChange {
-    /// The name in the audit log, logs and metrics.
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::PutAccount(_) => "put_account",
-            Self::DeleteAccount { .. } => "delete_account",
-            Self::SetPassword { .. } => "set_password",
-            Self::PutToken(_) => "put_token",
-            Self::DeleteToken { .. } => "delete_token",
-            Self::NoteUse { .. } => "note_use",
-            Self::ChangeGroup { .. } => "change_group",
-            Self::EditPolicy(edit) if edit.after.is_none() => "delete_policy",
-            Self::PutPolicy { .. } | Self::EditPolicy(_) => "put_policy",
-            Self::DeletePolicy { .. } => "delete_policy",
-            Self::PutQuota { .. } => "put_quota",
-            Self::DeleteQuota { .. } => "delete_quota",
-            Self::PutIssuer { .. } => "put_issuer",
-            Self::DeleteIssuer { .. } => "delete_issuer",
-            Self::SetManagedBy(_) => "set_managed_by",
-            Self::PutKey { .. } => "put_key",
-            Self::OfferFirst { .. } => "offer_first",
-            Self::TakeFirst { .. } => "take_first",
-            Self::PutSession(_) => "put_session",
-            Self::RenewSession { .. } => "renew_session",
-            Self::DeleteSession { .. } => "delete_session",
-            Self::SuspendPerson { .. } => "suspend_person",
-            Self::DeletePerson { .. } => "delete_person",
-            Self::PutMirror { .. } => "put_mirror",
-            Self::DeleteMirror { .. } => "delete_mirror",
-            Self::Upkeep(change) => change.name(),
-        }
-    }
-
     /// The form that the audit log stores: without hashes of passwords and tokens, and without private keys.
     #[must_use]
     pub fn without_secrets(&self) -> Self {

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::changes::target;
 use super::*;
-use crate::free_space::adds_data;
 use crate::use_gap::{UseGap, is_use};
 
 const IDLE_FOR: u64 = 5 * DAY;
@@ -85,7 +84,7 @@ impl History {
 
     /// Does what a node does with a command. `None` means that it has no space.
     fn propose(&mut self, command: Command) -> Option<Reply> {
-        let needs_space = adds_data(&command) || (is_use(&command) && self.bug == Some(Bug::UsesNeedFreeSpace));
+        let needs_space = command.traits().adds_data || (is_use(&command) && self.bug == Some(Bug::UsesNeedFreeSpace));
         if self.disk == Disk::BelowReserve && is_use(&command) {
             self.gap.extend(self.world.now);
         }

@@ -1,0 +1,103 @@
+//! The list of all queries, by which a node finds the type of one that it receives. A query that is missing here does not compile.
+
+use super::NodeRpcServer;
+use crate::state::query::{Listed, ListedForCallers, Query, RepositoryQuery};
+use roadstead_protocol::access::messages::{self, AuthorizedQuery};
+use roadstead_protocol::access::{delegation, managed_by};
+use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
+use roadstead_protocol::{browse, changes, mirror, query, retention, upkeep, uses, webhook};
+
+macro_rules! queries {
+    (of_one_repository: [$($authorized:ty,)*] others: [$($other:ty,)*]) => {
+        $(impl Listed for $authorized {})*
+        $(impl ListedForCallers for $authorized {})*
+        $(impl Listed for $other {})*
+
+        impl NodeRpcServer {
+            pub(super) async fn answer_query(&self, encoded: &EncodedQuery) -> Result<EncodedAnswer, Fault> {
+                match encoded.name.as_str() {
+                    $(<$authorized>::NAME => self.answer_as::<$authorized>(encoded).await,)*
+                    $(<AuthorizedQuery<$authorized>>::NAME => self.answer_as::<AuthorizedQuery<$authorized>>(encoded).await,)*
+                    $(<$other>::NAME => self.answer_as::<$other>(encoded).await,)*
+                    _ => Err(Fault::NoSuchCall),
+                }
+            }
+        }
+    };
+}
+
+impl<Q: RepositoryQuery> Listed for AuthorizedQuery<Q> {}
+
+queries! {
+    of_one_repository: [
+        browse::GetImage,
+        browse::ListTagDetails,
+        changes::ListDeleted,
+        changes::ListTagsAt,
+        query::FindParts,
+        query::GetBlob,
+        query::GetManifest,
+        query::GetUpload,
+        query::ListReferrers,
+        query::ListTags,
+        query::TagHistory,
+        upkeep::GetNotes,
+        uses::GetUses,
+    ]
+    others: [
+        browse::ListRepositoryDetails,
+        browse::SearchImages,
+        changes::CheckPromotion,
+        changes::CheckUndo,
+        changes::GetEventRange,
+        changes::GetLatestEvent,
+        changes::ListEvents,
+        delegation::CheckDelegation,
+        delegation::GetAuthors,
+        delegation::ListAuthored,
+        delegation::ListAuthorless,
+        delegation::WebhookReaches,
+        managed_by::GetManagedBy,
+        messages::Allowed,
+        messages::Authorize,
+        messages::Explain,
+        messages::GetAccount,
+        messages::GetCredentials,
+        messages::GetFirstAdministratorStatus,
+        messages::GetManager,
+        messages::GetSession,
+        messages::GetToken,
+        messages::ListAccounts,
+        messages::ListAudit,
+        messages::ListIssuers,
+        messages::ListKeys,
+        messages::ListLatestAudit,
+        messages::ListPeople,
+        messages::ListPolicies,
+        messages::ListQuotas,
+        messages::ListSessions,
+        messages::ListTokens,
+        messages::ReadableSources,
+        messages::VisibleRepositories,
+        mirror::GetFill,
+        mirror::GetMirrors,
+        mirror::GetRestriction,
+        mirror::ListMirrors,
+        query::BlobRepositories,
+        query::DueObjects,
+        query::GetStatus,
+        query::KnownObjects,
+        query::ListBackups,
+        query::ListBlobs,
+        query::ListRepositories,
+        retention::ListRetentions,
+        retention::ReplayRetention,
+        retention::Survey,
+        upkeep::GetCacheTraffic,
+        upkeep::GetUpkeep,
+        uses::ListClusters,
+        uses::ListUsedImages,
+        webhook::ListFailures,
+        webhook::ListWebhooks,
+    ]
+}

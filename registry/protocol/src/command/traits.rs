@@ -1,0 +1,283 @@
+//! What the index must know about each command before it applies it: one row for each. Pure.
+
+// A catch-all would give a new command an old level, and members of an earlier release could not apply it.
+#![warn(clippy::wildcard_enum_match_arm)]
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use self::Sender::{Caller, Index, Registry};
+use super::{Command, PutManifest};
+use crate::access::messages::{AccessChange, OnBehalf};
+use crate::access::policy::Policy;
+use crate::feature_level::{
+    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RESTORE_LEVEL,
+    SESSIONS_LEVEL, UPKEEP_LEVEL,
+};
+use crate::mirror::MirrorCommand;
+use crate::upkeep::{UpkeepChange, UpkeepCommand};
+use roadstead_types::segment::{Segment, SegmentLocation};
+
+/// Commands of this estimated size or more take milliseconds to apply. A manifest reaches it at about 300 layers.
+pub const LARGE_COMMAND_BYTES: usize = 64 << 10;
+
+/// The size of a command without its content.
+const OVERHEAD_BYTES: usize = 512;
+
+/// The properties of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Traits {
+    /// The name in logs, metrics and audit records. It never changes.
+    pub name: &'static str,
+    /// The feature level that must be in force before the command is proposed or applied.
+    pub level: u32,
+    pub sender: Sender,
+    /// The approximate size in memory and in the log. It limits the memory of commands that are being replicated.
+    pub bytes: usize,
+    /// Whether the command is refused when disk space runs out. Uses are not: as long as retention can delete, it must learn what to keep.
+    pub adds_data: bool,
+}
+
+/// Which processes may send a command. Index nodes and administrators may send all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// No others: the command maintains the index.
+    Index,
+    /// Registry processes, but only on behalf of a caller, whom the index authorizes.
+    Caller,
+    /// Registry processes.
+    Registry,
+}
+
+const fn row(name: &'static str, level: u32, sender: Sender) -> Traits {
+    Traits { name, level, sender, bytes: OVERHEAD_BYTES, adds_data: false }
+}
+
+impl Traits {
+    const fn with_content(self, bytes: usize) -> Self {
+        Self { bytes: self.bytes + bytes, ..self }
+    }
+
+    /// For a command that is short, but may change thousands of records.
+    const fn large(self) -> Self {
+        self.with_content(LARGE_COMMAND_BYTES)
+    }
+
+    const fn adding_data(self) -> Self {
+        Self { adds_data: true, ..self }
+    }
+
+    /// For a command that uses a field of a later level, if `is_used`.
+    const fn raised_if(self, is_used: bool, level: u32) -> Self {
+        if is_used { Self { level, ..self } } else { self }
+    }
+}
+
+impl Command {
+    pub fn traits(&self) -> Traits {
+        match self {
+            Self::Bootstrap(_) => row("bootstrap", FIRST_LEVEL, Index),
+            Self::SetPolicy(policy) => row("set_policy", FIRST_LEVEL, Index).raised_if(policy.undo > 0, CHANGES_LEVEL),
+            Self::RecordUpload(record) => row("record_upload", FIRST_LEVEL, Registry)
+                .with_content(segment_bytes(&record.segment) + record.hash.state.len())
+                .adding_data(),
+            Self::CancelUpload(_) => row("cancel_upload", FIRST_LEVEL, Registry),
+            Self::CommitBlob(commit) => row("commit_blob", FIRST_LEVEL, Registry)
+                .with_content(commit.segment.as_ref().map_or(0, segment_bytes))
+                .adding_data(),
+            Self::MountBlob(mount) => {
+                row("mount_blob", FIRST_LEVEL, Registry).with_content(128 * mount.from.len()).adding_data()
+            }
+            Self::RenewLink(_) => row("renew_link", FIRST_LEVEL, Registry),
+            Self::DeleteBlob(_) => row("delete_blob", FIRST_LEVEL, Registry),
+            Self::PutManifest(put) => {
+                row("put_manifest", FIRST_LEVEL, Registry).with_content(manifest_bytes(put)).adding_data()
+            }
+            Self::DeleteTag(_) => row("delete_tag", FIRST_LEVEL, Registry),
+            Self::DeleteManifest(_) => row("delete_manifest", FIRST_LEVEL, Registry),
+            Self::Expire(_) => row("expire", FIRST_LEVEL, Index),
+            Self::CloseDay(_) => row("close_day", FIRST_LEVEL, Index),
+            Self::ForgetObjects(forget) => {
+                row("forget_objects", FIRST_LEVEL, Index).with_content(128 * forget.keys.len())
+            }
+            Self::MarkDamaged(_) => row("mark_damaged", FIRST_LEVEL, Registry),
+            Self::ReplaceSegments(replace) => row("replace_segments", FIRST_LEVEL, Index)
+                .with_content(128 * replace.old.len() + segment_bytes(&replace.new))
+                .adding_data(),
+            Self::PinBackup(_) => row("pin_backup", FIRST_LEVEL, Index),
+            Self::ForgetBackup(_) => row("forget_backup", FIRST_LEVEL, Index),
+            Self::RaiseLevel(_) => row("raise_level", FIRST_LEVEL, Index),
+            Self::MoveTags(moves) => row("move_tags", CHANGES_LEVEL, Registry).with_content(512 * moves.moves.len()),
+            Self::MountManifest(_) => row("mount_manifest", CHANGES_LEVEL, Registry).large().adding_data(),
+            Self::Promote(promote) => row("move_tags", DRAFT_LEVEL, Registry)
+                .large()
+                .with_content(1024 * promote.moves.moves.len())
+                .adding_data(),
+            Self::DeleteImages(_) => row("delete_images", CHANGES_LEVEL, Registry).large(),
+            Self::Undo(_) => row("undo", CHANGES_LEVEL, Registry).large(),
+            Self::RecordPulls(pulls) => row("record_pulls", CHANGES_LEVEL, Registry)
+                .raised_if(pulls.reader.is_some(), DRAFT_LEVEL)
+                .with_content(256 * pulls.manifests.len()),
+            Self::ReportUses(report) => row("report_uses", CHANGES_LEVEL, Registry)
+                .with_content(1024 * report.put.len() + 256 * report.remove.len()),
+            Self::ForgetUses(_) => row("forget_uses", CHANGES_LEVEL, Registry).large(),
+            Self::Access(change) => of_access(change),
+            Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),
+            Self::Mirror(command) => of_mirror(command),
+            Self::Upkeep(command) => of_upkeep(command),
+            #[cfg(feature = "next-level")]
+            Self::Note(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
+        }
+    }
+
+    /// The level that a member must support to apply this command. To raise the level, it must support the new one, which the following
+    /// entries may need.
+    pub fn reader_level(&self) -> u32 {
+        if let Self::RaiseLevel(raise) = self { raise.level.max(FIRST_LEVEL) } else { self.traits().level }
+    }
+}
+
+fn of_on_behalf(OnBehalf { caller, command }: &OnBehalf) -> Traits {
+    let level_of_caller = match caller.session {
+        Some(_) => SESSIONS_LEVEL,
+        None if caller.vouched.is_none() && caller.grants.is_empty() => ACCESS_LEVEL,
+        None => ISSUERS_LEVEL,
+    };
+    let inner = command.traits();
+    let sender = if inner.sender == Index { Index } else { Registry };
+    Traits { level: inner.level.max(level_of_caller), sender, ..inner }.with_content(2 * OVERHEAD_BYTES)
+}
+
+fn of_access(change: &AccessChange) -> Traits {
+    let grants = |grants: Option<&Vec<_>>| OVERHEAD_BYTES + 512 * grants.map_or(0, Vec::len);
+    match change {
+        AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
+            .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
+            .adding_data(),
+        AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
+        AccessChange::SetPassword { .. } => row("set_password", ACCESS_LEVEL, Caller),
+        AccessChange::PutToken(put) => {
+            row("put_token", ACCESS_LEVEL, Caller).with_content(grants(put.limits.as_ref())).adding_data()
+        }
+        AccessChange::DeleteToken { .. } => row("delete_token", ACCESS_LEVEL, Caller),
+        AccessChange::NoteUse { tokens } => row("note_use", ACCESS_LEVEL, Registry).with_content(64 * tokens.len()),
+        AccessChange::ChangeGroup { add, remove, .. } => {
+            row("change_group", ACCESS_LEVEL, Caller).with_content(64 * (add.len() + remove.len()))
+        }
+        AccessChange::PutPolicy { policy, .. } => {
+            row("put_policy", ACCESS_LEVEL, Caller).with_content(policy_bytes(policy))
+        }
+        AccessChange::EditPolicy(edit) => {
+            row(if edit.after.is_some() { "put_policy" } else { "delete_policy" }, SESSIONS_LEVEL, Caller)
+                .with_content(edit.before.iter().chain(&edit.after).map(policy_bytes).sum())
+        }
+        AccessChange::DeletePolicy { .. } => row("delete_policy", ACCESS_LEVEL, Caller),
+        AccessChange::PutQuota { .. } => row("put_quota", ACCESS_LEVEL, Caller),
+        AccessChange::DeleteQuota { .. } => row("delete_quota", ACCESS_LEVEL, Caller),
+        AccessChange::PutIssuer { issuer, .. } => row("put_issuer", ISSUERS_LEVEL, Caller).with_content(issuer.bytes()),
+        AccessChange::DeleteIssuer { .. } => row("delete_issuer", ISSUERS_LEVEL, Caller),
+        AccessChange::SetManagedBy(_) => row("set_managed_by", DRAFT_LEVEL, Caller),
+        AccessChange::PutKey { key, .. } => {
+            row("put_key", ACCESS_LEVEL, Registry).raised_if(key.encrypted_with.is_some(), CHANGES_LEVEL)
+        }
+        AccessChange::OfferFirst { .. } => row("offer_first", ACCESS_LEVEL, Caller),
+        AccessChange::TakeFirst { from, .. } => {
+            row("take_first", ACCESS_LEVEL, Registry).raised_if(from.is_some(), AUDIT_LEVEL)
+        }
+        AccessChange::PutSession(put) => row("put_session", SESSIONS_LEVEL, Registry)
+            .with_content(OVERHEAD_BYTES + put.refresh.as_ref().map_or(0, Bytes::len) + 64 * put.identity.groups.len()),
+        AccessChange::RenewSession { .. } => row("renew_session", DRAFT_LEVEL, Registry),
+        AccessChange::DeleteSession { .. } => row("delete_session", SESSIONS_LEVEL, Registry),
+        AccessChange::SuspendPerson { .. } => row("suspend_person", RESTORE_LEVEL, Registry),
+        AccessChange::DeletePerson { .. } => row("delete_person", RESTORE_LEVEL, Caller),
+        // A registry process sends the mirrors of its configuration.
+        AccessChange::PutMirror { mirror, .. } => {
+            let certificates: usize = mirror.from.iter().filter_map(|source| source.ca.as_ref()).map(String::len).sum();
+            let items = mirror.from.len() + mirror.repositories.len() + mirror.tags.len();
+            row("put_mirror", MIRRORS_LEVEL, Registry).with_content(certificates + 128 * items)
+        }
+        AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
+        AccessChange::Upkeep(change) => {
+            of_upkeep_change(change).with_content(rmp_serde::to_vec_named(change).map_or(0, |bytes| bytes.len()))
+        }
+    }
+}
+
+fn of_upkeep_change(change: &UpkeepChange) -> Traits {
+    match change {
+        UpkeepChange::PutRetention { retention, .. } => row("put_retention", retention.required_level(), Caller),
+        UpkeepChange::DeleteRetention { .. } => row("delete_retention", UPKEEP_LEVEL, Caller),
+        UpkeepChange::ConfirmRetention { .. } => row("confirm_retention", UPKEEP_LEVEL, Caller),
+        UpkeepChange::PutWebhook { webhook, .. } => {
+            row("put_webhook", UPKEEP_LEVEL, Caller).raised_if(!webhook.success_codes.is_empty(), DRAFT_LEVEL)
+        }
+        UpkeepChange::DeleteWebhook { .. } => row("delete_webhook", UPKEEP_LEVEL, Caller),
+        UpkeepChange::ResendWebhook { .. } => row("resend_webhook", UPKEEP_LEVEL, Caller),
+        UpkeepChange::Describe { .. } => row("describe", UPKEEP_LEVEL, Caller),
+        UpkeepChange::Deprecate { .. } => row("deprecate", UPKEEP_LEVEL, Caller),
+    }
+}
+
+fn of_upkeep(command: &UpkeepCommand) -> Traits {
+    match command {
+        UpkeepCommand::ApplyRetention(_) => row("apply_retention", UPKEEP_LEVEL, Index).large(),
+        UpkeepCommand::SetBrake { .. } => row("set_brake", UPKEEP_LEVEL, Index),
+        UpkeepCommand::ResumeUses => row("resume_uses", UPKEEP_LEVEL, Index),
+        UpkeepCommand::RecordUseGap { .. } => row("record_use_gap", DRAFT_LEVEL, Registry),
+        UpkeepCommand::RecordDeliveries(record) => row("record_deliveries", UPKEEP_LEVEL, Index).with_content(
+            1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len()),
+        ),
+        UpkeepCommand::AddCacheTraffic(_) => row("add_cache_traffic", DRAFT_LEVEL, Registry),
+    }
+}
+
+fn of_mirror(command: &MirrorCommand) -> Traits {
+    match command {
+        MirrorCommand::PutManifest(fetched) => {
+            row("fetch_manifest", MIRRORS_LEVEL, Registry).with_content(manifest_bytes(&fetched.manifest)).adding_data()
+        }
+        MirrorCommand::CheckTag(_) => row("check_tag", MIRRORS_LEVEL, Registry),
+        MirrorCommand::RecordUse { .. } => row("record_use", MIRRORS_LEVEL, Registry),
+        MirrorCommand::RecordAttachments { .. } => row("record_attachments", DRAFT_LEVEL, Registry).adding_data(),
+        MirrorCommand::LiftRestriction { .. } => row("lift_restriction", MIRRORS_LEVEL, Registry),
+        MirrorCommand::ClaimFill(_) => row("claim_fill", MIRRORS_LEVEL, Registry).adding_data(),
+        MirrorCommand::RecordFill(record) => row("record_fill", MIRRORS_LEVEL, Registry)
+            .with_content(
+                record.segment.as_ref().map_or(0, |(segment, hash)| segment_bytes(segment) + hash.state.len()),
+            )
+            .adding_data(),
+        MirrorCommand::FinishFill(finish) => {
+            row("finish_fill", MIRRORS_LEVEL, Registry).with_content(segment_bytes(&finish.segment)).adding_data()
+        }
+        MirrorCommand::ReleaseFill { .. } => row("release_fill", MIRRORS_LEVEL, Registry),
+        MirrorCommand::Evict { .. } => row("evict", MIRRORS_LEVEL, Index),
+        MirrorCommand::AddTraffic { .. } => row("add_traffic", MIRRORS_LEVEL, Registry).adding_data(),
+        MirrorCommand::SetLimit { .. } => row("set_limit", MIRRORS_LEVEL, Registry),
+    }
+}
+
+fn manifest_bytes(put: &PutManifest) -> usize {
+    let annotations: usize = put.annotations.iter().map(|(key, value)| key.len() + value.len()).sum();
+    put.bytes.len() + annotations + 96 * (put.blobs.len() + put.foreign.len() + put.children.len() + put.tags.len())
+}
+
+fn segment_bytes(segment: &Segment) -> usize {
+    let inline = match &segment.place {
+        SegmentLocation::Inline(bytes) => bytes.len(),
+        SegmentLocation::Object(key) => key.0.len(),
+    };
+    inline + (segment.length >> 18) as usize // a checksum of four bytes for each MiB
+}
+
+fn policy_bytes(policy: &Policy) -> usize {
+    policy
+        .rules
+        .iter()
+        .map(|rule| {
+            let subjects: usize = rule.subjects.iter().map(|subjects| subjects.as_str().len() + 8).sum();
+            let patterns: usize = rule.repositories.iter().map(|pattern| pattern.as_str().len() + 8).sum();
+            subjects + patterns + 64
+        })
+        .sum()
+}
