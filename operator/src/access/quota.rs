@@ -1,15 +1,15 @@
 //! Reconciles a RegistryQuota: a quota with the same name in the registry.
 
 use kube::ResourceExt;
-use roadstead_api::quotas::{QuotaBody, Quotas};
-use roadstead_api::resource::Resource;
 
 use super::document::{Found, document_fields, read_spec, refused};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryQuota;
-use crate::kubernetes::quantity;
+use crate::crd::quantity;
+use roadstead_api::quotas::{QuotaBody, Quotas};
+use roadstead_api::resource::Resource;
 
 impl AccessResource for RegistryQuota {
     document_fields!(Quotas);

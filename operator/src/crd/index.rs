@@ -62,7 +62,7 @@ pub struct Volume {
 impl Volume {
     /// The size as Kubernetes writes it.
     pub fn quantity(&self) -> Quantity {
-        crate::kubernetes::quantity::for_kubernetes(&self.size)
+        crate::crd::quantity::for_kubernetes(&self.size)
     }
 }
 

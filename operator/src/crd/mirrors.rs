@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::no_value::Nullable;
-use crate::kubernetes::quantity;
+use crate::crd::quantity;
 use roadstead_api::mirrors::{MirrorBody, SourceBody, TagsBody};
 use roadstead_config::input::quantities::{format_bytes, parse_bytes};
 

@@ -19,6 +19,7 @@ pub mod no_value;
 pub mod nodes;
 pub mod pods;
 pub mod policy;
+pub mod quantity;
 pub mod quota;
 pub mod reference;
 pub mod registry;

@@ -8,7 +8,6 @@ pub mod events;
 pub mod names;
 pub mod object;
 pub mod pod_state;
-pub mod quantity;
 pub mod rbac;
 pub mod redact;
 pub mod requests;

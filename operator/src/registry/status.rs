@@ -11,7 +11,7 @@ pub mod spread;
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::crd::Registry;
 use crate::crd::exposure::ServiceType;
@@ -20,12 +20,12 @@ use crate::kubernetes::names::{CONTAINER, Component, Names};
 use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
-use crate::kubernetes::stable_text::stable_text;
 use crate::nodes::objects;
 use crate::registry::certificates::in_use::CertificateState;
 use crate::registry::observe::Observed;
 use crate::registry::plan::{IndexState, NodeReply, Plan};
 use crate::registry::validate::ValidationError;
+use crate::runtime::condition::{ConditionDraft, condition_text};
 use crate::runtime::problem::Problem;
 use crate::runtime::progress;
 
@@ -232,44 +232,6 @@ fn node_port(observed: &Observed, names: &Names) -> Option<u64> {
     to_json(observed.object("Service", &names.registry())?).pointer("/spec/ports/0/nodePort")?.as_u64()
 }
 
-/// A condition without its transition time.
-#[derive(Clone, Debug)]
-pub struct ConditionDraft {
-    kind: &'static str,
-    status: &'static str,
-    reason: String,
-    message: String,
-}
-
-impl ConditionDraft {
-    pub fn new(kind: &'static str, status: &'static str, reason: &str, message: impl Into<String>) -> Self {
-        Self { kind, status, reason: reason.into(), message: condition_text(&message.into()) }
-    }
-
-    pub fn is(&self, status: &str) -> bool {
-        self.status == status
-    }
-
-    /// The condition as a problem, for an event.
-    pub fn into_problem(self) -> Problem {
-        Problem::new(&self.reason, self.message)
-    }
-
-    /// Adds the transition time: it only changes with the status.
-    pub fn since(self, before: &[Condition], generation: Option<i64>, now: &Time) -> Condition {
-        let before = before.iter().find(|condition| condition.type_ == self.kind && condition.status == self.status);
-        Condition {
-            type_: self.kind.into(),
-            status: self.status.into(),
-            reason: self.reason,
-            message: self.message,
-            observed_generation: generation,
-            last_transition_time: before
-                .map_or_else(|| now.clone(), |condition| condition.last_transition_time.clone()),
-        }
-    }
-}
-
 impl RegistryStatus {
     /// Removes the fields that the bootstrap steps write: the ID of the cluster, and whether it is bootstrapped.
     ///
@@ -295,12 +257,6 @@ impl RegistryStatus {
         }
         self
     }
-}
-
-/// Prepares a message for a condition: removes secrets and volatile parts, and limits its length.
-fn condition_text(text: &str) -> String {
-    let text = stable_text(&Redact::default().text(text));
-    if text.len() <= 1024 { text } else { text.chars().take(1000).collect::<String>() + "…" }
 }
 
 #[cfg(test)]

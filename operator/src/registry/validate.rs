@@ -9,15 +9,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use k8s_openapi::api::core::v1::{PodSecurityContext, SELinuxOptions, Secret, SecurityContext};
 use kube::ResourceExt;
-use roadstead_config::check::check;
-use roadstead_config::load;
 
 use crate::crd::Registry;
 use crate::crd::pods::Pods;
+use crate::crd::quantity;
 use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL, UPSTREAM_CREDENTIALS_LABEL};
-use crate::kubernetes::quantity;
 use crate::registry::build::{is_managed_key, ldap_keys};
 use crate::registry::secret_refs::{self, Purpose, SecretRef};
+use roadstead_config::check::check;
+use roadstead_config::load;
 
 /// Host names that expose credentials of the cloud or the cluster to pods, and those in the `/etc/hosts` of a pod.
 const FORBIDDEN_HOSTS: [&str; 17] = [

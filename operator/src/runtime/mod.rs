@@ -2,6 +2,7 @@
 
 pub mod backoff;
 pub mod clock;
+pub mod condition;
 pub mod event_dedup;
 pub mod health;
 pub mod leader_election;

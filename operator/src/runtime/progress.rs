@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use crate::registry::status::ConditionDraft;
+use super::condition::ConditionDraft;
 
 /// Time for the other objects of the same change to be applied.
 pub const SETTLE_TIME: Duration = Duration::from_mins(1);

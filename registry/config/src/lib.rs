@@ -5,7 +5,6 @@
 mod access;
 mod cache;
 pub mod check;
-mod file;
 pub mod input;
 pub mod keys;
 pub mod ldap_filter;

@@ -3,12 +3,14 @@
 //!
 //! An unknown key is an error that suggests the most similar key, so that no setting is silently ignored.
 
+mod file;
+
 use serde::Deserialize;
 use toml::{Table, Value};
 
+use super::Config;
 use super::keys::{OPTIONAL_VARIABLE_PREFIX, all_keys, environment_variable, most_similar};
 use super::value::{InvalidValue, insert_key, parse_value};
-use super::{Config, file};
 
 /// The sources of the configuration.
 #[derive(Debug, Default)]

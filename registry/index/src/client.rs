@@ -9,16 +9,16 @@ use futures::future::join_all;
 
 use super::clock;
 use super::deletion_queue::{CommandKind, DeletionQueue};
+use super::error::{IndexError, unavailable};
 use super::free_space::FreeSpace;
 use super::local::{self, LocalIndex, new_request_id};
 use super::metrics::IndexMetrics;
 use super::raft::snapshot_transfer::{self, TransferError};
 use super::raft::{Node, NodeError, NodeHealth, NodeOptions};
-use super::remote::{NO_QUORUM_REASON, RemoteIndex};
+use super::remote::RemoteIndex;
 use super::snapshot::SnapshotTotals;
 use super::state::query::Query;
-use super::state::records::RecordsError;
-use roadstead_protocol::command::{Bootstrap, Command, Outcome, Refusal, RequestId, RetentionSettings};
+use roadstead_protocol::command::{Bootstrap, Command, Outcome, RequestId, RetentionSettings};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, INITIAL_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_protocol::rpc::messages::NodeStatus;
@@ -62,26 +62,6 @@ pub struct QueryAnswer<T> {
     pub stale: bool,
 }
 
-/// Why the index did not answer.
-#[derive(Debug, thiserror::Error)]
-pub enum IndexError {
-    /// The state machine refused the command: nothing was changed.
-    #[error("the index refused {command}: {refusal}")]
-    Refused { command: &'static str, refusal: Refusal },
-    /// No quorum or no index node answered in time. A command that was sent may still take effect.
-    #[error("the index is not available: {reason}")]
-    Unavailable { reason: String },
-    /// The free space of the node is below the floor, so nothing is added, or below its reserve, so nothing is written.
-    #[error("the index has no space left for {command}")]
-    Full { command: &'static str },
-    /// The node that was asked has an older version. Such a node takes part at the first feature level only.
-    #[error("the index node does not know the query {query}: it has an older version")]
-    Unsupported { query: &'static str },
-    /// The state cannot be read: the node needs repair.
-    #[error("the index could not read its state")]
-    State(#[source] RecordsError),
-}
-
 /// Why the index could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -91,41 +71,6 @@ pub enum OpenError {
     Prepare(#[source] IndexError),
     #[error("could not generate random numbers: {0}")]
     Random(roadstead_types::random::RandomError),
-}
-
-/// The beginning of the reason for a call that found no place in a queue. Reasons travel between processes as text.
-pub const OVERLOAD_REASON: &str = "it is overloaded";
-
-impl IndexError {
-    /// Why the index is unavailable, without internal details. It names the quorum only if an index node has reported its loss.
-    pub fn public_reason(&self) -> &'static str {
-        match self {
-            Self::Unavailable { reason } if reason.contains(OVERLOAD_REASON) => {
-                "the index of the registry is overloaded"
-            }
-            Self::Unavailable { reason } if reason.contains(NO_QUORUM_REASON) => {
-                "the index of the registry has no quorum"
-            }
-            _ => "the index of the registry is busy or cannot be reached",
-        }
-    }
-
-    /// Whether the command certainly had no effect and never will. Then the objects that it names are not needed.
-    pub const fn had_no_effect(&self) -> bool {
-        match self {
-            // This refusal concerns the last attempt, which came too late or to the wrong node. An earlier one may have
-            // taken effect.
-            Self::Refused { refusal: Refusal::RequestTooOld | Refusal::LevelNotInForce { .. }, .. }
-            | Self::Unavailable { .. }
-            | Self::Unsupported { .. }
-            | Self::State(_) => false,
-            Self::Refused { .. } | Self::Full { .. } => true,
-        }
-    }
-}
-
-pub(super) fn unavailable(reason: impl ToString) -> IndexError {
-    IndexError::Unavailable { reason: reason.to_string() }
 }
 
 impl Index {
@@ -361,7 +306,7 @@ impl Index {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 impl Index {
-    pub(super) fn view(&self) -> super::state::store::StateView {
+    pub(super) fn view(&self) -> crate::db::store::StateView {
         self.local().unwrap().node().view()
     }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::local::LocalIndex;
 use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection::{self, RollbackCheck};
-use super::state::checksums::{self, Verdict};
+use crate::db::checksums::{self, Verdict};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::volume_progress::VolumeProgress;
 use roadstead_types::time::Time;

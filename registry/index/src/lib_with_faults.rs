@@ -11,16 +11,16 @@ mod blocking_threads;
 pub mod client;
 pub mod clock;
 pub mod cluster_monitor;
+pub mod db;
 mod deletion_queue;
+pub mod error;
 pub mod fail_points;
 mod feature_level;
 pub mod free_space;
 mod fsync_failure;
-mod journal_repair;
 mod large_commands;
 pub mod local;
 mod manifest_cache;
-mod memtable;
 pub mod metrics;
 #[cfg(feature = "mutants")]
 mod mutants;
@@ -34,5 +34,6 @@ pub mod state;
 mod tests;
 mod use_gap;
 
-use client::unavailable;
-pub use client::{Index, IndexError, IndexOptions, OpenError, QueryAnswer};
+pub use client::{Index, IndexOptions, OpenError, QueryAnswer};
+pub use error::IndexError;
+use error::unavailable;

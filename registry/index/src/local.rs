@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::client::OVERLOAD_REASON;
 use super::clock::{IndexClock, WallClock};
+use super::error::OVERLOAD_REASON;
 use super::free_space::FreeSpace;
 use super::large_commands::LargeCommands;
 use super::metrics::IndexMetrics;

@@ -18,8 +18,8 @@ use nodes::IndexNodes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::client::OVERLOAD_REASON;
 use super::clock::IndexClock;
+use super::error::{NO_QUORUM_REASON, OVERLOAD_REASON};
 use super::local::{DISK_FULL_OUTCOME_UNKNOWN, INDEX_CALL_TIMEOUT};
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
@@ -356,9 +356,6 @@ async fn until_answered<Q, A, F>(
         }
     }
 }
-
-/// The reason that a node gives when it knows of no quorum.
-pub const NO_QUORUM_REASON: &str = "there is no quorum";
 
 fn attempt_result<A>(answer: Result<A, Fault>, inner: &Inner, peer: &Peer) -> AttemptResult<A> {
     match answer {

@@ -17,7 +17,8 @@ use serde::de::DeserializeOwned;
 
 use permissions::check_role;
 
-use super::client::{IndexError, bootstrap_cluster};
+use super::client::bootstrap_cluster;
+use super::error::IndexError;
 use super::local::{self, LocalIndex};
 use super::raft::NodeError;
 use super::raft::rpc_handler::handle_raft_call;
@@ -306,7 +307,7 @@ impl CallHandler for NodeRpcServer {
 }
 
 fn no_quorum() -> Fault {
-    Fault::Unavailable { reason: super::remote::NO_QUORUM_REASON.into() }
+    Fault::Unavailable { reason: super::error::NO_QUORUM_REASON.into() }
 }
 
 fn fault(error: &IndexError) -> Fault {

@@ -17,7 +17,7 @@ use std::io::{self, Read, Write};
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
-use super::state::records::Table;
+use crate::db::records::Table;
 use roadstead_protocol::feature_level::{self, FIRST_LEVEL, UnsupportedLevel};
 
 const SNAPSHOT_MAGIC: &[u8; 8] = b"ROADSNAP";

@@ -1,7 +1,7 @@
 //! Upkeep: the commands that manage retentions, webhooks and notes, and those with which the leader records its work on them.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`UPKEEP_LEVEL`] at least.
+//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
 
 use serde::{Deserialize, Serialize};
 

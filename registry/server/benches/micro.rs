@@ -12,11 +12,11 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use http::Method;
 use roadstead::http::action::Action;
 use roadstead::push::resumable_hash::Hasher;
+use roadstead_index::db::checksums::ChecksumChain;
+use roadstead_index::db::records::Transaction;
+use roadstead_index::db::store::StateStore;
 use roadstead_index::state::apply;
-use roadstead_index::state::checksums::ChecksumChain;
 use roadstead_index::state::query::Query;
-use roadstead_index::state::records::Transaction;
-use roadstead_index::state::store::StateStore;
 use roadstead_protocol::command::{Bootstrap, Command, Proposal, PutManifest, RequestId, RetentionSettings};
 use roadstead_protocol::query::ListTags;
 use roadstead_types::checksum::ChecksumBuilder;

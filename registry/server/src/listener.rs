@@ -10,7 +10,7 @@
 //! - [`smuggling`] rejects request heads that two parsers could read differently (request smuggling).
 //! - [`timeouts`] closes a connection that hangs, [`drain`] closes all of them at shutdown.
 //!
-//! [`crate::readiness::endpoints`] serves health and metrics on its own listener.
+//! [`crate::process::readiness::endpoints`] serves health and metrics on its own listener.
 
 pub mod accept;
 pub mod body;

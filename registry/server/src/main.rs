@@ -14,5 +14,5 @@ fn main() -> ExitCode {
     // Reads `FAILPOINTS`; see `roadstead_index::fail_points`.
     #[cfg(feature = "failpoints")]
     let _points = fail::FailScenario::setup();
-    roadstead::cli::run(COMMIT)
+    roadstead::commands::run(COMMIT)
 }

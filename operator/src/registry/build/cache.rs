@@ -7,8 +7,8 @@ use super::BuildContext;
 use super::revision::Revision;
 use super::variable::variable_name;
 use crate::crd::cache::Cache;
+use crate::crd::quantity;
 use crate::kubernetes::names::{CONTAINER, Component};
-use crate::kubernetes::quantity;
 
 const DIRECTORY: &str = "/var/cache/roadstead";
 

@@ -12,10 +12,10 @@ use super::view::Unschedulable;
 use super::{Claim, IndexState, NodeReply, Pod};
 use crate::crd::Registry;
 use crate::crd::index::{FeatureLevel, Volume};
+use crate::crd::quantity::bytes;
 use crate::kubernetes::names::{Component, MEMBER_LEFT_ANNOTATION, Names, TEMPLATE_ANNOTATION};
 use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::{is_ready, started_within, unschedulable};
-use crate::kubernetes::quantity::bytes;
 use crate::registry::observe::index_nodes::NodeStatuses;
 use crate::registry::observe::{Class, Observed, ordinal};
 

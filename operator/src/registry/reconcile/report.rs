@@ -16,9 +16,10 @@ use crate::registry::observe::Observed;
 use crate::registry::quick_check::{LastReconciliation, MIN_CHECK_INTERVAL, fingerprint, spec_fingerprint};
 use crate::registry::status::problems::problems;
 use crate::registry::status::spread::spread;
-use crate::registry::status::{ConditionDraft, Findings, status};
+use crate::registry::status::{Findings, status};
 use crate::registry::{plan, requeue, secret_refs};
 use crate::runtime::clock::now;
+use crate::runtime::condition::ConditionDraft;
 use crate::runtime::metrics::Expiry;
 use crate::runtime::operator::ControllerError;
 

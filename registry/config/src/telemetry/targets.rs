@@ -1,7 +1,7 @@
-//! Log targets of the first release. It was one crate, and its targets were modules of `roadstead`. A filter that names one of them selects
-//! the same messages today. Pure.
+//! Log targets of earlier releases. A target is the path of a module, and modules have moved. A filter that names an old one selects the
+//! same messages today. Pure.
 
-/// The prefix of the old targets, and of today's.
+/// The prefix of a target of 0.1, which was one crate, and of the same targets in 0.2.
 const RENAMED_TARGETS: [(&str, &[&str]); 7] = [
     ("roadstead::index", &["roadstead_index", "roadstead_protocol"]),
     ("roadstead::blobs", &["roadstead_store"]),
@@ -12,18 +12,52 @@ const RENAMED_TARGETS: [(&str, &[&str]); 7] = [
     ("roadstead::api", &["roadstead::admin_api"]),
 ];
 
-/// Replaces old targets in a filter.
-pub fn translate(filter: &str) -> String {
-    let directives = filter.split(',').flat_map(|directive| {
-        let moved = RENAMED_TARGETS.iter().find_map(|(old, new)| {
-            let rest = directive.trim_start().strip_prefix(old)?;
-            // The name may go on: `roadstead::apis` is not a module of `roadstead::api`.
-            let is_module = !rest.starts_with(|next: char| next.is_alphanumeric() || next == '_');
-            is_module.then(|| new.iter().map(|new| format!("{new}{rest}")).collect())
-        });
-        moved.unwrap_or_else(|| vec![directive.to_owned()])
+/// The modules of 0.2 that log and have moved, and where they are today.
+const MOVED_MODULES: [(&str, &str); 10] = [
+    ("roadstead::admin_api::accounts", "roadstead::features::accounts::api"),
+    ("roadstead::cli::open", "roadstead::process::open"),
+    ("roadstead::cli::serve", "roadstead::process::serve"),
+    ("roadstead::mirror", "roadstead::features::mirrors"),
+    ("roadstead::page", "roadstead::web"),
+    ("roadstead::readiness", "roadstead::process::readiness"),
+    ("roadstead::upkeep", "roadstead::workers"),
+    ("roadstead::upkeep::retention", "roadstead::features::retention::worker"),
+    ("roadstead::upkeep::webhooks", "roadstead::features::webhooks::worker"),
+    ("roadstead_index::state::store", "roadstead_index::db::store"),
+];
+
+/// What follows `module` in `text`. The name may go on: `roadstead::apis` is not a module of `roadstead::api`.
+fn after_module<'t>(text: &'t str, module: &str) -> Option<&'t str> {
+    text.strip_prefix(module).filter(|rest| !rest.starts_with(is_of_name))
+}
+
+fn is_of_name(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+fn from_first_release(directive: &str) -> Vec<String> {
+    let renamed = RENAMED_TARGETS.iter().find_map(|(old, new)| {
+        let rest = after_module(directive.trim_start(), old)?;
+        Some(new.iter().map(|new| format!("{new}{rest}")).collect())
     });
-    directives.collect::<Vec<_>>().join(",")
+    renamed.unwrap_or_else(|| vec![directive.to_owned()])
+}
+
+/// A directive, and the same for each moved module that it has selected. A part of its module may have stayed.
+fn with_moved_modules(directive: String) -> Vec<String> {
+    let text = directive.trim_start();
+    let (target, level) = text.split_at(text.find(|next| !is_of_name(next) && next != ':').unwrap_or(text.len()));
+    let moved = MOVED_MODULES.iter().filter_map(|(old, new)| match after_module(text, old) {
+        Some(rest) => Some(format!("{new}{rest}")),
+        None => (target.contains("::") && after_module(old, target).is_some()).then(|| format!("{new}{level}")),
+    });
+    let moved: Vec<_> = moved.collect();
+    [vec![directive], moved].concat()
+}
+
+/// Adds today's targets for the old ones in a filter.
+pub fn translate(filter: &str) -> String {
+    filter.split(',').flat_map(from_first_release).flat_map(with_moved_modules).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -36,12 +70,23 @@ mod tests {
             ("info,roadstead::blobs=debug", "info,roadstead_store=debug"),
             ("roadstead::index::raft=trace", "roadstead_index::raft=trace,roadstead_protocol::raft=trace"),
             (" roadstead::server = off", "roadstead::listener = off"),
-            ("roadstead::api", "roadstead::admin_api"),
+            ("roadstead::api", "roadstead::admin_api,roadstead::features::accounts::api"),
         ] {
             assert_eq!(translate(filter), translated);
         }
         for unchanged in ["info,openraft=off", "roadstead=debug", "roadstead::apis=debug", "roadstead::http=warn", ""] {
             assert_eq!(translate(unchanged), unchanged);
         }
+    }
+
+    #[test]
+    fn a_filter_for_a_moved_module_or_its_parent_selects_it_in_its_new_place() {
+        for (filter, added) in [
+            ("roadstead::mirror::download=debug", "roadstead::features::mirrors::download=debug"),
+            ("roadstead::cli=off", "roadstead::process::open=off,roadstead::process::serve=off"),
+        ] {
+            assert_eq!(translate(filter), format!("{filter},{added}"));
+        }
+        assert!(translate("roadstead::upkeep=off").contains(",roadstead::features::webhooks::worker=off"));
     }
 }

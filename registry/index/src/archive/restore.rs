@@ -15,6 +15,7 @@ use super::layout::{self, CompleteSnapshot, SnapshotName};
 use super::listing::{Listing, PlanError, RestorePlan};
 use super::{ArchiveError, backup_expiry, object_io, segment, snapshots};
 use crate::archive::owner::{self, OwnerError, StoreOwner};
+use crate::db::records::Transaction;
 use crate::metrics::IndexMetrics;
 use crate::raft::restore::{VolumeError, VolumeRestore, index_files, remove_interrupted_restore};
 use crate::state::query::Query;
@@ -189,7 +190,7 @@ impl Restore {
         let unpinned = state::mirrors::restore::unpinned_blobs(&volume.view()).map_err(VolumeError::from)?;
         let lost = lost_blobs(self.store.as_ref(), unpinned).await.map_err(ArchiveError::from)?;
         let damaged = self.reclaimed_blobs(&volume).await?;
-        let change = |transaction: &mut state::records::Transaction<'_>| {
+        let change = |transaction: &mut Transaction<'_>| {
             state::blobs::mark_lost(transaction, &damaged)?;
             state::mirrors::restore::remove_lost(transaction, &lost)?;
             state::begin_restored_epoch(transaction, &new, &adopted)

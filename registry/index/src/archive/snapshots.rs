@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::ArchiveError;
 use super::layout::{CompleteSnapshot, SnapshotName};
 use super::object_io::{self, ObjectSource, StreamError};
+use crate::db::store::StateView;
 use crate::raft::snapshot_transfer::{self, TransferError};
 use crate::snapshot::{self, SnapshotDecoder, SnapshotError, SnapshotHeader, SnapshotTotals};
 use crate::state::mirrors::restore::NeededObjects;
-use crate::state::store::StateView;
 use roadstead_store::Store;
 use roadstead_types::object_key::ObjectKey;
 

@@ -8,7 +8,7 @@ use super::messages::{AppendMessage, AppendReply, SnapshotMessageHeader};
 use super::node::Node;
 use super::state_machine::StateSnapshot;
 use super::types::{StoredVote, log_id};
-use crate::state::store::StateStore;
+use crate::db::store::StateStore;
 use roadstead_protocol::rpc::messages::Fault;
 use roadstead_protocol::rpc::volume_progress::Position;
 

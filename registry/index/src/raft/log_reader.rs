@@ -3,7 +3,7 @@
 use super::node::{Node, NodeError};
 use super::state_machine::decode_applied;
 use super::types::StoredEntry;
-use crate::state::store::StateView;
+use crate::db::store::StateView;
 use roadstead_protocol::rpc::volume_progress::Position;
 
 /// The entries after a position.

@@ -17,9 +17,9 @@ use tokio::sync::oneshot;
 
 use super::log::{COMMITTED_KEY, PURGED_KEY, SharedLog, VOTE_KEY, encode};
 use super::types::Types;
+use crate::db::journal_repair::{SEAL_KEY, Seal};
+use crate::db::memtable;
 use crate::fail_points::{self, exit_after_disk_failure};
-use crate::journal_repair::{SEAL_KEY, Seal};
-use crate::memtable;
 use crate::metrics::IndexMetrics;
 #[cfg(feature = "mutants")]
 use crate::mutants::{self, Mutant};

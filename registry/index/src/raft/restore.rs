@@ -22,9 +22,9 @@ use super::volume::{
     RESTORE_MARKER_FILE, VolumeIdentity, clear_restore_mark, is_restore_interrupted, lock_volume, mark_restore,
     read_identity, sync_directories, write_identity,
 };
+use crate::db::records::{OldestTimes, RecordsError, Transaction};
+use crate::db::store::{StateStore, StateView};
 use crate::metrics::IndexMetrics;
-use crate::state::records::{OldestTimes, RecordsError, Transaction};
-use crate::state::store::{StateStore, StateView};
 use crate::{atomic_file, fail_points};
 use roadstead_protocol::rpc::volume_progress::Position;
 

@@ -7,7 +7,7 @@ use openraft::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, StoredMembershipOf,
 use openraft::{BasicNode, EntryPayload, Membership, StoredMembership};
 use serde::{Deserialize, Serialize};
 
-use crate::state::checksums::StateChecksums;
+use crate::db::checksums::StateChecksums;
 use roadstead_protocol::command::{Proposal, Reply};
 use roadstead_protocol::feature_level::{self, FIRST_LEVEL, UnsupportedLevel};
 use roadstead_protocol::rpc::volume_progress::Position;

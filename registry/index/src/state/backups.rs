@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::objects::Object;
-use super::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix_decoded};
 use super::{Entry, settings};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix_decoded};
 use roadstead_protocol::command::{ForgetBackup, Outcome, PinBackup, Refusal, Reply, StoredSnapshot};
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_types::time::Time;

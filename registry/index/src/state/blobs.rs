@@ -6,9 +6,10 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
-use super::records::{Records, RecordsError, Table, Transaction, decode, load};
 use super::uploads::{self, UploadState};
-use super::{keys, links, mirrors, settings};
+use super::{links, mirrors, settings};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load};
 use roadstead_protocol::command::{
     CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply, RetentionSettings,
 };

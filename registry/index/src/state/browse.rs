@@ -7,13 +7,14 @@ use std::ops::ControlFlow;
 
 use super::access::guard::{self, ResolvedCaller};
 use super::image_summary::ManifestReader;
+use super::latest;
 use super::latest::{PushCursor, VisitCursor};
 use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::query::Query;
-use super::records::{Records, RecordsError, Table, decode, prefix_end};
 use super::repositories::{self, Repository, Visited};
 use super::tags::TagRecord;
-use super::{keys, latest};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::access::caller::{Caller, Denial};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::visibility::VisiblePrefixes;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::query::Query;
-use super::records::{Records, RecordsError, Table, Transaction, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Reply};
 use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::object_key::DAY_MILLIS;

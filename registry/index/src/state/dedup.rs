@@ -5,9 +5,9 @@
 
 use std::ops::ControlFlow;
 
-use super::keys;
-use super::records::{Records, RecordsError, Table, Transaction, load};
 use super::settings::ClockRecord;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Reply, RequestId};
 use roadstead_types::time::Time;
 

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load};
-use super::{Entry, blobs, images, keys, links, mirrors, pulls, settings};
+use super::{Entry, blobs, images, links, mirrors, pulls, settings};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load};
 use roadstead_protocol::changes;
 use roadstead_protocol::command::ManifestPart;
 use roadstead_types::digest::Digest;

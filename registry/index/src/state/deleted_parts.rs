@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::deleted::{self, DeletedManifest};
-use super::records::{Records, RecordsError, Table, decode, prefix_end};
-use super::{images, keys, manifests, settings, tag_history};
+use super::{images, manifests, settings, tag_history};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;

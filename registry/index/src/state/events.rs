@@ -5,9 +5,10 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
+use super::Entry;
 use super::settings::ClockRecord;
-use super::{Entry, keys};
+use crate::db::keys;
+use crate::db::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
 use roadstead_protocol::command::RetentionSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_types::digest::Digest;

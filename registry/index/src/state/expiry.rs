@@ -3,8 +3,8 @@
 
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
-use super::records::{RecordsError, Transaction};
 use super::{Entry, deleted, latest, links, manifests, mirrors, referrers, settings, tag_history, uploads};
+use crate::db::records::{RecordsError, Transaction};
 use roadstead_protocol::command::{Expire, Outcome, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, SCALE_LEVEL};
 

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use super::records::{Records, RecordsError, Table, decode, exists, scan_prefix};
-use super::{blobs, keys, manifests};
+use super::{blobs, manifests};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, exists, scan_prefix};
 use roadstead_protocol::browse::{ImageSummary, PlatformImage};
 use roadstead_protocol::query::Referrer;
 use roadstead_types::digest::Digest;

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::manifests::MAX_TAGS_PER_DELETION;
-use super::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
-use super::{Entry, blobs, deleted, deleted_parts, keys, links, manifests, mirrors, repositories, tags};
+use super::{Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
 use roadstead_protocol::command::{Outcome, Refusal, Reply, RetentionSettings};
 use roadstead_types::digest::Digest;

@@ -6,10 +6,11 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix};
 use super::repositories::Repository;
 use super::tags::TagRecord;
-use super::{Entry, keys, queries};
+use super::{Entry, queries};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix};
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -173,7 +174,7 @@ fn visit_cursors(
 ) -> Result<(), RecordsError> {
     let to = match after {
         Some(PushCursor { position, name }) => [prefix, &keys::position(*position), name.as_bytes()].concat(),
-        None => super::records::prefix_end(prefix),
+        None => crate::db::records::prefix_end(prefix),
     };
     let mut result = Ok(());
     records.scan(table, prefix, &to, true, &mut |key, _| {

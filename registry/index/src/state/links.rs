@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
-use super::{Entry, blobs, keys, mirrors, repositories, settings};
+use super::{Entry, blobs, mirrors, repositories, settings};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
 use roadstead_protocol::command::{BlobLink, Outcome, Refusal, Reply, RetentionSettings};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;

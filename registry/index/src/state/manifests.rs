@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
-use super::{
-    Entry, blobs, deleted, events, keys, links, mirrors, pulls, referrers, repositories, settings, tags, upkeep,
-};
+use super::{Entry, blobs, deleted, events, links, mirrors, pulls, referrers, repositories, settings, tags, upkeep};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_types::digest::Digest;

@@ -15,12 +15,12 @@ pub mod restrictions;
 pub mod usage;
 
 use super::Entry;
-use super::records::{RecordsError, Transaction};
+use crate::db::records::{RecordsError, Transaction};
 use roadstead_protocol::command::Reply;
 use roadstead_protocol::mirror::{MirrorCommand, split_mirror};
 use roadstead_types::repository_name::RepositoryName;
 
-/// The first byte of the keys in [`super::records::Table::Mirrors`], and what follows it.
+/// The first byte of the keys in [`crate::db::records::Table::Mirrors`], and what follows it.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 enum Kind {

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::backups::ObjectHolds;
-use super::records::{Records, RecordsError, Table, Transaction, load};
 use super::{queue, settings};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{CloseDay, ForgetObjects, Outcome, Refusal, Reply, RetentionSettings, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::access::guard;
 use super::query::Query;
-use super::records::{Records, RecordsError, Transaction};
 use super::{Entry, images, settings, tag_moves};
+use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::changes::{CheckPromotion, Promote};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
 use roadstead_types::reference::Tag;

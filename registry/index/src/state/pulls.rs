@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::records::{Records, RecordsError, Table, Transaction, exists, load};
-use super::{Entry, keys};
+use super::Entry;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::uses::{MAX_RECORDED_PULLS, PULL_RESOLUTION_MS, RecordPulls};
 use roadstead_types::digest::Digest;

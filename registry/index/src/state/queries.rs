@@ -4,11 +4,12 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::records::{Records, RecordsError, Table, decode, exists, prefix_end};
 use super::{
-    backups, blobs, keys, links, manifests, mirrors, objects, queue, referrers, repositories, settings, tag_history,
-    tags, upkeep, uploads,
+    backups, blobs, links, manifests, mirrors, objects, queue, referrers, repositories, settings, tag_history, tags,
+    upkeep, uploads,
 };
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end};
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::query::{

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::records::{Records, RecordsError};
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;

@@ -9,8 +9,9 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::records::{Records, RecordsError, Table, Transaction, decode, encode};
-use super::{keys, settings};
+use super::settings;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, encode};
 use roadstead_protocol::command::{BlobLink, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;

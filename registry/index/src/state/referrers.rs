@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists, prefix_end};
-use super::{Entry, deleted, keys, manifests};
+use super::{Entry, deleted, manifests};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, prefix_end};
 use roadstead_protocol::command::PutManifest;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::{ListReferrers, Page, Referrer};
@@ -75,7 +76,7 @@ pub fn remove(transaction: &mut Transaction<'_>, name: &RepositoryName, subject:
 }
 
 pub fn exist(records: &dyn Records, name: &RepositoryName, subject: &Digest) -> Result<bool, RecordsError> {
-    Ok(!super::records::scan_prefix(records, Table::Referrers, &keys::in_repository(name, subject), 1)?.is_empty())
+    Ok(!crate::db::records::scan_prefix(records, Table::Referrers, &keys::in_repository(name, subject), 1)?.is_empty())
 }
 
 /// One page of the referrers of a digest.

@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load};
 use super::{latest, settings, upkeep};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::repository_name::RepositoryName;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
-use super::records::{Records, RecordsError, Table, Transaction, exists, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 #[cfg(feature = "next-level")]
 use roadstead_protocol::command::Note;
 use roadstead_protocol::command::{Bootstrap, Outcome, RaiseLevel, Refusal, Reply, RetentionSettings};

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::query::Query;
-use super::records::{Records, RecordsError, Table, Visit};
+use crate::db::records::{Records, RecordsError, Table, Visit};
 
 /// What a query may read, in bytes: enough for a page of 100 names.
 const MAX_READ_BYTES: usize = 64 << 10;
@@ -65,8 +65,8 @@ impl Records for SmallView<'_> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::super::records::MemoryRecords;
     use super::*;
+    use crate::db::records::MemoryRecords;
     use roadstead_protocol::query::ListRepositories;
 
     #[test]

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end, scan_prefix};
-use super::{Entry, events, keys, repositories, settings};
+use super::{Entry, events, repositories, settings};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end, scan_prefix};
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
 use roadstead_protocol::command::RetentionSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;

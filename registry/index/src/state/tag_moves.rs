@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::records::{Records, RecordsError, Transaction};
 use super::{Entry, deleted, deleted_parts, images, manifests, mirrors, tag_history, tags};
+use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES, MoveTags, SkipReason, Skipped, TagMove};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;

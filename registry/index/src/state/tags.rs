@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas;
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
-use super::{Entry, keys, latest, manifests, queries, repositories, settings, tag_history, undo, upkeep};
+use super::{Entry, latest, manifests, queries, repositories, settings, tag_history, undo, upkeep};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::mirror::TagCheck;

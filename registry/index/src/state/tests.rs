@@ -28,8 +28,8 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 
 use super::apply;
-use super::checksums::ChecksumChain;
-use super::records::{MemoryRecords, OldestTimes, Records, RecordsError, Table, Transaction, Visit};
+use crate::db::checksums::ChecksumChain;
+use crate::db::records::{MemoryRecords, OldestTimes, Records, RecordsError, Table, Transaction, Visit};
 use crate::state::query::Query;
 use roadstead_protocol::command::{
     BlobLink, Bootstrap, Command, CommitBlob, Condition, DeleteManifest, DeleteTag, Expire, FinishedUpload, HashState,

@@ -3,9 +3,9 @@
 
 use super::access::guard;
 use super::query::Query;
-use super::records::{Records, RecordsError, Transaction};
 use super::settings::{self, ClockRecord};
 use super::{Entry, deleted, events, images, manifests, promotion, tag_history, tag_moves};
+use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::changes::{Changed, CheckUndo, SkipReason, Skipped, Undo};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};

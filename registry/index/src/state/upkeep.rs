@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::Entry;
 use super::access::guard::ResolvedCaller;
 use super::access::invalid;
-use super::records::{Records, RecordsError, Table, Transaction, encode, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::queue::{self, Item};
-use super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use super::settings;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::command::{
     CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, Reply, RetentionSettings, UploadId,
 };

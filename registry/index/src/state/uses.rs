@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use super::upkeep::knowledge::Silences;
-use super::{Entry, keys, upkeep};
+use super::{Entry, upkeep};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};

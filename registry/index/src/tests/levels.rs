@@ -7,13 +7,13 @@ use fjall::{Database, KeyspaceCreateOptions};
 use serde::Serialize;
 
 use super::{image, open, tag};
+use crate::db::records::{OldestTimes, Table};
+use crate::db::store::StateStore;
 use crate::metrics::IndexMetrics;
 use crate::raft::frame::{self, FrameError};
 use crate::raft::state_dirs::StateDirs;
 use crate::raft::types::{EntryContent, StoredEntry};
 use crate::snapshot::{self, SnapshotEncoder, SnapshotError, SnapshotHeader};
-use crate::state::records::{OldestTimes, Table};
-use crate::state::store::StateStore;
 use crate::{Index, IndexError, IndexOptions};
 use roadstead_protocol::command::{Command, RaiseLevel, Refusal, RequestId};
 use roadstead_protocol::feature_level::{DRAFT, DRAFT_LEVEL, MAX_SUPPORTED_LEVEL, UnsupportedLevel};

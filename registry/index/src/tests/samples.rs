@@ -15,14 +15,14 @@ use serde::de::DeserializeOwned;
 use crate::archive::layout::SegmentName;
 use crate::archive::segment as archived;
 use crate::archive::segment::SegmentBuilder;
+use crate::db::checksums::StateChecksums;
+use crate::db::records::{MemoryRecords, Transaction};
 use crate::raft::frame;
 use crate::raft::types::{EntryContent, Members, StateMetadata, StoredEntry, StoredVote};
 use crate::snapshot::{SnapshotDecoder, SnapshotEncoder, SnapshotHeader};
 use crate::state::apply;
 use crate::state::backups::BackupPin;
-use crate::state::checksums::StateChecksums;
 use crate::state::query::Query;
-use crate::state::records::{MemoryRecords, Transaction};
 use roadstead_protocol::access::messages::{
     AccessChange, GetAccount, GetFirstAdministratorStatus, GetToken, ListAudit, ListIssuers, ListKeys, ListPolicies,
     ListQuotas,
@@ -311,7 +311,7 @@ fn every_command_has_a_sample() {
         .chain(mirror_commands())
         .chain(upkeep_commands(0))
         .collect();
-    let names: std::collections::BTreeSet<_> = all.iter().map(Command::name).collect();
+    let names: std::collections::BTreeSet<_> = all.iter().map(|command| command.traits().name).collect();
     // Adjust the number when you add a command; `Command::name` must list it, too.
     assert_eq!(names.len(), 19 + 14 + 7 + 3 + 2 + 13 + 12, "{names:?}");
     assert!(all.iter().any(|command| matches!(command, Command::OnBehalf(_))));

@@ -24,7 +24,7 @@ const LEADER_SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A client of the nodes' administration calls.
-pub(super) struct AdminClient {
+pub(crate) struct AdminClient {
     dialer: Arc<dyn Dialer>,
     /// The addresses of the nodes that the configuration names.
     pub names: Vec<String>,
@@ -163,7 +163,7 @@ impl AdminClient {
 }
 
 /// Finds a member by its id, its address, or the host in its address.
-pub(super) fn find_member<'a>(
+pub(crate) fn find_member<'a>(
     members: &'a [Member],
     text: &str,
     fits: impl Fn(&Member) -> bool,

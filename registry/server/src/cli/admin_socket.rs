@@ -15,13 +15,13 @@ use roadstead_protocol::rpc::server::{self, SocketListener};
 const ADMIN_SOCKET_NAME: &str = "admin.sock";
 
 /// The open socket.
-pub(super) struct AdminSocket {
+pub(crate) struct AdminSocket {
     listener: UnixListener,
     pub answers: Arc<NodeRpcServer>,
 }
 
 /// The path of the socket in a data directory.
-pub(super) fn path(data: &Path) -> PathBuf {
+pub(crate) fn path(data: &Path) -> PathBuf {
     data.join(ADMIN_SOCKET_NAME)
 }
 

@@ -1,8 +1,8 @@
 //! A client of the administrators' API: over HTTP with an account, or as an administrator of the host or the cluster
 //! through [`super::admin`], which needs no account.
 
-pub(super) mod files;
-pub(super) mod secrets;
+pub(crate) mod files;
+pub(crate) mod secrets;
 
 use std::error::Error;
 use std::net::IpAddr;
@@ -43,7 +43,7 @@ pub(super) fn is_api_variable(name: &str) -> bool {
 
 /// Selects the registry and the account.
 #[derive(Clone, Debug, Args)]
-pub(super) struct ApiArgs {
+pub(crate) struct ApiArgs {
     /// The URL of the registry, such as `https://registry.example.com`. Default: the registry on this machine, or the
     /// cluster in the configuration; neither needs an account.
     ///
@@ -69,12 +69,12 @@ pub(super) struct ApiArgs {
 }
 
 /// A connection to the API.
-pub(super) enum ApiClient {
+pub(crate) enum ApiClient {
     Http { client: reqwest::Client, base: String, secret: ApiCredentials },
     Admin(AdminClient),
 }
 
-pub(super) enum ApiCredentials {
+pub(crate) enum ApiCredentials {
     /// Takes precedence over a user name. `instead_of` is that name, for the error message.
     Token {
         token: String,
@@ -159,12 +159,12 @@ struct RefusedRequest {
 }
 
 /// Whether a request can succeed later: the registry could not be reached, or could not answer.
-pub(super) fn is_temporary(error: &anyhow::Error) -> bool {
+pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RefusedRequest>().is_none_or(|refused| refused.status >= 500)
 }
 
 /// Whether the registry has answered that there is no such thing.
-pub(super) fn is_not_found(error: &anyhow::Error) -> bool {
+pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RefusedRequest>().is_some_and(|refused| refused.status == 404)
 }
 
@@ -296,19 +296,19 @@ fn is_unencrypted(url: &str) -> bool {
 }
 
 /// Completes a subject: a name without a type is a user.
-pub(super) fn complete_subject(subject: &str) -> String {
+pub(crate) fn complete_subject(subject: &str) -> String {
     let is_whole = subject.contains(':') || matches!(subject, "anonymous" | "machine");
     if is_whole { subject.to_owned() } else { format!("user:{subject}") }
 }
 
-pub(super) fn print_warnings<'w>(warnings: impl IntoIterator<Item = &'w String>) {
+pub(crate) fn print_warnings<'w>(warnings: impl IntoIterator<Item = &'w String>) {
     for warning in warnings {
         eprintln!("roadstead: warning: {}", escape_invisible(warning));
     }
 }
 
 /// Prints a value as JSON.
-pub(super) fn print_json(value: &impl Serialize) -> anyhow::Result<()> {
+pub(crate) fn print_json(value: &impl Serialize) -> anyhow::Result<()> {
     println!("{}", serde_json::to_string_pretty(value)?);
     Ok(())
 }

@@ -8,7 +8,7 @@ use roadstead_api::people::ListAuthored;
 use roadstead_protocol::access::delegation::{Authored, ObjectName};
 
 /// Deletes the account or the person `subject`, and lists the objects that it leaves.
-pub(super) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body = ()>) -> Result<(), Failure> {
+pub(crate) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body = ()>) -> Result<(), Failure> {
     api.run(|client| async move {
         let mut objects = match client.call(ListAuthored { subject: subject.to_owned() }).await {
             // The registry is older, or refuses the deletion as well.
@@ -32,12 +32,12 @@ pub(super) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body 
 }
 
 /// The end of a line about an object.
-pub(super) fn by_author(authored: &Authored) -> String {
+pub(crate) fn by_author(authored: &Authored) -> String {
     authored.text().map(|author| format!("; by {}", escape_invisible(&author))).unwrap_or_default()
 }
 
 /// Prints the objects of the status that no author bounds.
-pub(super) fn print_authorless(objects: &[ObjectName]) {
+pub(crate) fn print_authorless(objects: &[ObjectName]) {
     if objects.is_empty() {
         return;
     }

@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 const DATA_LOCK_FILE: &str = "lock";
 
 /// Creates the data directory if needed, and locks it. Closing the file releases the lock, also after a crash.
-pub(super) fn lock_data_dir(data: &Path) -> anyhow::Result<File> {
+pub(crate) fn lock_data_dir(data: &Path) -> anyhow::Result<File> {
     // It contains password hashes and keys, so only its owner may read it.
     std::fs::DirBuilder::new()
         .recursive(true)

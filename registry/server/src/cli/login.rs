@@ -2,7 +2,7 @@
 //! machine or on another device. The tokens are stored for `docker-credential-roadstead` ([`credential_helpers`]). They
 //! are not a password of the registry.
 
-pub(super) mod credential_helpers;
+pub(crate) mod credential_helpers;
 mod provider;
 mod store;
 
@@ -21,7 +21,7 @@ use roadstead_api::issuers::{ListLoginProviders, LoginProvider, LoginProviders};
 use store::{Login, Logins};
 
 #[derive(Debug, Args)]
-pub(super) struct LoginArgs {
+pub(crate) struct LoginArgs {
     /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`.
     registry: String,
     /// The name of the provider. Needed when the registry trusts several.
@@ -39,17 +39,17 @@ pub(super) struct LoginArgs {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct LogoutArgs {
+pub(crate) struct LogoutArgs {
     /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`.
     registry: String,
 }
 
-pub(super) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
+pub(crate) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
     runtime.block_on(login(arguments)).map_err(Failure::Run)
 }
 
-pub(super) fn logout(arguments: &LogoutArgs) -> Result<(), Failure> {
+pub(crate) fn logout(arguments: &LogoutArgs) -> Result<(), Failure> {
     let host = host_of(&arguments.registry);
     let gone = Logins::update(|logins| logins.remove(&host)).map_err(Failure::Run)?;
     println!("{}", if gone { "logged out" } else { "not logged in" });

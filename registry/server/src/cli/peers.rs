@@ -16,7 +16,7 @@ fn files(config: &Config) -> Option<IdentityFiles> {
 }
 
 /// Reads the certificate, the key and the CA certificates.
-pub(super) fn identity(config: &Config) -> anyhow::Result<Arc<TlsIdentity>> {
+pub(crate) fn identity(config: &Config) -> anyhow::Result<Arc<TlsIdentity>> {
     let files = files(config).context(
         "cluster.certificate, cluster.key and cluster.ca are not set; peers authenticate each other with them",
     )?;
@@ -26,7 +26,7 @@ pub(super) fn identity(config: &Config) -> anyhow::Result<Arc<TlsIdentity>> {
 }
 
 /// Why the other processes of the cluster would reject the certificate of this one.
-pub(super) fn rejection(config: &Config) -> Option<String> {
+pub(crate) fn rejection(config: &Config) -> Option<String> {
     let (role, host) = match config.server.role {
         roadstead_config::Role::Index => {
             (Role::Index, config.cluster.name.as_deref()?.rsplit_once(':').map(|(host, _)| host))
@@ -38,6 +38,6 @@ pub(super) fn rejection(config: &Config) -> Option<String> {
 }
 
 /// Connects to index nodes.
-pub(super) fn dialer(config: &Config, identity: Arc<TlsIdentity>) -> Arc<dyn Dialer> {
+pub(crate) fn dialer(config: &Config, identity: Arc<TlsIdentity>) -> Arc<dyn Dialer> {
     Arc::new(TlsDialer { identity, addresses: config.cluster.addresses.clone() })
 }

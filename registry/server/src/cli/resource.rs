@@ -11,7 +11,7 @@ use super::terminal::print_text;
 use roadstead_api::resource::Resource;
 
 /// What is particular to the commands of one kind.
-pub(super) trait ResourceCommands: Resource {
+pub(crate) trait ResourceCommands: Resource {
     /// The help of `list` and of `apply`.
     const LIST: &str;
     const APPLY: &str;
@@ -42,17 +42,17 @@ pub(super) trait ResourceCommands: Resource {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct NoArgs;
+pub(crate) struct NoArgs;
 
 #[derive(Debug, Args)]
-pub(super) struct FileArg {
+pub(crate) struct FileArg {
     /// The file, in YAML or JSON; `-` reads stdin.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 }
 
 #[derive(Debug, Subcommand)]
-pub(super) enum ResourceCommand<R: ResourceCommands> {
+pub(crate) enum ResourceCommand<R: ResourceCommands> {
     #[command(about = R::LIST)]
     List {
         #[command(flatten)]

@@ -4,14 +4,14 @@ use super::terminal::escape_invisible;
 
 /// How the cells of a column are aligned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Align {
+pub(crate) enum Align {
     Left,
     /// For numbers.
     Right,
 }
 
 /// Prints a table. Cells may contain text of clients.
-pub(super) fn print_table<const N: usize>(columns: [(&str, Align); N], rows: &[[String; N]]) {
+pub(crate) fn print_table<const N: usize>(columns: [(&str, Align); N], rows: &[[String; N]]) {
     for line in lines(columns, rows) {
         println!("{line}");
     }

@@ -4,7 +4,7 @@
 use std::io::IsTerminal as _;
 
 /// Prints one line, escaped.
-pub(super) fn print_line(line: &str) {
+pub(crate) fn print_line(line: &str) {
     println!("{}", escape_invisible(line));
 }
 
@@ -20,7 +20,7 @@ pub(super) fn print_text(text: &str) {
 }
 
 /// Asks a question on the terminal. Only `y` and `yes` mean yes.
-pub(super) fn confirm(question: &str) -> std::io::Result<bool> {
+pub(crate) fn confirm(question: &str) -> std::io::Result<bool> {
     eprint!("{question} [y/N] ");
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer)?;
@@ -28,7 +28,7 @@ pub(super) fn confirm(question: &str) -> std::io::Result<bool> {
 }
 
 /// Escapes invisible characters as `\u{…}`, so that the text is one line.
-pub(super) fn escape_invisible(text: &str) -> String {
+pub(crate) fn escape_invisible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() || is_invisible(c) {
@@ -49,7 +49,7 @@ const fn is_invisible(c: char) -> bool {
 }
 
 /// Quotes a name that looks like several words.
-pub(super) fn quote_name(name: &str) -> String {
+pub(crate) fn quote_name(name: &str) -> String {
     if name.contains(|c: char| c.is_whitespace() || c == '"') {
         format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""))
     } else {
@@ -58,7 +58,7 @@ pub(super) fn quote_name(name: &str) -> String {
 }
 
 /// The singular or plural of "rule".
-pub(super) const fn rule_or_rules(number: usize) -> &'static str {
+pub(crate) const fn rule_or_rules(number: usize) -> &'static str {
     if number == 1 { "rule" } else { "rules" }
 }
 

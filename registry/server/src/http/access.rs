@@ -9,17 +9,17 @@ use http::header::{AUTHORIZATION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTH
 use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
+use super::action::{Action, MountSource, UploadStart};
 use super::dns_rebinding::{self, CredentialState, HostVerdict};
+use super::permission::{RequiredPermission, required_permission};
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::app::App;
-use crate::http::action::{Action, MountSource, UploadStart};
-use crate::http::permission::{RequiredPermission, required_permission};
 use crate::login::authenticate::{AuthError, Authentication, Credentials};
 use crate::login::external_token::ExternalError;
 use crate::login::page_login::PageLoginError;
 use crate::origin::Origin;
-use crate::page::session_cookie;
 use crate::request_context::RequestContext;
+use crate::web::session_cookie;
 use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial};

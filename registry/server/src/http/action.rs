@@ -11,17 +11,16 @@ mod slash_redirect;
 use http::Method;
 use percent_encoding::percent_decode_str;
 
+use crate::api::operation::Operation;
+use crate::api_error::ActionError;
+use crate::push::upload_id::RawUploadId;
+use crate::web::OpenedPage;
 pub use query::PageRequest;
 use query::Parameters;
-pub use slash_redirect::corrected_path;
-
-use crate::admin_api::operation::Operation;
-use crate::api_error::ActionError;
-use crate::page::OpenedPage;
-use crate::push::upload_id::RawUploadId;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
+pub use slash_redirect::corrected_path;
 
 /// What a client requests.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn only_a_lost_quorum_is_blamed_on_the_quorum() {
-        use roadstead_index::{client::OVERLOAD_REASON, remote::NO_QUORUM_REASON};
+        use roadstead_index::error::{NO_QUORUM_REASON, OVERLOAD_REASON};
         for (reason, expected) in [
             (format!("the index is not available: {OVERLOAD_REASON}: too many calls wait"), "is overloaded"),
             ("a command was not applied in time".to_owned(), "is busy or cannot be reached"),

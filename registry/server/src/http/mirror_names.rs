@@ -16,7 +16,7 @@ use http::{HeaderMap, StatusCode};
 use super::action::Action;
 use super::permission::{RequiredPermission, required_permission};
 use crate::api_error::{ActionError, ApiError, Code};
-use crate::mirror::definitions::{ActiveMirror, ActiveMirrors};
+use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
 use crate::origin::{Host, Origin};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Refusal;
@@ -107,7 +107,7 @@ pub fn resolve(
     let before_v2 = path.get(1..).and_then(|path| path.split_once("/v2"));
     if let Some((first, rest)) = before_v2.filter(|(_, rest)| rest.is_empty() || rest.starts_with('/'))
         && let Some(mirror) = mirrors.get(first)
-        && !crate::page::is_page(&parts.method, &parts.uri, headers)
+        && !crate::web::is_page(&parts.method, &parts.uri, headers)
     {
         *action = Action::parse(&parts.method, &format!("/v2{rest}"), query);
         target.mirror = Some(Arc::clone(mirror));

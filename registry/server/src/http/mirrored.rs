@@ -1,5 +1,5 @@
 //! Pulls from a mirror with an upstream. Each handler first asks the index as for any repository, which authorizes the caller, and goes to
-//! [`crate::mirror`] only for what is missing or outdated.
+//! [`crate::features::mirrors`] only for what is missing or outdated.
 //!
 //! Clients get 404 if the upstream has no such thing, and 503 if it cannot be asked. They try their next host after both. The upstream's
 //! 401 and 429 are never passed on: the first draws credentials, and the second makes clients wait for minutes.
@@ -14,10 +14,10 @@ use super::body::{Body, BodyError};
 use super::response::{self, HandlerResult};
 use super::{HandlerContext, access, blobs, conditions, manifests, pagination, referrers, tags};
 use crate::api_error::{ApiError, Code, internal_error};
-use crate::mirror::blobs::BlobBody;
-use crate::mirror::manifests::{Fetched, Resolved};
-use crate::mirror::metrics::Served;
-use crate::mirror::{MirrorError, MirroredRepository};
+use crate::features::mirrors::blobs::BlobBody;
+use crate::features::mirrors::manifests::{Fetched, Resolved};
+use crate::features::mirrors::metrics::Served;
+use crate::features::mirrors::{MirrorError, MirroredRepository};
 use crate::upstream::UpstreamError;
 use roadstead_protocol::query::{GetBlob, ListTags, Manifest, Page};
 use roadstead_types::digest::Digest;

@@ -47,18 +47,17 @@ use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use tracing::Instrument;
 
-pub use body::{Body, BodyError};
-
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::app::audit_log;
-use crate::http::action::{Action, corrected_path};
+use crate::features::mirrors::Mirrors;
 use crate::listener::ClientDisconnected;
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
-use crate::mirror::Mirrors;
 use crate::origin::{self, Origin, OriginFacts};
-use crate::page::{self, OpenedPage};
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
+use crate::web::{self, OpenedPage};
+use action::{Action, corrected_path};
+pub use body::{Body, BodyError};
 use drain_body::UnreadBody;
 use mirror_names::MirrorTarget;
 use response::HandlerResult;
@@ -121,7 +120,7 @@ where
         origin::client_origin(&OriginFacts { uri, headers, is_tls, peer: peer_address, trusted, public })
     };
     let mut action = Action::parse(&parts.method, parts.uri.path(), parts.uri.query());
-    if action == Err(ActionError::Route) && page::is_page(&parts.method, &parts.uri, &headers) {
+    if action == Err(ActionError::Route) && web::is_page(&parts.method, &parts.uri, &headers) {
         let (method, uri) = (parts.method.clone(), parts.uri.clone());
         action = Ok(Action::OpenPage(Box::new(OpenedPage { method, uri, origin: client_origin() })));
     }
@@ -273,7 +272,7 @@ async fn answer(
     let mut credentials = parse_credentials(headers)?;
     if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source.is_https)) {
         if !source.is_safe {
-            page::check_same_origin(headers)?;
+            web::check_same_origin(headers)?;
         }
         credentials = Credentials::Session(session);
     }
@@ -353,7 +352,9 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
     }
     match action {
         Action::OpenPage(request) => {
-            Ok(Box::pin(page::respond(&call.context, &call.headers, &request, body)).await?.map(Body::full))
+            Ok(Box::pin(web::respond(&crate::features::WEB_UI, &call.context, &call.headers, &request, body))
+                .await?
+                .map(Body::full))
         }
         Action::IssueToken { .. } | Action::Administer(_) => {
             Err(internal_error().cause(anyhow::anyhow!("another handler answers this action")))

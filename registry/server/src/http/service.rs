@@ -5,11 +5,11 @@ use std::sync::{Arc, OnceLock};
 use futures::future::Either;
 use http::{Request, Response};
 
-use crate::http::{Body, handle, starting_up_response};
+use super::{Body, handle, starting_up_response};
+use crate::features::mirrors::Mirrors;
 use crate::listener::ConnectionInfo;
 use crate::listener::accept::Handler;
 use crate::listener::body::TimedRequestBody;
-use crate::mirror::Mirrors;
 
 /// The handler of the client listener. It answers 503 until the registry is set. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ impl Handler for ApiHandler {
             return Either::Left(std::future::ready(starting_up_response(request.method())));
         };
         let ConnectionInfo { peer, tls, certificate, is_known } = connection;
-        let connection = crate::http::ClientConnection { peer, tls, certificate, is_known };
+        let connection = super::ClientConnection { peer, tls, certificate, is_known };
         Either::Right(handle(Arc::clone(mirrors), request, connection))
     }
 }

@@ -13,10 +13,10 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use roadstead::app::App;
 use roadstead::app::request_metrics::HttpMetrics;
+use roadstead::features::mirrors::configured::ConfiguredMirrors;
 use roadstead::http::{ClientConnection, handle};
-use roadstead::mirror::configured::ConfiguredMirrors;
 use roadstead::reclaim::{self, ReclaimMetrics, Reclaimer};
-use roadstead::upkeep::{Upkeep, UpkeepMetrics};
+use roadstead::workers::{WorkerContext, WorkerMetrics};
 use roadstead_config::Config;
 use roadstead_index::clock::WallClock;
 use roadstead_index::free_space::FreeSpace;
@@ -120,8 +120,8 @@ pub async fn run_index_node(
     let config = node_config();
     let _tasks = reclaimer.start(&config, &CancellationToken::new());
     if has_upkeep {
-        Upkeep { index: index.clone(), metrics: UpkeepMetrics::register(&metrics)? }
-            .start(&config, &CancellationToken::new());
+        let context = WorkerContext { index: index.clone(), metrics: WorkerMetrics::register(&metrics)? };
+        roadstead::features::start_workers(context, &config, &CancellationToken::new());
     }
     let mut prepared = None;
     loop {
@@ -193,7 +193,7 @@ pub async fn run_registry_process(
         pulls: roadstead::app::pull_recorder::PullRecorder::default(),
         drain: roadstead::listener::drain::Drain::new(),
     });
-    let app = roadstead::mirror::Mirrors::open(app, &metrics).await?;
+    let app = roadstead::features::mirrors::Mirrors::open(app, &metrics).await?;
     while mirror.is_some() && app.apply_configured(&configured).await.is_err() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

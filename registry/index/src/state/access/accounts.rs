@@ -6,9 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::record_cache::RecordCache;
 use super::{invalid, is_account_name, limits, load_counters, save_counters, tokens};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccountExpiry, AccountKind, PutAccount, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};

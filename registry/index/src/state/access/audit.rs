@@ -4,8 +4,9 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::super::records::{self, Records, RecordsError, Table, Transaction, decode, load};
-use super::super::{Entry, events, keys, settings};
+use super::super::{Entry, events, settings};
+use crate::db::keys;
+use crate::db::records::{self, Records, RecordsError, Table, Transaction, decode, load};
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::{AccessChange, AuditEntry};
 use roadstead_protocol::changes::Promote;

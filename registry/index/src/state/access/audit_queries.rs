@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
-use super::super::records::{Records, RecordsError, Table, decode};
 use super::audit;
+use crate::db::records::{Records, RecordsError, Table, decode};
 
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};

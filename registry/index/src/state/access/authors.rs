@@ -6,13 +6,13 @@ use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use super::super::{Entry, uses};
 use super::content_hash::ContentHash;
 use super::delegation::{self, Action};
 use super::guard::{self, ResolvedCaller};
 use super::record_cache::RecordCache;
 use super::{accounts, invalid};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccessChange, PutToken, SessionIdentity};

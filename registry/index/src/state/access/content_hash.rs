@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::super::records::RecordsError;
+use crate::db::records::RecordsError;
 
 const MAX_CACHED: usize = 8;
 

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
-use super::super::records::{Records, RecordsError};
 use super::super::{repositories, settings, upkeep, uses};
 use super::guard::ResolvedCaller;
 use super::guard::bounds::Bound;
 use super::{MAX_LOOKUP_NAME_BYTES, accounts, authors, policies};
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::messages::{AccessChange, AccountKind};
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};

@@ -3,11 +3,11 @@
 use std::ops::ControlFlow;
 
 use super::super::query::Query;
-use super::super::records::{Records, RecordsError, Table, decode};
 use super::super::upkeep;
 use super::accounts::Account;
 use super::delegation::{self, grants, verbs_of};
 use super::{authors, guard, policies};
+use crate::db::records::{Records, RecordsError, Table, decode};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,

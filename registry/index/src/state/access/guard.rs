@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use super::super::manifests::MAX_TAGS_PER_DELETION;
-use super::super::records::{Records, RecordsError};
 use super::super::uses::{self, ClusterRecord};
 use super::super::{images, mirrors, settings, tags, undo, upkeep};
 use super::policies::PoliciesInForce;
 use super::{accounts, authors, delegation, issuers, managed, people, policies, sessions, tokens};
+use crate::db::records::{Records, RecordsError};
 use bounds::Bound;
 use roadstead_protocol::access::authorize::{Decision, DecisionReason, Principal, Rules, denial_for};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial, TokenLimits};

@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
-use super::super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use super::invalid;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::access::issuer::{Issuer, is_issuer_name};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 

@@ -1,8 +1,8 @@
 //! The table of keys that sign bearer tokens. An old key is kept as long as tokens that it signed can be valid.
 
 use super::super::Entry;
-use super::super::records::{Records, RecordsError, Table, Transaction, scan_prefix_decoded};
 use super::invalid;
+use crate::db::records::{Records, RecordsError, Table, Transaction, scan_prefix_decoded};
 use roadstead_protocol::access::messages::{RETIRED_KEY_RETENTION_MS, SigningKey};
 use roadstead_protocol::command::{Outcome, Reply};
 

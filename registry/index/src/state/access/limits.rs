@@ -1,7 +1,7 @@
 //! How many groups, tokens, policies and quotas there may be. The entry checks it, so all members must know the same limits.
 
-use super::super::records::{Records, RecordsError};
 use super::super::settings;
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 
 /// The most groups of an account.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::records::{Records, RecordsError};
 use super::accounts::{self, Account};
 use super::guard::ResolvedCaller;
 use super::policies;
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, PutAccount};
 use roadstead_protocol::access::policy::{Grant, Verb};

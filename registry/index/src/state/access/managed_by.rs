@@ -3,7 +3,7 @@
 
 use super::super::Entry;
 use super::super::query::Query;
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, ManagedKind, SetManagedBy};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;

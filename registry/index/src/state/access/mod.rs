@@ -25,8 +25,8 @@ pub mod tokens;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::records::{Records, RecordsError, Table, Transaction, load};
 use super::{Entry, mirrors, upkeep};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};

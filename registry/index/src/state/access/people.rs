@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
 use super::super::queue::{self, Item};
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::record_cache::RecordCache;
 use super::{issuers, tokens};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{PERSON_RETENTION_MS, SessionIdentity};

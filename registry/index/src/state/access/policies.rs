@@ -6,10 +6,10 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use moka::sync::Cache;
 
-use super::super::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix_decoded};
 use super::super::settings;
 use super::content_hash::{ContentHash, HashCache};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
+use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix_decoded};
 use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Verb};

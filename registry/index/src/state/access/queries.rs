@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
-use super::super::records::{Records, RecordsError, Table, decode};
 use super::super::{queries, repositories, settings};
 use super::accounts::{self, Account};
 use super::guard::ResolvedCaller;
 use super::tokens::Token;
 use super::{authors, guard, issuers, keys, load_counters, people, policies, quotas, tokens};
+use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::authorize::DecisionReason;
 use roadstead_protocol::access::caller::Caller;

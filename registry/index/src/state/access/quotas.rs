@@ -12,11 +12,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::queue::{self, Item};
-use super::super::records::{
+use super::super::{Entry, blobs, links, manifests};
+use super::{invalid, is_account_name, limits, load_counters, save_counters};
+use crate::db::keys;
+use crate::db::records::{
     Records, RecordsError, Table, Transaction, load, prefix_end, scan_prefix, scan_prefix_decoded,
 };
-use super::super::{Entry, blobs, keys, links, manifests};
-use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use moka::sync::Cache;
 use serde::de::DeserializeOwned;
 
-use super::super::records::{Records, RecordsError, Table, decode};
+use crate::db::records::{Records, RecordsError, Table, decode};
 
 /// Smaller records are decoded in a few microseconds.
 const MIN_CACHED_RECORD_BYTES: usize = 1 << 10;
@@ -47,8 +47,8 @@ impl<T: DeserializeOwned + Send + Sync + 'static> RecordCache<T> {
 mod tests {
     use bytes::Bytes;
 
-    use super::super::super::records::{Visit, encode};
     use super::*;
+    use crate::db::records::{Visit, encode};
 
     /// Has the same value under every key.
     struct OneRecord(Option<Bytes>);

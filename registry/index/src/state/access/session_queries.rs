@@ -1,10 +1,10 @@
 //! Queries of sessions, of people from issuers, and of what a caller administers.
 
-use super::super::records::{Records, RecordsError, Table, decode};
 use super::super::{queries, settings};
 use super::guard::{self, ResolvedCaller};
 use super::people::Person;
 use super::sessions;
+use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::query::Query;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::Caller;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
 use super::super::queue::{self, Item};
-use super::super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use super::{invalid, people};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::access::messages::{
     PutSession, RENEWAL_LEASE_MS, Renewal, RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity,
     SessionView,

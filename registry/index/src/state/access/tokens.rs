@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::{accounts, authors, invalid, limits, people};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::{LAST_USED_RESOLUTION_MS, PutToken, has_own_record, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};

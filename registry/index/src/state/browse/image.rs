@@ -1,8 +1,8 @@
 //! One image with its platforms, tags and attachments.
 
+use crate::db::records::{Records, RecordsError};
 use crate::state::image_summary::ManifestReader;
 use crate::state::query::Query;
-use crate::state::records::{Records, RecordsError};
 use crate::state::{images, manifests, queries, referrers, tags};
 use roadstead_protocol::browse::{GetImage, Image, PlatformImage, SelectedManifest};
 use roadstead_protocol::query::{ListReferrers, Lookup, Referrer};

@@ -3,9 +3,10 @@
 use std::ops::ControlFlow;
 
 use super::Visible;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, prefix_end, scan_prefix};
+use crate::state::queries;
 use crate::state::query::Query;
-use crate::state::records::{Records, RecordsError, Table, prefix_end, scan_prefix};
-use crate::state::{keys, queries};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::browse::{Part, SearchHit, SearchImages, SearchText};
 use roadstead_types::digest::Digest;

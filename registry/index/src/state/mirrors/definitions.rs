@@ -5,11 +5,9 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::records::{
-    Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded,
-};
 use super::super::{Entry, repositories, settings};
 use super::{Kind, pins, restrictions, usage};
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorKeeper, PullLimit, split_mirror};

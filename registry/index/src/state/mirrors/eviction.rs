@@ -5,10 +5,11 @@
 
 use bytes::Bytes;
 
-use super::super::records::{Records, RecordsError, Table, Transaction, scan_prefix};
 use super::super::upkeep::knowledge;
-use super::super::{Entry, images, keys, manifests, settings, tags, use_queries};
+use super::super::{Entry, images, manifests, settings, tags, use_queries};
 use super::{Kind, definitions, fetched, mirror_of, usage};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, scan_prefix};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, EVICTION_PROTECTION_MS, MirrorUsage};

@@ -2,10 +2,11 @@
 //! mirror has an upstream.
 
 use super::super::manifests::{self, ManifestRecord};
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::super::tags::{self, TagRecord};
-use super::super::{Entry, blobs, keys, links, settings};
+use super::super::{Entry, blobs, links, settings};
 use super::{Kind, definitions, eviction, mirror_of, pins, restrictions, usage};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{CheckTag, FetchedManifest, FetchedState, TagAtUpstream, TagCheck, Vanished};

@@ -4,9 +4,10 @@
 use std::ops::ControlFlow;
 
 use super::super::queue::{self, Item};
-use super::super::records::{Records, RecordsError, Table, Transaction, prefix_end};
-use super::super::{Entry, blobs, keys, manifests};
+use super::super::{Entry, blobs, manifests};
 use super::{definitions, usage};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;

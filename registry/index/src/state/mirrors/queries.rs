@@ -1,9 +1,9 @@
 //! Answers the queries about mirrors.
 
 use super::super::query::Query;
-use super::super::records::{Records, RecordsError};
 use super::definitions::{self, Summary};
 use super::{eviction, fills, restrictions, usage};
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::mirror::{
     DefinedMirror, FillState, GetFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet, MirrorStatus,
 };

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use super::super::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
 use super::super::{blobs, links, queries, settings};
 use super::fills::{self, FILL_KEY, FillRecord};
 use super::{Kind, definitions};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
 use roadstead_protocol::mirror::DefinedMirror;
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::super::access::content_hash::{ContentHash, HashCache};
-use super::super::records::{Records, RecordsError, Table, Transaction, load, scan_prefix};
 use super::super::settings;
 use super::Kind;
 use super::definitions::{self, Summary};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::digest::Digest;

@@ -1,8 +1,8 @@
 //! What each mirror stores, and its traffic.
 
-use super::super::keys;
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::{Kind, definitions, mirror_of};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::mirror::{MirrorTraffic, MirrorUsage};
 use roadstead_types::digest::Digest;

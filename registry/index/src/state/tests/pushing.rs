@@ -1,7 +1,7 @@
 //! Uploads, blobs, manifests and tags as clients push them.
 
 use super::*;
-use crate::state::records::Table;
+use crate::db::records::Table;
 use roadstead_protocol::command::{CancelUpload, CloseDay, MarkDamaged, MountBlob, ReplaceSegments};
 use roadstead_protocol::query::{
     GetBlob, GetManifest, GetUpload, ListReferrers, ListRepositories, ListTags, Lookup, TagHistory, Upload,

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use super::super::{blobs, keys, manifests};
+use super::super::{blobs, manifests};
 use super::*;
+use crate::db::keys;
 use roadstead_protocol::access::messages::{AccessChange, ListQuotas};
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::command::RaiseLevel;

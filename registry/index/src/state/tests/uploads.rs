@@ -1,7 +1,7 @@
 //! Uploads from [`SCALE_LEVEL`] on: chunks that cost the same, and a lifetime that begins again with each.
 
 use super::*;
-use crate::state::records::Table;
+use crate::db::records::Table;
 use roadstead_protocol::command::{CancelUpload, RaiseLevel};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 use roadstead_protocol::query::{GetBlob, GetUpload, Lookup, Upload};

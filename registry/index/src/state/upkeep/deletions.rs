@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use super::super::records::{RecordsError, Table, Transaction};
 use super::super::tags::TagRecord;
-use super::super::{Entry, images, keys, manifests, tag_moves, tags};
+use super::super::{Entry, images, manifests, tag_moves, tags};
 use super::Summary;
 use super::judgement::Judge;
 use super::retention::{self, CAUSE_PREFIX, RepositoryState};
+use crate::db::keys;
+use crate::db::records::{RecordsError, Table, Transaction};
 use roadstead_protocol::changes::{Changed, MoveTags, TagMove};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::retention::{Action, ApplyRetention, MAX_RETENTION_BATCH, Target, Verdict};

@@ -8,12 +8,13 @@ use std::rc::Rc;
 use super::super::access::policies::{self, PoliciesInForce};
 use super::super::manifests::{self, ManifestRecord};
 use super::super::queries::parse_key_text;
-use super::super::records::{Records, RecordsError, Table, decode, prefix_end};
 use super::super::tags::{self, TagRecord};
 use super::super::use_queries::MAX_RELATED_MANIFESTS;
-use super::super::{keys, repositories, settings};
+use super::super::{repositories, settings};
 use super::retention::{self, RepositoryState, Retentions};
 use super::usage::{self, UsageReader};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{
     Action, Hold, Newest, Ranking, Retention, Rules, TagFacts, TagPush, Usage, Verdict, is_attachment,

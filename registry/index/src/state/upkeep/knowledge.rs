@@ -3,9 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
 use super::super::{pulls, settings};
 use super::usage;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::uses::end_of_day;

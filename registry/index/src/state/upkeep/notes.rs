@@ -2,10 +2,11 @@
 
 use super::super::access::invalid;
 use super::super::query::{Query, RepositoryQuery};
-use super::super::records::{Records, RecordsError, Table, Transaction, load};
-use super::super::{keys, repositories, tags};
+use super::super::{repositories, tags};
 use super::judgement::Judge;
 use super::retention;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::retention::{Newest, Notice};

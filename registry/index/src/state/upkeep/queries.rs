@@ -2,12 +2,13 @@
 
 use super::super::queries::{list_page, parse_key_text};
 use super::super::query::Query;
-use super::super::read_ahead::ReadAhead;
-use super::super::records::{Records, RecordsError, Table, decode};
 use super::super::tags::TagRecord;
-use super::super::{keys, settings, uses};
+use super::super::{settings, uses};
 use super::judgement::Judge;
 use super::{Summary, knowledge, retention, usage};
+use crate::db::keys;
+use crate::db::read_ahead::ReadAhead;
+use crate::db::records::{Records, RecordsError, Table, decode};
 use roadstead_protocol::retention::{
     Action, Hold, Judged, ListRetentions, Mode, RetentionView, Survey, SurveyBasis, SurveyCursor, SurveyPage, Target,
 };

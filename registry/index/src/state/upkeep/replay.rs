@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use super::super::queries::parse_key_text;
 use super::super::query::Query;
-use super::super::records::{Records, RecordsError, Table, scan_prefix_decoded};
 use super::super::tag_history::Change;
-use super::super::{keys, tags, undo};
+use super::super::{tags, undo};
 use super::judgement::Judge;
 use super::retention;
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{ReplayRetention, Replayed, TagLife, TagPush, is_attachment, replay};
 use roadstead_types::reference::Tag;

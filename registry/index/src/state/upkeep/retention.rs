@@ -10,11 +10,10 @@ use super::super::access::content_hash::{ContentHash, HashCache};
 use super::super::access::guard::bounds;
 use super::super::access::invalid;
 use super::super::queries::parse_key_text;
-use super::super::records::{
-    Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded,
-};
-use super::super::{Entry, keys, repositories};
+use super::super::{Entry, repositories};
 use super::{Summary, usage};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::retention::{Allowance, Brake, Mode, Retention, Rules, matches_any};

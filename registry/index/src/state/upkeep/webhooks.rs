@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use super::super::access::invalid;
 use super::super::queries::list_page;
 use super::super::query::Query;
-use super::super::records::{
+use super::super::{Entry, settings};
+use super::Summary;
+use crate::db::keys;
+use crate::db::records::{
     Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix, scan_prefix_decoded,
 };
-use super::super::{Entry, keys, settings};
-use super::Summary;
 use roadstead_protocol::changes::EventCursor;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::query::Page;

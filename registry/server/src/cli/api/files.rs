@@ -28,12 +28,12 @@ fn read_text(file: &Path) -> anyhow::Result<String> {
 }
 
 /// The name of a file in error messages.
-pub(in crate::cli) fn display_name(file: &Path) -> String {
+pub(crate) fn display_name(file: &Path) -> String {
     if file.as_os_str() == "-" { "stdin".to_owned() } else { file.display().to_string() }
 }
 
 /// Reads the definition of `name` from a YAML or JSON file. `delete` is the command to recommend when the file is empty.
-pub(in crate::cli) fn read_document<T: Definition>(file: &Path, name: Option<&str>, delete: &str) -> anyhow::Result<T> {
+pub(crate) fn read_document<T: Definition>(file: &Path, name: Option<&str>, delete: &str) -> anyhow::Result<T> {
     document::read_definition(&read_text(file)?, name).map_err(|error| match error {
         DocumentError::Empty => {
             anyhow!(
@@ -46,17 +46,14 @@ pub(in crate::cli) fn read_document<T: Definition>(file: &Path, name: Option<&st
 }
 
 /// Reads a file and validates its content. An error names the file.
-pub(in crate::cli) fn read_validated(
-    file: &Path,
-    validate: impl FnOnce(&str) -> Result<(), String>,
-) -> anyhow::Result<String> {
+pub(crate) fn read_validated(file: &Path, validate: impl FnOnce(&str) -> Result<(), String>) -> anyhow::Result<String> {
     let text = text::read(file)?;
     validate(&text).map_err(|problem| anyhow!("{}: {problem}", file.display()))?;
     Ok(text)
 }
 
 /// Reads the CA certificates of a PEM file, if one is given. A private key in the file is left out.
-pub(in crate::cli) fn read_ca_certificates(file: Option<&PathBuf>) -> anyhow::Result<Option<String>> {
+pub(crate) fn read_ca_certificates(file: Option<&PathBuf>) -> anyhow::Result<Option<String>> {
     let read = |file: &PathBuf| {
         let path = file.clone();
         pem::clean_certificates(&certificates::read(file)?).map_err(|reason| CertificateError::Pem { path, reason })

@@ -11,7 +11,7 @@ use roadstead_config::input::secret::{SecretLines, strip_line_end};
 static STDIN: Mutex<SecretLines> = Mutex::new(SecretLines::new());
 
 /// Reads a new secret. On a terminal it is asked for twice, because the input is not shown.
-pub(in crate::cli) fn read_new_secret(prompt: &str) -> anyhow::Result<String> {
+pub(crate) fn read_new_secret(prompt: &str) -> anyhow::Result<String> {
     let secret = read_secret(prompt)?;
     if std::io::stdin().is_terminal() && read_secret("Repeat: ")? != secret {
         bail!("the two inputs differ, so nothing was changed; try again");
@@ -20,7 +20,7 @@ pub(in crate::cli) fn read_new_secret(prompt: &str) -> anyhow::Result<String> {
 }
 
 /// Reads a secret from the terminal without echo, or a line from stdin.
-pub(in crate::cli) fn read_secret(prompt: &str) -> anyhow::Result<String> {
+pub(crate) fn read_secret(prompt: &str) -> anyhow::Result<String> {
     let stdin = std::io::stdin();
     let next = || STDIN.lock().unwrap_or_else(PoisonError::into_inner).next(&mut stdin.lock());
     let secret = if stdin.is_terminal() {

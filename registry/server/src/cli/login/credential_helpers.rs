@@ -28,7 +28,7 @@ const KUBELET_API: &str = "credentialprovider.kubelet.k8s.io/v1";
 const MAX_HELPER_INPUT_BYTES: u64 = 1 << 20;
 
 /// Runs the Docker credential helper if the program was started under its name.
-pub(in super::super) fn run_docker_helper() -> Option<ExitCode> {
+pub(crate) fn run_docker_helper() -> Option<ExitCode> {
     let mut arguments = std::env::args();
     let program = arguments.next()?;
     let name = std::path::Path::new(&program).file_stem()?.to_str()?;
@@ -123,7 +123,7 @@ struct Answer {
 }
 
 /// Answers a request of the kubelet.
-pub(in super::super) fn run_kubelet_plugin() -> Result<(), Failure> {
+pub(crate) fn run_kubelet_plugin() -> Result<(), Failure> {
     let mut input = String::new();
     std::io::stdin()
         .take(MAX_HELPER_INPUT_BYTES)

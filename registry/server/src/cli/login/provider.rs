@@ -30,7 +30,7 @@ const DEVICE_CODE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
 /// The registration of this program at the provider.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(crate) struct Client {
     pub id: String,
     /// Some providers require a secret even from public clients, where it protects nothing.
     pub secret: Option<String>,
@@ -83,7 +83,7 @@ struct ProviderMetadata {
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-pub(super) struct Tokens {
+pub(crate) struct Tokens {
     #[serde(default)]
     pub id_token: Option<String>,
     #[serde(default)]
@@ -111,7 +111,7 @@ struct Device {
     expires_in: Option<u64>,
 }
 
-pub(super) fn http(ca: Option<&str>) -> anyhow::Result<reqwest::Client> {
+pub(crate) fn http(ca: Option<&str>) -> anyhow::Result<reqwest::Client> {
     crate::login::external_token::issuer_client(ca).context("could not set up HTTP")
 }
 

@@ -24,7 +24,7 @@ const MAX_SYMLINKS: usize = 40;
 pub(super) struct Logins(BTreeMap<String, Login>);
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Login {
+pub(crate) struct Login {
     pub issuer: String,
     pub client_id: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use roadstead::admin_api::operation::Operation;
+use roadstead::api::operation::Operation;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Command;
 use roadstead_types::digest::Digest;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use roadstead::listener::drain::Drain;
-use roadstead::readiness::{Dependencies, IndexDependency, Readiness};
+use roadstead::process::readiness::{Dependencies, IndexDependency, Readiness};
 use roadstead_store::s3::S3;
 use roadstead_store::upload_memory::UploadMemory;
 

@@ -6,7 +6,7 @@ use super::super::accounts;
 use super::super::authors::{self, ANONYMOUS, Author};
 use super::super::policies::{self, PoliciesInForce};
 use super::ResolvedCaller;
-use crate::state::records::{Records, RecordsError};
+use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::access::authorize::{Decision, DecisionReason};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::groups::Groups;

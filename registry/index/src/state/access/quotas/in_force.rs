@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::super::records::{Records, RecordsError, Table, Transaction};
 use super::super::super::settings;
 use super::super::content_hash::{ContentHash, HashCache};
 use super::super::{load_counters, save_counters};
 use super::{QuotaRecord, all};
+use crate::db::records::{Records, RecordsError, Table, Transaction};
 use roadstead_protocol::access::pattern_index::PatternIndex;
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 

@@ -1,0 +1,62 @@
+//! [`IndexError`]: why a command or a query got no answer.
+
+use crate::db::records::RecordsError;
+use roadstead_protocol::command::Refusal;
+
+/// Why the index did not answer.
+#[derive(Debug, thiserror::Error)]
+pub enum IndexError {
+    /// The state machine refused the command: nothing was changed.
+    #[error("the index refused {command}: {refusal}")]
+    Refused { command: &'static str, refusal: Refusal },
+    /// No quorum or no index node answered in time. A command that was sent may still take effect.
+    #[error("the index is not available: {reason}")]
+    Unavailable { reason: String },
+    /// The free space of the node is below the floor, so nothing is added, or below its reserve, so nothing is written.
+    #[error("the index has no space left for {command}")]
+    Full { command: &'static str },
+    /// The node that was asked has an older version. Such a node takes part at the first feature level only.
+    #[error("the index node does not know the query {query}: it has an older version")]
+    Unsupported { query: &'static str },
+    /// The state cannot be read: the node needs repair.
+    #[error("the index could not read its state")]
+    State(#[source] RecordsError),
+}
+
+/// The beginning of the reason for a call that found no place in a queue. Reasons travel between processes as text.
+pub const OVERLOAD_REASON: &str = "it is overloaded";
+
+impl IndexError {
+    /// Why the index is unavailable, without internal details. It names the quorum only if an index node has reported its loss.
+    pub fn public_reason(&self) -> &'static str {
+        match self {
+            Self::Unavailable { reason } if reason.contains(OVERLOAD_REASON) => {
+                "the index of the registry is overloaded"
+            }
+            Self::Unavailable { reason } if reason.contains(NO_QUORUM_REASON) => {
+                "the index of the registry has no quorum"
+            }
+            _ => "the index of the registry is busy or cannot be reached",
+        }
+    }
+
+    /// Whether the command certainly had no effect and never will. Then the objects that it names are not needed.
+    pub const fn had_no_effect(&self) -> bool {
+        match self {
+            // This refusal concerns the last attempt, which came too late or to the wrong node. An earlier one may have
+            // taken effect.
+            Self::Refused { refusal: Refusal::RequestTooOld | Refusal::LevelNotInForce { .. }, .. }
+            | Self::Unavailable { .. }
+            | Self::Unsupported { .. }
+            | Self::State(_) => false,
+            Self::Refused { .. } | Self::Full { .. } => true,
+        }
+    }
+}
+
+pub(super) fn unavailable(reason: impl ToString) -> IndexError {
+    IndexError::Unavailable { reason: reason.to_string() }
+}
+
+/// The reason that a node gives when it knows of no quorum.
+pub const NO_QUORUM_REASON: &str = "there is no quorum";

@@ -1,0 +1,59 @@
+//! The authors of objects in answers of the API, and the check of delegation that log entries make only at its feature level.
+
+use super::{ApiContext, RequestOrigin};
+use crate::api_error::ApiError;
+use roadstead_index::IndexError;
+use roadstead_protocol::access::delegation::{
+    Authored, CheckDelegation, GetAuthors, ListAuthorless, ObjectKind, ObjectName,
+};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The most objects without an author that the status lists.
+const MAX_LISTED_AUTHORLESS: usize = 1000;
+
+/// An index node of the previous release does not know the query, and has no authors.
+pub fn unless_older<T: Default>(answer: Result<T, IndexError>) -> Result<T, IndexError> {
+    match answer {
+        Err(IndexError::Unsupported { .. }) => Ok(T::default()),
+        answer => answer,
+    }
+}
+
+impl ApiContext<'_> {
+    /// Whether a manager has a verb in a repository. Always true for an administrator.
+    pub(crate) fn reaches(&self, verb: Verb, repository: &RepositoryName) -> bool {
+        self.reach.is_none_or(|reach| reach.has(verb, repository))
+    }
+
+    /// Refuses a change by which a manager would get more than it has.
+    pub(super) async fn check_delegation(&self, command: &Command) -> Result<(), IndexError> {
+        if let (RequestOrigin::Client(request), Some(_), Command::Access(change)) = (self.by, self.area, command)
+            && request.level().await? < DRAFT_LEVEL
+        {
+            let check = CheckDelegation { caller: request.caller.clone(), change: change.without_secrets() };
+            unless_older(request.query_authorized(check).await)?;
+        }
+        Ok(())
+    }
+
+    /// Fills in the authors of objects, which are given by their names.
+    pub(crate) async fn add_authors(
+        &self,
+        kind: ObjectKind,
+        objects: Vec<(&String, &mut Authored)>,
+    ) -> Result<(), ApiError> {
+        let names = objects.iter().map(|(name, _)| (*name).clone()).collect();
+        let authors = unless_older(self.index.query(GetAuthors { kind, names }).await)?;
+        for ((_, place), author) in objects.into_iter().zip(authors) {
+            *place = author;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn authorless(&self) -> Result<Vec<ObjectName>, ApiError> {
+        Ok(unless_older(self.index.query(ListAuthorless { limit: MAX_LISTED_AUTHORLESS }).await)?)
+    }
+}

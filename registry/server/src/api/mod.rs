@@ -1,0 +1,287 @@
+//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors, retentions, webhooks and the
+//! audit log for administrators; tags, images and events for everyone who may change or see them.
+//!
+//! The crate `roadstead_api` declares the endpoints, and each has a [`Handler`] in the folder of its feature. The API is served over HTTP to all clients, over RPC
+//! to administrators on the host or with a certificate (`calls`), and to the web UI by [`ApiContext::call`].
+
+pub(crate) mod authors;
+pub(crate) mod calls;
+pub(crate) mod handler;
+pub(crate) mod open_registry;
+pub mod operation;
+
+use http::StatusCode;
+
+use crate::api_error::{ApiError, Code, bad_request};
+use crate::request_context::{RequestContext, denied};
+pub use handler::{ApiResult, Handler, ResourceHandler};
+use roadstead_api::endpoint::Permission;
+use roadstead_config::AnonymousAccess;
+use roadstead_index::state::query::RepositoryQuery;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind as Proven, Denial};
+use roadstead_protocol::access::delegation::Reach;
+use roadstead_protocol::access::managed_area::{ManagedArea, Manager};
+use roadstead_protocol::access::messages::{AccessChange, AccountKind, AccountView, GetManager, RequestedPermission};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_account_name};
+use roadstead_protocol::command::{Command, Outcome, Refusal};
+use roadstead_protocol::query::GetStatus;
+use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The origin of a request.
+#[derive(Clone, Copy, Debug)]
+pub enum RequestOrigin<'a> {
+    /// An administrator with shell access to the host or an administrator certificate. All operations are allowed.
+    HostAdministrator,
+    Client(&'a RequestContext),
+}
+
+/// What every operation gets, besides its own parameters.
+#[derive(Clone, Copy, Debug)]
+pub struct ApiContext<'a> {
+    pub index: &'a Index,
+    pub by: RequestOrigin<'a>,
+    /// The permissions that the configuration grants to everyone, for explanations and warnings.
+    pub everyone: AnonymousAccess,
+    pub config: &'a roadstead_config::Config,
+    /// The repositories that the caller administers, if it is no administrator of the registry. Answers have nothing about others.
+    pub area: Option<&'a ManagedArea>,
+    /// Where that caller has each verb. Answers have nothing from repositories that it cannot pull.
+    pub reach: Option<&'a Reach>,
+}
+
+impl<'d> ApiContext<'d> {
+    /// The context of a client's request.
+    pub fn of(request: &'d RequestContext) -> Self {
+        Self {
+            index: &request.app.index,
+            by: RequestOrigin::Client(request),
+            everyone: request.app.config.access.anonymous_access(),
+            config: &request.app.config,
+            area: None,
+            reach: None,
+        }
+    }
+
+    /// Submits a change. The index checks the caller's permission again when it applies the change.
+    pub(crate) async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
+        self.check_delegation(&command).await?;
+        match self.by {
+            RequestOrigin::HostAdministrator => self.index.submit(Some("machine"), command).await,
+            RequestOrigin::Client(request) => request.submit(command).await,
+        }
+    }
+
+    pub(crate) async fn change(&self, change: AccessChange) -> Result<Outcome, ApiError> {
+        match self.submit(Command::Access(Box::new(change))).await {
+            Ok(outcome) => Ok(outcome),
+            Err(error) => Err(self.change_error(error).await),
+        }
+    }
+
+    pub(crate) async fn change_upkeep(&self, change: UpkeepChange) -> Result<(), ApiError> {
+        self.change(AccessChange::Upkeep(Box::new(change))).await.map(drop)
+    }
+
+    /// The response to a change of access that failed.
+    pub(crate) async fn change_error(&self, error: IndexError) -> ApiError {
+        if let IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. } = error
+            && let Ok(Some(manager)) = self.manager().await
+        {
+            return outside_of(&manager.area);
+        }
+        error.into()
+    }
+
+    /// Queries a repository. The index denies the query if the caller lacks the permission.
+    pub(crate) async fn query<Q: RepositoryQuery + Clone>(&self, query: Q) -> Result<Q::Answer, IndexError> {
+        match self.by {
+            RequestOrigin::HostAdministrator => self.index.query(query).await,
+            RequestOrigin::Client(request) => request.query(query).await,
+        }
+    }
+
+    /// Checks a permission before a change is submitted, so that callers without it cannot fill the log.
+    pub(crate) async fn precheck(&self, verb: Verb, repository: &RepositoryName) -> Result<(), IndexError> {
+        match self.by {
+            RequestOrigin::HostAdministrator => Ok(()),
+            RequestOrigin::Client(request) => request.precheck(verb, repository).await,
+        }
+    }
+
+    /// The caller in queries that authorize it themselves. `None` means an administrator on the host.
+    pub(crate) fn caller(&self) -> Option<Caller> {
+        match self.by {
+            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::Client(request) => Some(request.caller.clone()),
+        }
+    }
+
+    /// The feature level in force.
+    pub(crate) async fn level(&self) -> Result<u32, IndexError> {
+        match self.by {
+            RequestOrigin::HostAdministrator => Ok(self.index.query(GetStatus).await?.level),
+            RequestOrigin::Client(request) => request.level().await,
+        }
+    }
+
+    /// Refuses an operation whose answer would be empty below its feature level.
+    pub(crate) async fn check_level(&self, needed: u32) -> Result<(), ApiError> {
+        let in_force = self.level().await?;
+        if in_force < needed { Err(Refusal::LevelNotInForce { needed, in_force }.into()) } else { Ok(()) }
+    }
+
+    /// Only authenticated callers see the names of accounts.
+    pub(crate) fn hides_names(&self) -> bool {
+        matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())
+    }
+
+    /// Calls an endpoint, if the caller has its permission.
+    pub async fn call<E: Handler>(self, request: E, body: E::Body) -> ApiResult<E::Response> {
+        let caller = self.authorize(request.permission(), request.is_for_managers()).await?;
+        Box::pin(request.handle(caller.context(), body)).await
+    }
+
+    pub(crate) async fn authorize(
+        self,
+        permission: Permission<'_>,
+        is_for_managers: bool,
+    ) -> ApiResult<Authorized<'d>> {
+        match self.check(&permission).await {
+            Ok(()) => Ok(Authorized { context: self, manager: None }),
+            Err(error) if error.status == StatusCode::FORBIDDEN && is_for_managers => {
+                Ok(Authorized { context: self, manager: Some(self.manager().await?.ok_or(error)?) })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// `None` if the caller manages no repository.
+    pub(crate) async fn manager(&self) -> Result<Option<Manager>, ApiError> {
+        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
+        let manager = request.query_authorized(GetManager { caller: request.caller.clone() }).await?;
+        Ok(Some(manager).filter(|manager| !manager.area.is_empty()))
+    }
+
+    /// Whether the answer can be about repositories that match a pattern.
+    pub(crate) fn shows(&self, pattern: &Pattern) -> bool {
+        self.area.is_none_or(|area| area.contains(pattern))
+    }
+
+    /// Whether the answer can name a repository: one that the caller manages, and that no rule denies to it.
+    pub(crate) fn shows_repository(&self, name: &RepositoryName) -> bool {
+        self.shows(&Pattern::exactly(name)) && self.reaches(Verb::Pull, name)
+    }
+
+    /// Whether the answer can be about a robot: one that can do something in the caller's repositories, and nothing elsewhere.
+    pub(crate) fn shows_account(&self, account: &AccountView) -> bool {
+        let is_managed = || {
+            account.kind == AccountKind::Robot
+                && !account.grants.is_empty()
+                && account.grants.iter().all(|grant| self.shows(&grant.repositories))
+        };
+        self.area.is_none() || is_managed()
+    }
+
+    pub(crate) async fn check(&self, permission: &Permission<'_>) -> Result<(), ApiError> {
+        let RequestOrigin::Client(request) = self.by else { return Ok(()) };
+        let (asks, message) = match permission {
+            // The answer would be empty without a reason.
+            Permission::Index if request.lacks_loopback_default() => {
+                return Err(ApiError::unknown_host());
+            }
+            Permission::Public | Permission::Index => return Ok(()),
+            Permission::HostAccess => {
+                return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, HOST_ACCESS_REQUIRED));
+            }
+            Permission::Authenticated if request.caller.subject.is_none() => {
+                return Err(denied(Denial::Unauthenticated).into());
+            }
+            Permission::Authenticated => {
+                return Ok(request.authorize(RequestedPermission::Nothing, true).await.map(drop)?);
+            }
+            Permission::OwnerByPassword(_) if !has_logged_in_by_password(request) => {
+                (RequestedPermission::Administrate, PASSWORD_LOGIN_REQUIRED)
+            }
+            Permission::Owner(account) | Permission::OwnerByPassword(account) => {
+                (RequestedPermission::Keep((*account).to_owned()), OWNER_REQUIRED)
+            }
+            Permission::Administrator => (RequestedPermission::Administrate, ADMINISTRATOR_REQUIRED),
+        };
+        match request.authorize(asks, true).await {
+            Err(IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. }) => {
+                Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message))
+            }
+            answer => Ok(answer.map(drop)?),
+        }
+    }
+}
+
+const HOST_ACCESS_REQUIRED: &str = "permission denied: this needs shell access to a host of the registry, or an administrator certificate; \
+                                    run the command there with --data or --config";
+const ADMINISTRATOR_REQUIRED: &str =
+    "permission denied: this needs a registry administrator, logged in without a limited token";
+const OWNER_REQUIRED: &str = "permission denied: this needs the owner of the account or a registry administrator, logged in without a \
+                              limited token";
+const PASSWORD_LOGIN_REQUIRED: &str =
+    "permission denied: this needs the password of the account, not a token, or a registry administrator";
+
+/// The most patterns that a refusal names.
+const MAX_NAMED_PATTERNS: usize = 5;
+
+/// The refusal for a manager whose change is about more than the managed repositories.
+pub(crate) fn outside_of(area: &ManagedArea) -> ApiError {
+    let mut patterns: Vec<&str> = area.patterns().take(MAX_NAMED_PATTERNS + 1).collect();
+    if let Some(last) = patterns.get_mut(MAX_NAMED_PATTERNS) {
+        *last = "…";
+    }
+    let text = format!(
+        "permission denied: you manage only {}; a policy, robot, retention or webhook that is about other repositories or a verb that \
+         you lack there, or a robot in a group or with a name that gives it more, needs a registry administrator",
+        patterns.join(", ")
+    );
+    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
+}
+
+fn has_logged_in_by_password(request: &RequestContext) -> bool {
+    request.caller.session.is_none()
+        && matches!(request.caller.proof, None | Some(AccountCredentials { by: Proven::Password(_), .. }))
+}
+
+/// A caller that has the permission of an endpoint, or else manages some repositories.
+#[derive(Debug)]
+pub(crate) struct Authorized<'a> {
+    pub(crate) context: ApiContext<'a>,
+    pub(crate) manager: Option<Manager>,
+}
+
+impl Authorized<'_> {
+    pub(crate) fn context(&self) -> ApiContext<'_> {
+        let manager = self.manager.as_ref();
+        let (area, reach) = (manager.map(|manager| &manager.area), manager.and_then(|manager| manager.reach.as_ref()));
+        ApiContext { area, reach, ..self.context }
+    }
+}
+
+/// Checks the name of something new. The index checks it too, but its replies are replicated and so their texts are fixed.
+pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
+    if is_account_name(name) {
+        return Ok(());
+    }
+    Err(bad_request(format!(
+        "{name:?} cannot be the name of a {what}; use lower-case letters, digits and single separators (. _ -), at most 64 characters, and none of the words {}",
+        RESERVED_ACCOUNT_NAMES.join(", ")
+    )))
+}
+
+pub(crate) fn missing(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
+}
+
+pub(crate) fn changed_meanwhile() -> ApiError {
+    let text = "nothing was changed, because another request has just changed it; open the page again";
+    ApiError::new(StatusCode::CONFLICT, Code::Denied, text)
+}

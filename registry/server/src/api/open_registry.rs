@@ -1,0 +1,51 @@
+//! Notices a registry that looks private and is not: it has an administrator, but still the default of `access.anonymous`.
+
+use super::{ApiContext, RequestOrigin};
+use roadstead_config::Role;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::messages::GetFirstAdministratorStatus;
+use roadstead_protocol::access::messages::{AccountView, ListAccounts, is_usable};
+
+pub const CLOSING_SETTING: &str = "--set access.anonymous=nothing";
+
+impl ApiContext<'_> {
+    /// Whether there is an administrator, although anonymous clients may do everything and nobody has configured that.
+    pub async fn looks_private(&self) -> bool {
+        // The configuration of an index node says nothing about the processes that serve clients.
+        let serves_clients = matches!(self.by, RequestOrigin::Client(_)) || self.config.server.role == Role::All;
+        if self.config.access.anonymous.is_some() || !serves_clients {
+            return false;
+        }
+        // The counter is cheap, but lacks administrators whose accounts expire.
+        match self.index.query(GetFirstAdministratorStatus).await {
+            Ok(status) => status.administrators > 0 || has_administrator(self.index).await.unwrap_or(false),
+            Err(_) => false,
+        }
+    }
+
+    /// The warning for the answer about an account.
+    pub(crate) async fn open_warning(&self) -> Option<String> {
+        self.looks_private().await.then(|| {
+            format!(
+                "clients without a login can still pull, push and delete everything; to close the registry, start it with `{CLOSING_SETTING}`"
+            )
+        })
+    }
+}
+
+/// Whether an administrator can log in now, even one whose account expires.
+pub async fn has_administrator(index: &Index) -> Result<bool, IndexError> {
+    let (mut last, mut more) = (None, true);
+    while more {
+        let page = index.query(ListAccounts { last, limit: 1000 }).await?;
+        let now = index.time();
+        let can_log_in =
+            |account: &AccountView| account.is_administrator && is_usable(account.is_disabled, account.expires, now);
+        if page.items.iter().any(can_log_in) {
+            return Ok(true);
+        }
+        more = page.more;
+        last = page.items.last().map(|account| account.name.clone());
+    }
+    Ok(false)
+}

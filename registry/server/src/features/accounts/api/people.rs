@@ -1,0 +1,39 @@
+//! API operations on people from issuers. They have no accounts, but a record with their groups and tokens once they have logged in to
+//! the pages.
+
+use super::find_account;
+use crate::api::authors::unless_older;
+use crate::api::missing;
+use crate::api::{ApiContext, ApiResult, Handler};
+use roadstead_api::people::{self as api, PersonBody};
+use roadstead_protocol::access::delegation::ListAuthored;
+use roadstead_protocol::access::messages::AccountKind;
+use roadstead_protocol::access::messages::{AccessChange, ListPeople};
+
+impl Handler for api::ListPeople {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::PersonPage> {
+        let page = context.index.query(ListPeople { last: self.last, limit: self.limit.0 }).await?;
+        let next = page.items.last().filter(|_| page.more).map(|person| person.subject.clone());
+        Ok(api::PersonPage { people: page.items.into_iter().map(PersonBody::from).collect(), next })
+    }
+}
+
+impl Handler for api::DeletePerson {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        context.change(AccessChange::DeletePerson { subject: self.subject }).await?;
+        Ok(())
+    }
+}
+
+impl Handler for api::ListAuthored {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuthoredObjects> {
+        let Self { subject } = self;
+        if context.area.is_some() {
+            let robot =
+                subject.strip_prefix("robot:").ok_or_else(|| missing(format!("there is no robot {subject}")))?;
+            find_account(context, AccountKind::Robot, robot).await?;
+        }
+        let objects = unless_older(context.index.query(ListAuthored { subject }).await)?;
+        Ok(api::AuthoredObjects { objects })
+    }
+}

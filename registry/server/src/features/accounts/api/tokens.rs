@@ -1,0 +1,59 @@
+//! API operations on the tokens of accounts.
+
+use super::{find_account, random_error};
+use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api_error::bad_request;
+use roadstead_api::accounts::time;
+use roadstead_api::grants::grants;
+use roadstead_api::tokens::{self as api, IssuedToken, NewToken, Token};
+use roadstead_protocol::access::messages::{AccessChange, ListTokens, PutToken};
+use roadstead_protocol::access::secret::TokenSecret;
+
+/// The most bytes of the repository patterns of one token. Users create tokens themselves, and the audit log keeps the
+/// patterns of each.
+const MAX_TOKEN_PATTERN_BYTES: usize = 2048;
+
+impl Handler for api::ListTokens {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::TokenList> {
+        let Self { kind, name } = self;
+        if context.area.is_some() {
+            find_account(context, kind, &name).await?;
+        }
+        let tokens = context.index.query(ListTokens { account: name.clone() }).await?;
+        let tokens = tokens.ok_or_else(|| missing(format!("there is no account {name}")))?;
+        Ok(api::TokenList { tokens: tokens.into_iter().map(Token::from).collect() })
+    }
+}
+
+impl Handler for api::CreateToken {
+    async fn handle(self, context: ApiContext<'_>, new: NewToken) -> ApiResult<IssuedToken> {
+        let limits = new.limits.as_deref().map(grants).transpose().map_err(bad_request)?;
+        if limits.iter().flatten().map(|grant| grant.repositories.as_str().len()).sum::<usize>()
+            > MAX_TOKEN_PATTERN_BYTES
+        {
+            let message = format!(
+                "the repository patterns of a token can have at most {MAX_TOKEN_PATTERN_BYTES} bytes together; shorten them with `*` and `**`"
+            );
+            return Err(bad_request(message));
+        }
+        let token = TokenSecret::new().map_err(random_error)?;
+        let put = PutToken {
+            id: token.id.clone(),
+            account: self.name.clone(),
+            hash: token.hash(),
+            description: new.description,
+            expires: new.expires.as_deref().map(time).transpose().map_err(bad_request)?,
+            limits,
+            keep: new.keep,
+        };
+        context.change(AccessChange::PutToken(put)).await?;
+        Ok(IssuedToken { id: token.id.clone(), account: self.name, token: token.text() })
+    }
+}
+
+impl Handler for api::DeleteToken {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        context.change(AccessChange::DeleteToken { account: self.name, id: self.id }).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,5 @@
+//! Users, robots, groups, their tokens and sessions, and people from issuers.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

@@ -1,0 +1,388 @@
+//! Users, robots and groups.
+
+pub(crate) mod own_account;
+mod people;
+
+use askama::Template;
+use axum::extract::{Path, Query};
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use http::StatusCode;
+use serde::Deserialize;
+
+use crate::web::forms::{go_to, invalid_field};
+use crate::web::frame::{Done, Frame, Moment, query};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PAGE_ROWS, PageError, PageResult, Visit, Visitor, page};
+use own_account::{SessionRow, TokenForm, TokenRow, grants_text, show_token};
+use roadstead_api::accounts::{
+    Account, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, DeleteAccount, GetAccount,
+    Group, ListAccounts, ListGroups, NewAccount, NewPassword, SetPassword, plural,
+};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::parameters::Limit;
+use roadstead_api::people::{DeleteSession, ListAuthored, ListSessions};
+use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, Token};
+use roadstead_protocol::access::messages::AccountKind;
+use roadstead_protocol::access::policy::Role;
+
+/// The accounts that the page of access examines.
+const MAX_LISTED_ACCOUNTS: usize = 1000;
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/users", get(users).post(create_user))
+        .route("/-/users/{name}", get(user).post(change_user))
+        .route("/-/users/{name}/password", post(set_password))
+        .route("/-/users/{name}/delete", post(delete_user))
+        .route("/-/users/{name}/sessions/delete", post(end_session))
+        .route("/-/users/{name}/tokens/delete", post(delete_user_token))
+        .route("/-/robots", get(robots))
+        .route("/-/robots/{name}", get(robot).post(change_robot))
+        .route("/-/robots/{name}/delete", post(delete_robot))
+        .route("/-/robots/{name}/tokens", post(create_robot_token))
+        .route("/-/robots/{name}/tokens/delete", post(delete_robot_token))
+        .route("/-/groups", get(groups).post(change_group))
+        .merge(own_account::routes())
+        .merge(people::routes())
+}
+
+struct AccountRow {
+    name: String,
+    description: String,
+    /// The groups of a user, or the permissions of a robot.
+    details: String,
+    badges: Vec<&'static str>,
+    created: Moment,
+}
+
+#[derive(Template)]
+#[template(path = "accounts/accounts.html")]
+struct AccountsPage {
+    frame: Frame,
+    t: &'static Texts,
+    title: &'static str,
+    /// `users` or `robots`.
+    kind: &'static str,
+    is_user: bool,
+    rows: Vec<AccountRow>,
+    next: Option<String>,
+}
+
+pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let grant = |line: &str| {
+        let (what, repositories) = line
+            .split_once(char::is_whitespace)
+            .ok_or_else(|| invalid_field(format!("{line:?} names no repositories; write a role and a pattern")))?;
+        let role: Option<Role> = what.parse().ok();
+        let verbs = match role {
+            Some(_) => Vec::new(),
+            None => what.split('+').map(str::parse).collect::<Result<_, String>>().map_err(invalid_field)?,
+        };
+        Ok(GrantBody { repositories: repositories.trim().to_owned(), role, verbs })
+    };
+    lines.map(grant).collect()
+}
+
+pub async fn accounts(visit: &Visit, kind: AccountKind) -> Result<Vec<Account>, PageError> {
+    Ok(visit.call(ListAccounts { kind, last: None, limit: Limit(MAX_LISTED_ACCOUNTS) }).await?.into_parts().0)
+}
+
+#[derive(Deserialize)]
+struct ListParameters {
+    last: Option<String>,
+}
+
+async fn list(visit: &Visit, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
+    let (accounts, next) = visit.call(ListAccounts { kind, last, limit: Limit(PAGE_ROWS) }).await?.into_parts();
+    let next = next.map(|last| query([("last", &last)]));
+    let frame = Frame::new(visit);
+    let t = frame.language.texts();
+    let row = |account: Account| {
+        let badges = [(account.administrator, t.administrator), (account.disabled, t.disabled)];
+        AccountRow {
+            details: match kind {
+                AccountKind::User => account.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+                AccountKind::Robot => grants_text(&account.grants, ", "),
+            },
+            badges: badges.into_iter().filter_map(|(has, text)| has.then_some(text)).collect(),
+            name: account.name,
+            description: account.description,
+            created: account.created.into(),
+        }
+    };
+    let is_user = kind == AccountKind::User;
+    page(&AccountsPage {
+        title: if is_user { t.users } else { t.robots },
+        kind: plural(kind),
+        is_user,
+        rows: accounts.into_iter().map(row).collect(),
+        next,
+        t,
+        frame,
+    })
+}
+
+async fn users(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&visit, AccountKind::User, parameters).await
+}
+
+async fn end_session(
+    Extension(visit): Visitor,
+    Path(name): Path<String>,
+    Form(IdForm { id }): Form<IdForm>,
+) -> PageResult {
+    visit.call(DeleteSession { id }).await?;
+    go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
+}
+
+async fn robots(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&visit, AccountKind::Robot, parameters).await
+}
+
+#[derive(Template)]
+#[template(path = "accounts/account_details.html")]
+struct AccountDetailsPage {
+    frame: Frame,
+    t: &'static Texts,
+    kind: &'static str,
+    is_user: bool,
+    account: Account,
+    /// The last day of the account.
+    expires: String,
+    delete_address: String,
+    /// The browsers in which a user is logged in.
+    sessions: Vec<SessionRow>,
+    groups: String,
+    grants: String,
+    tokens: Vec<TokenRow>,
+    action: String,
+}
+
+async fn details(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
+    let account = visit.call(GetAccount { kind, name: name.clone() }).await?;
+    let tokens = visit.call(ListTokens { kind, name }).await?.tokens;
+    let is_user = kind == AccountKind::User;
+    let sessions = if is_user {
+        visit.call(ListSessions { subject: Some(format!("user:{}", account.name)) }).await?.sessions
+    } else {
+        Vec::new()
+    };
+    let frame = Frame::new(visit);
+    let t = frame.language.texts();
+    let with_account = |mut token: Token| {
+        token.expires = token.expires.into_iter().chain(account.expires.clone()).min();
+        TokenRow::from(token)
+    };
+    page(&AccountDetailsPage {
+        kind: plural(kind),
+        is_user,
+        expires: account.expires.as_deref().and_then(|time| time.get(..10)).unwrap_or_default().to_owned(),
+        delete_address: format!("/-/{}/{}/delete", plural(kind), account.name),
+        sessions: sessions.into_iter().map(SessionRow::from).collect(),
+        groups: account.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+        grants: grants_text(&account.grants, "\n"),
+        tokens: tokens.into_iter().map(with_account).collect(),
+        action: format!("/-/{}/{}/tokens/delete", plural(kind), account.name),
+        account,
+        t,
+        frame,
+    })
+}
+
+async fn user(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    match details(&visit, AccountKind::User, name.clone()).await {
+        // Members of a group can be robots.
+        Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => {
+            details(&visit, AccountKind::Robot, name).await
+        }
+        page => page,
+    }
+}
+
+async fn robot(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    details(&visit, AccountKind::Robot, name).await
+}
+
+/// The fields of a new or changed account.
+#[derive(Deserialize)]
+struct AccountForm {
+    #[serde(default)]
+    name: String,
+    #[serde(default)]
+    password: String,
+    #[serde(default)]
+    description: String,
+    #[serde(default)]
+    groups: Option<String>,
+    #[serde(default)]
+    grants: Option<String>,
+    #[serde(default)]
+    administrator: Option<String>,
+    #[serde(default)]
+    disabled: Option<String>,
+    /// A day, or empty. Forms without this field keep it.
+    #[serde(default)]
+    expires: Option<String>,
+}
+
+impl AccountForm {
+    fn change(&self, kind: AccountKind) -> Result<ChangeAccountFields, PageError> {
+        let is_user = kind == AccountKind::User;
+        let groups = self.groups.as_ref().filter(|_| is_user);
+        let names = |text: &String| {
+            text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
+        };
+        Ok(ChangeAccountFields {
+            description: Some(self.description.trim().to_owned()),
+            disabled: Some(self.disabled.is_some()),
+            administrator: is_user.then_some(self.administrator.is_some()),
+            expires: self.expires.as_ref().map(|day| {
+                let day = day.trim();
+                (!day.is_empty()).then(|| format!("{day}T23:59:59Z"))
+            }),
+            groups: groups.map(names),
+            grants: self.grants.as_deref().filter(|_| !is_user).map(read_grants).transpose()?,
+        })
+    }
+}
+
+async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -> PageResult {
+    let kind = AccountKind::User;
+    let name = form.name.trim().to_owned();
+    let change = form.change(kind)?;
+    let new = NewAccount {
+        name: name.clone(),
+        password: Some(form.password).filter(|password| !password.is_empty()),
+        change,
+    };
+    visit.send(CreateAccount { kind }, new).await?;
+    go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
+}
+
+async fn change(visit: &Visit, kind: AccountKind, name: String, form: AccountForm) -> PageResult {
+    visit.send(ChangeAccount { kind, name: name.clone() }, form.change(kind)?).await?;
+    go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
+}
+
+async fn change_user(Extension(visit): Visitor, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
+    change(&visit, AccountKind::User, name, form).await
+}
+
+async fn change_robot(
+    Extension(visit): Visitor,
+    Path(name): Path<String>,
+    Form(form): Form<AccountForm>,
+) -> PageResult {
+    change(&visit, AccountKind::Robot, name, form).await
+}
+
+async fn set_password(Extension(visit): Visitor, Path(name): Path<String>, Form(new): Form<NewPassword>) -> PageResult {
+    visit.send(SetPassword { name: name.clone() }, new).await?;
+    go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
+}
+
+async fn delete(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
+    let left = objects_left_by(visit, format!("{}:{name}", kind.as_str())).await?;
+    visit.call(DeleteAccount { kind, name: name.clone() }).await?;
+    go_to(&format!("/-/{}", plural(kind)), Done::Gone.cookie_with(&name, &left))
+}
+
+/// What the notice of a deletion says about the objects of an author. Empty if there are none.
+pub async fn objects_left_by(visit: &Visit, subject: String) -> Result<Vec<String>, PageError> {
+    let objects = visit.call(ListAuthored { subject }).await?.objects;
+    let names: Vec<_> = objects.iter().map(ToString::to_string).collect();
+    let text = Frame::new(visit).language.texts().objects_go_on;
+    Ok((!names.is_empty()).then(|| fill(text, &names.join(", "))).into_iter().collect())
+}
+
+async fn delete_user(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    delete(&visit, AccountKind::User, name).await
+}
+
+async fn delete_robot(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    delete(&visit, AccountKind::Robot, name).await
+}
+
+#[derive(Deserialize)]
+struct IdForm {
+    id: String,
+}
+
+async fn delete_token(visit: &Visit, kind: AccountKind, name: String, id: String) -> PageResult {
+    visit.call(DeleteToken { kind, name: name.clone(), id: id.clone() }).await?;
+    go_to(&format!("/-/{}/{name}", plural(kind)), Done::Gone.cookie(&id, None))
+}
+
+async fn delete_user_token(
+    Extension(visit): Visitor,
+    Path(name): Path<String>,
+    Form(IdForm { id }): Form<IdForm>,
+) -> PageResult {
+    delete_token(&visit, AccountKind::User, name, id).await
+}
+
+async fn delete_robot_token(
+    Extension(visit): Visitor,
+    Path(name): Path<String>,
+    Form(IdForm { id }): Form<IdForm>,
+) -> PageResult {
+    delete_token(&visit, AccountKind::Robot, name, id).await
+}
+
+async fn create_robot_token(
+    Extension(visit): Visitor,
+    Path(name): Path<String>,
+    Form(form): Form<TokenForm>,
+) -> PageResult {
+    let new = form.new_token(visit.context.app.index.time())?;
+    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name: name.clone() }, new.clone()).await?;
+    show_token(&visit, issued, new, &[], &format!("/-/robots/{name}"))
+}
+
+#[derive(Template)]
+#[template(path = "accounts/groups.html")]
+struct GroupsPage {
+    frame: Frame,
+    t: &'static Texts,
+    groups: Vec<Group>,
+}
+
+async fn groups(Extension(visit): Visitor) -> PageResult {
+    let groups = visit.call(ListGroups {}).await?.groups;
+    let frame = Frame::new(&visit);
+    page(&GroupsPage { t: frame.language.texts(), groups, frame })
+}
+
+#[derive(Deserialize)]
+struct GroupForm {
+    group: String,
+    #[serde(default)]
+    add: String,
+    #[serde(default)]
+    remove: String,
+}
+
+async fn change_group(Extension(visit): Visitor, Form(form): Form<GroupForm>) -> PageResult {
+    let names =
+        |text: &str| text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
+    let name = form.group.trim().to_owned();
+    let change = ChangeGroup { add: names(&form.add), remove: names(&form.remove) };
+    visit.send(ChangeMembers { name: name.clone() }, change).await?;
+    go_to("/-/groups", Done::Saved.cookie(&name, None))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn permissions_are_read_as_they_are_shown() {
+        let text = "push team/**\npull+delete lib/*";
+        let grants = read_grants(&format!(" {text} \n\n")).unwrap();
+        assert_eq!(grants_text(&grants, "\n"), text);
+        assert!(read_grants("team/**").is_err() && read_grants("everything team/**").is_err());
+    }
+}

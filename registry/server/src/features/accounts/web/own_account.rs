@@ -1,0 +1,303 @@
+//! The account of the reader: tokens, password, and the browsers with a session.
+
+use askama::Template;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use http::StatusCode;
+use serde::Deserialize;
+
+use super::read_grants;
+use crate::api::{ApiContext, Handler};
+use crate::api_error::{ApiError, Code};
+use crate::login::authenticate::session::RECENT_LOGIN_MS;
+use crate::request_context::{RequestContext, denied};
+use crate::web::forms::go_to;
+use crate::web::frame::{Done, Frame, Moment};
+use crate::web::texts::Texts;
+use crate::web::{PageError, PageResult, Visit, Visitor, login, page};
+use roadstead_api::accounts::{NewPassword, SetPassword};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::people::SessionBody;
+use roadstead_api::tokens::{CreateToken, DeleteToken, IssuedToken, NewToken, Token};
+use roadstead_protocol::access::caller::Denial;
+use roadstead_protocol::access::messages::{AccountKind, GetSession, ListSessions, ListTokens, SessionView};
+use roadstead_protocol::access::policy::Role;
+use roadstead_types::time::{Time, rfc3339};
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/account", get(show))
+        .route("/-/account/tokens", post(create_token))
+        .route("/-/account/tokens/delete", post(delete_token))
+        .route("/-/account/password", post(change_password))
+        .route("/-/account/sessions/delete", post(end_session))
+}
+
+/// A token in a list.
+pub struct TokenRow {
+    pub id: String,
+    pub description: String,
+    pub created: Moment,
+    pub last_used: Option<Moment>,
+    pub expires: Option<Moment>,
+    /// What the token is limited to.
+    pub limits: String,
+}
+
+impl From<Token> for TokenRow {
+    fn from(token: Token) -> Self {
+        let Token { id, description, created, last_used, expires, limits, .. } = token;
+        Self {
+            id,
+            description,
+            created: created.into(),
+            last_used: last_used.map(Moment::from),
+            expires: expires.map(Moment::from),
+            limits: grants_text(&limits.unwrap_or_default(), ", "),
+        }
+    }
+}
+
+/// Permissions as a form has them: `push team/**`.
+pub fn grants_text(grants: &[GrantBody], separator: &str) -> String {
+    let text = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
+    grants.iter().map(text).collect::<Vec<_>>().join(separator)
+}
+
+pub struct SessionRow {
+    pub id: String,
+    pub from: String,
+    pub created: Moment,
+    /// Whether it is that of the reader.
+    pub is_this: bool,
+}
+
+impl From<SessionBody> for SessionRow {
+    fn from(session: SessionBody) -> Self {
+        let SessionBody { id, created, from } = session;
+        Self { id, from: from.unwrap_or_default(), created: created.into(), is_this: false }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "accounts/account.html")]
+struct AccountPage {
+    frame: Frame,
+    t: &'static Texts,
+    subject: String,
+    groups: String,
+    /// `None` for people whom the registry knows only while they are logged in.
+    tokens: Option<Vec<TokenRow>>,
+    /// Whether new tokens need the password again.
+    has_password: bool,
+    /// Whether an OIDC user must log in again first.
+    is_login_old: bool,
+    login: String,
+    sessions: Vec<SessionRow>,
+}
+
+/// Who has logged in to this browser.
+struct Reader {
+    session: SessionView,
+    /// The account with the tokens: that of the registry, or that of an OIDC user.
+    account: Option<String>,
+    has_password: bool,
+}
+
+async fn reader(visit: &Visit) -> Result<Reader, PageError> {
+    let unknown = || PageError::from(ApiError::from(denied(Denial::Unauthenticated)));
+    let index = &visit.context.app.index;
+    let id = visit.context.caller.session.clone().ok_or_else(unknown)?;
+    let session =
+        index.query(GetSession { id, at: index.time() }).await.map_err(ApiError::from)?.ok_or_else(unknown)?;
+    let identity = &session.identity;
+    let account = match (&identity.proof, &identity.vouched) {
+        (Some(proof), _) => Some(proof.account.clone()),
+        (None, Some(_)) => Some(identity.subject.clone()),
+        (None, None) => None,
+    };
+    let has_password = identity.proof.is_some() && identity.vouched.is_none();
+    Ok(Reader { session, account, has_password })
+}
+
+impl Reader {
+    /// Whether the last login was long ago.
+    fn is_login_old(&self, now: Time) -> bool {
+        self.session.created.after(RECENT_LOGIN_MS) < now
+    }
+}
+
+async fn show(Extension(visit): Visitor) -> PageResult {
+    let reader = reader(&visit).await?;
+    let index = &visit.context.app.index;
+    let tokens = match reader.account.clone() {
+        Some(account) => index.query(ListTokens { account }).await.map_err(ApiError::from)?,
+        None => None,
+    };
+    let subject = reader.session.identity.subject.clone();
+    let list = ListSessions { subject: subject.clone(), at: index.time() };
+    let sessions = index.query(list).await.map_err(ApiError::from)?;
+    let row = |session: SessionView| SessionRow {
+        is_this: session.id == reader.session.id,
+        ..SessionRow::from(SessionBody::from(session))
+    };
+    let frame = Frame::new(&visit);
+    page(&AccountPage {
+        t: frame.language.texts(),
+        subject,
+        groups: reader.session.identity.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+        tokens: tokens.map(|all| all.into_iter().map(|view| TokenRow::from(Token::from(view))).collect()),
+        has_password: reader.has_password,
+        is_login_old: reader.is_login_old(index.time()),
+        login: login::address("/-/account"),
+        sessions: sessions.into_iter().map(row).collect(),
+        frame,
+    })
+}
+
+/// The reader, who has typed the password again.
+async fn confirm(visit: &Visit, reader: &Reader, password: String) -> Result<RequestContext, PageError> {
+    let account = reader.account.as_deref().unwrap_or_default();
+    let t = Frame::new(visit).language.texts();
+    let caller = login::check_password(visit, account, password).await.map_err(|error| match error {
+        crate::login::authenticate::AuthError::Wrong => {
+            ApiError::new(StatusCode::FORBIDDEN, Code::Denied, t.wrong_password)
+        }
+        error => error.into(),
+    })?;
+    Ok(RequestContext::new(std::sync::Arc::clone(&visit.context.app), caller, true))
+}
+
+/// What a form asks of a new token.
+#[derive(Deserialize)]
+pub struct TokenForm {
+    #[serde(default)]
+    pub description: String,
+    /// After how many days it expires. Empty: never.
+    #[serde(default)]
+    pub days: String,
+    #[serde(default)]
+    pub read_only: Option<String>,
+    /// What the token is limited to, in the form of [`read_grants`].
+    #[serde(default)]
+    pub limits: String,
+    #[serde(default)]
+    pub password: String,
+}
+
+impl TokenForm {
+    pub fn new_token(&self, now: Time) -> Result<NewToken, PageError> {
+        const DAY_MS: u64 = 24 * 3_600_000;
+        let days = self.days.parse::<u64>().ok().map(|days| days.min(36_500));
+        let mut limits = read_grants(&self.limits)?;
+        if self.read_only.is_some() {
+            let pull = |repositories: &str| GrantBody {
+                repositories: repositories.into(),
+                role: Some(Role::Pull),
+                verbs: Vec::new(),
+            };
+            limits = if limits.is_empty() {
+                vec![pull("**")]
+            } else {
+                limits.iter().map(|limit| pull(&limit.repositories)).collect()
+            };
+        }
+        Ok(NewToken {
+            description: self.description.trim().to_owned(),
+            expires: days.map(|days| rfc3339(now.after(days * DAY_MS))),
+            limits: Some(limits).filter(|limits| !limits.is_empty()),
+            keep: None,
+        })
+    }
+}
+
+#[derive(Template)]
+#[template(path = "accounts/token.html")]
+struct TokenPage {
+    frame: Frame,
+    t: &'static Texts,
+    account: String,
+    token: String,
+    /// Empty if the token has all permissions of its account.
+    permissions: String,
+    expires: Option<Moment>,
+    login: String,
+    /// The same for a script, which has the token in a variable.
+    ci_login: String,
+    next: String,
+}
+
+/// Shows a new token. It is never shown again. A token without limits is shown with the `grants` of its account.
+pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, grants: &[GrantBody], next: &str) -> PageResult {
+    let frame = Frame::new(visit);
+    // Any name can be given for an OIDC user.
+    let name = if issued.account.contains(':') { "token" } else { &issued.account };
+    page(&TokenPage {
+        t: frame.language.texts(),
+        login: format!("docker login {} --username {name}", frame.host),
+        ci_login: format!("echo \"$TOKEN\" | docker login {} --username {name} --password-stdin", frame.host),
+        account: issued.account.clone(),
+        token: issued.token,
+        permissions: grants_text(asked.limits.as_deref().unwrap_or(grants), ", "),
+        expires: asked.expires.map(Moment::from),
+        next: next.to_owned(),
+        frame,
+    })
+}
+
+async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) -> PageResult {
+    let reader = reader(&visit).await?;
+    let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
+    let now = visit.context.app.index.time();
+    let new = form.new_token(now)?;
+    let request = CreateToken { kind: AccountKind::User, name };
+    let issued = if reader.has_password {
+        ApiContext::of(&confirm(&visit, &reader, form.password).await?).call(request, new.clone()).await?
+    } else if reader.is_login_old(now) {
+        let text = Frame::new(&visit).language.texts().log_in_again;
+        return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
+    } else {
+        // The recent login stands for the password.
+        request.handle(visit.api(), new.clone()).await?
+    };
+    show_token(&visit, issued, new, &[], "/-/account")
+}
+
+#[derive(Deserialize)]
+struct IdForm {
+    id: String,
+}
+
+async fn delete_token(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
+    let reader = reader(&visit).await?;
+    let Some(name) = reader.account else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
+    // Needs no password: revoking a token grants nothing.
+    DeleteToken { kind: AccountKind::User, name, id: form.id.clone() }.handle(visit.api(), ()).await?;
+    go_to("/-/account", Done::Gone.cookie(&form.id, None))
+}
+
+#[derive(Deserialize)]
+struct PasswordForm {
+    password: String,
+    new: String,
+}
+
+async fn change_password(Extension(visit): Visitor, Form(form): Form<PasswordForm>) -> PageResult {
+    let reader = reader(&visit).await?;
+    let confirmed = confirm(&visit, &reader, form.password).await?;
+    let name = reader.account.unwrap_or_default();
+    ApiContext::of(&confirmed).call(SetPassword { name }, NewPassword { password: form.new }).await?;
+    // All sessions have ended with the old password.
+    go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&visit).language.texts().new_password, None))
+}
+
+async fn end_session(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
+    let reader = reader(&visit).await?;
+    let app = &visit.context.app;
+    let list = ListSessions { subject: reader.session.identity.subject, at: app.index.time() };
+    let own = app.index.query(list).await.map_err(ApiError::from)?;
+    if own.iter().any(|session| session.id == form.id) {
+        app.auth.end_session(&app.index, &form.id).await.map_err(ApiError::from)?;
+    }
+    go_to("/-/account", None)
+}

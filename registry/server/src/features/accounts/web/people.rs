@@ -1,0 +1,83 @@
+//! People without accounts: those from issuers with their tokens, and the sessions of anybody, also from LDAP.
+
+use askama::Template;
+use axum::extract::Query;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use serde::Deserialize;
+
+use super::own_account::SessionRow;
+use crate::web::forms::go_to;
+use crate::web::frame::{Done, Frame, Moment, query};
+use crate::web::texts::Texts;
+use crate::web::{PAGE_ROWS, PageResult, Visitor, page};
+use roadstead_api::parameters::Limit;
+use roadstead_api::people::{DeletePerson, DeleteSession, ListPeople, ListSessions, PersonBody, SessionBody};
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/people", get(list))
+        .route("/-/people/delete", post(delete))
+        .route("/-/people/sessions/delete", post(end_session))
+}
+
+struct PersonRow {
+    person: PersonBody,
+    groups: String,
+    seen: Moment,
+}
+
+#[derive(Template)]
+#[template(path = "accounts/people.html")]
+struct PeoplePage {
+    frame: Frame,
+    t: &'static Texts,
+    rows: Vec<PersonRow>,
+    next: Option<String>,
+    /// Whose sessions are shown.
+    subject: String,
+    sessions: Vec<SessionRow>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PersonParameters {
+    subject: String,
+    last: Option<String>,
+    /// The session to end.
+    id: String,
+}
+
+async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParameters>) -> PageResult {
+    let found = visit.call(ListPeople { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
+    let row = |person: PersonBody| PersonRow {
+        groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+        seen: person.seen.clone().into(),
+        person,
+    };
+    let subject = parameters.subject.trim().to_owned();
+    let mut sessions: Vec<SessionBody> = Vec::new();
+    if !subject.is_empty() {
+        sessions = visit.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
+    }
+    let frame = Frame::new(&visit);
+    page(&PeoplePage {
+        t: frame.language.texts(),
+        rows: found.people.into_iter().map(row).collect(),
+        next: found.next.map(|last| query([("last", &last)])),
+        sessions: sessions.into_iter().map(SessionRow::from).collect(),
+        subject,
+        frame,
+    })
+}
+
+async fn delete(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
+    let left = super::objects_left_by(&visit, form.subject.clone()).await?;
+    visit.call(DeletePerson { subject: form.subject.clone() }).await?;
+    go_to("/-/people", Done::Gone.cookie_with(&form.subject, &left))
+}
+
+async fn end_session(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
+    visit.call(DeleteSession { id: form.id }).await?;
+    go_to(&format!("/-/people{}", query([("subject", &form.subject)])), None)
+}

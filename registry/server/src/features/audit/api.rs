@@ -1,0 +1,107 @@
+//! The API operation that lists the audit log.
+
+use std::collections::BTreeMap;
+
+use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api_error::ApiError;
+use roadstead_api::audit::{self as api, AuditOrder, AuditRecord};
+use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::managed_area::ManagedArea;
+use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
+use roadstead_types::repository_name::RepositoryName;
+
+/// The subject of an account that is named without its kind. A deleted one was probably a user.
+pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
+    if who.contains(':') || matches!(who.as_str(), "anonymous" | "machine") {
+        return Ok(who);
+    }
+    let account = context.index.query(GetAccount { name: who.clone() }).await?;
+    Ok(format!("{}:{who}", account.map_or(AccountKind::User, |account| account.kind).as_str()))
+}
+
+/// Whether a change of access is about nothing but the repositories of a manager, as far as the record and the present robots tell.
+/// `robots` remembers the answer for each account.
+async fn is_managed(
+    context: ApiContext<'_>,
+    area: &ManagedArea,
+    change: &AccessChange,
+    robots: &mut BTreeMap<String, bool>,
+) -> Result<bool, ApiError> {
+    let robot = match change {
+        AccessChange::PutPolicy { policy, .. } => return Ok(area.contains_policy(policy)),
+        AccessChange::EditPolicy(edit) => {
+            return Ok(edit.before.iter().chain(&edit.after).all(|policy| area.contains_policy(policy)));
+        }
+        AccessChange::PutAccount(put)
+            if put.grants.iter().flatten().all(|grant| area.contains(&grant.repositories)) =>
+        {
+            &put.name
+        }
+        AccessChange::PutToken(put) if put.limits.iter().flatten().all(|limit| area.overlaps(&limit.repositories)) => {
+            &put.account
+        }
+        AccessChange::DeleteToken { account, .. } => account,
+        AccessChange::PutAccount(_)
+        | AccessChange::DeleteAccount { .. }
+        | AccessChange::SetPassword { .. }
+        | AccessChange::PutToken(_)
+        | AccessChange::NoteUse { .. }
+        | AccessChange::ChangeGroup { .. }
+        | AccessChange::DeletePolicy { .. }
+        | AccessChange::PutQuota { .. }
+        | AccessChange::DeleteQuota { .. }
+        | AccessChange::PutIssuer { .. }
+        | AccessChange::DeleteIssuer { .. }
+        | AccessChange::SetManagedBy(_)
+        | AccessChange::PutKey { .. }
+        | AccessChange::OfferFirst { .. }
+        | AccessChange::TakeFirst { .. }
+        | AccessChange::PutSession(_)
+        | AccessChange::RenewSession { .. }
+        | AccessChange::DeleteSession { .. }
+        | AccessChange::SuspendPerson { .. }
+        | AccessChange::DeletePerson { .. }
+        | AccessChange::PutMirror { .. }
+        | AccessChange::DeleteMirror { .. }
+        | AccessChange::Upkeep(_) => return Ok(false),
+    };
+    if !robots.contains_key(robot) {
+        let account = context.index.query(GetAccount { name: robot.clone() }).await?;
+        robots.insert(robot.clone(), account.is_some_and(|account| context.shows_account(&account)));
+    }
+    Ok(robots[robot])
+}
+
+impl Handler for api::ListAudit {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::AuditPage> {
+        let Self { order, limit: Limit(limit), repository, who } = self;
+        let is_shown = |name: &RepositoryName| context.shows_repository(name);
+        // The filter would also match the hidden part of a record, and so confirm the name.
+        if repository.as_ref().is_some_and(|name| !is_shown(name)) {
+            return Ok(api::AuditPage { records: Vec::new(), next: None });
+        }
+        let who = match who {
+            Some(who) => Some(subject(context, who).await?),
+            None => None,
+        };
+        let page = match order {
+            AuditOrder::OldestFirst { after } => {
+                context.check_position(after).await?;
+                context.index.query(ListAudit { after, limit, repository, who }).await?
+            }
+            AuditOrder::NewestFirst { before, since, until } => {
+                context.index.query(ListLatestAudit { before, since, until, limit, repository, who }).await?
+            }
+        };
+        let (mut records, mut robots) = (Vec::new(), BTreeMap::new());
+        for audited in page.items {
+            let shown = match (context.area, audited.change.as_deref()) {
+                (None, _) => Some(audited),
+                (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
+                (Some(_), None) => audited.restricted_to(is_shown),
+            };
+            records.extend(shown.map(AuditRecord::from));
+        }
+        Ok(api::AuditPage { records, next: page.next })
+    }
+}

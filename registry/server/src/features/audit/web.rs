@@ -1,0 +1,166 @@
+//! The audit log.
+
+use askama::Template;
+use axum::extract::Query;
+use axum::routing::get;
+use axum::{Extension, Router};
+use serde::Deserialize;
+
+use crate::display_size::display_size;
+use crate::features::policies::web::access::rule_text;
+use crate::web::forms::{given, invalid_field, time_field};
+use crate::web::frame::{Frame, Moment, query, short};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PAGE_ROWS, PageResult, Visitor, page};
+use roadstead_api::audit::{AuditOrder, AuditRecord, ListAudit};
+use roadstead_api::parameters::Limit;
+use roadstead_api::quotas::QuotaBody;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::{Policy, SubjectPattern};
+
+pub fn routes() -> Router {
+    Router::new().route("/-/audit", get(list))
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct AuditParameters {
+    repository: String,
+    who: String,
+    since: String,
+    until: String,
+    before: Option<u64>,
+}
+
+struct AuditRow {
+    time: Moment,
+    who: String,
+    from: Option<String>,
+    action: String,
+    object: String,
+    details: Vec<String>,
+    is_allowed: bool,
+}
+
+#[derive(Template)]
+#[template(path = "audit/audit.html")]
+struct AuditPage {
+    frame: Frame,
+    t: &'static Texts,
+    filter: AuditParameters,
+    rows: Vec<AuditRow>,
+    next: Option<String>,
+}
+
+async fn list(Extension(visit): Visitor, Query(parameters): Query<AuditParameters>) -> PageResult {
+    let AuditParameters { repository, who, since, until, before } = &parameters;
+    let order = AuditOrder::NewestFirst {
+        before: *before,
+        since: time_field(since)?.map(|minute| *minute.start()),
+        until: time_field(until)?.map(|minute| *minute.end()),
+    };
+    let name = given(repository)
+        .map(str::parse)
+        .transpose()
+        .map_err(|_| invalid_field("this is not the name of a repository"))?;
+    let wanted = ListAudit { order, limit: Limit(PAGE_ROWS), repository: name, who: given(who).map(str::to_owned) };
+    let found = visit.call(wanted).await?;
+    let frame = Frame::new(&visit);
+    let t = frame.language.texts();
+    let next = found.next.map(|next| {
+        query([
+            ("repository", repository),
+            ("who", who),
+            ("since", since),
+            ("until", until),
+            ("before", &next.to_string()),
+        ])
+    });
+    let row = |record: AuditRecord| AuditRow {
+        object: [vec![object(&record)], record.others].concat().join(", "),
+        time: record.time.into(),
+        who: match record.who.as_deref() {
+            None => t.anonymous,
+            Some("machine") => t.on_the_host,
+            Some(who) => who,
+        }
+        .to_owned(),
+        from: record.from,
+        action: t.action_name(&record.action),
+        details: record.detail.map(|detail| details(t, &record.action, detail)).unwrap_or_default(),
+        is_allowed: record.allowed,
+    };
+    page(&AuditPage { rows: found.records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
+}
+
+impl Texts {
+    /// The action of a record, for people.
+    fn action_name(&self, action: &str) -> String {
+        let name = match action {
+            "put_manifest" | "mount_manifest" => self.change_pushed,
+            "move_tags" => self.change_moved,
+            "delete_tag" | "delete_manifest" | "delete_images" | "delete_blob" => self.change_deleted,
+            "undo" => self.undo,
+            "set_password" => self.new_password,
+            "put_token" => self.new_token,
+            "put_session" => self.log_in,
+            "offer_first" | "take_first" => self.first_administrator,
+            "suspend_person" => self.suspended,
+            "delete_person" => self.revoke_access,
+            _ => return self.object_action_name(action).unwrap_or_else(|| action.replace('_', " ")),
+        };
+        name.to_owned()
+    }
+
+    /// An action that saves or deletes an object, such as `put_quota`.
+    fn object_action_name(&self, action: &str) -> Option<String> {
+        let (verb, object) = action.split_once('_')?;
+        let object = match object {
+            "account" => self.account,
+            "token" => self.token,
+            "group" => self.group,
+            "policy" => self.policy,
+            "quota" => self.quota,
+            "issuer" => self.issuer,
+            _ => return None,
+        };
+        Some(fill(if verb == "delete" { self.object_deleted } else { self.object_saved }, object))
+    }
+}
+
+/// What a record is about.
+fn object(record: &AuditRecord) -> String {
+    match (&record.repository, record.tags.as_slice(), &record.digest) {
+        (Some(name), [], Some(digest)) => format!("{name}@{}", short(digest)),
+        (Some(name), [], None) => name.clone(),
+        (Some(name), tags, _) => format!("{name}:{}", tags.join(", ")),
+        (None, ..) => record.subject.clone().unwrap_or_default(),
+    }
+}
+
+/// The lines that describe a change. The API returns policies and quotas as JSON.
+fn details(t: &Texts, action: &str, detail: String) -> Vec<String> {
+    let lines = match action {
+        "put_policy" => serde_json::from_str(&detail).ok().map(|policy| policy_lines(t, &policy)),
+        "put_quota" => serde_json::from_str(&detail).ok().map(|quota| vec![quota_line(t, quota)]),
+        _ => None,
+    };
+    lines.unwrap_or_else(|| vec![detail])
+}
+
+fn policy_lines(t: &Texts, policy: &Policy) -> Vec<String> {
+    let patterns = |all: &[Pattern]| all.iter().map(Pattern::as_str).collect::<Vec<_>>().join(", ");
+    let rules = policy.rules.iter().map(|rule| {
+        let subjects = rule.subjects.iter().map(SubjectPattern::as_str).collect::<Vec<_>>().join(", ");
+        format!("{subjects} · {} · {}", rule_text(t, rule), patterns(&rule.repositories))
+    });
+    let write_once = policy.write_once.iter().map(|entry| {
+        format!("{} · {}", fill(t.write_once_tags, &entry.tags.join(", ")), patterns(&entry.repositories))
+    });
+    rules.chain(write_once).collect()
+}
+
+fn quota_line(t: &Texts, quota: QuotaBody) -> String {
+    let limits = [quota.bytes.map(display_size), quota.tags.map(|tags| format!("{}: {tags}", t.limit_tags))];
+    std::iter::once(quota.repositories).chain(limits.into_iter().flatten()).collect::<Vec<_>>().join(" · ")
+}

@@ -1,0 +1,310 @@
+//! `roadstead backup`: creates, lists, verifies and deletes backups. The leader creates and deletes them. `list` and
+//! `verify` read the store directly, so they work while no registry runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use clap::Subcommand;
+use serde_json::json;
+
+use crate::cli::admin::AdminClient;
+use crate::cli::times::parse_duration;
+use crate::cli::{ConfigArgs, Failure};
+use roadstead_config::{Config, StorageKind};
+use roadstead_index::archive::restore::{FoundBackup, find_backups};
+use roadstead_index::archive::verify::{self, VerifyReport};
+use roadstead_index::archive::{layout, object_io, owner};
+use roadstead_protocol::query::PinnedBackup;
+use roadstead_protocol::rpc::messages::CreateBackup;
+use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
+use roadstead_store::Store;
+use roadstead_store::instrumented::StoreMetrics;
+
+/// How often to check whether a backup is complete.
+const BACKUP_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// After this time without a process that writes the backup, `backup now` reports a failure. A new leader may still complete it.
+const BACKUP_STALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long `list` waits for the leader to report how long backups are retained.
+const BACKUP_RETENTION_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Back up everything that has been acknowledged, and wait until the backup is complete.
+    Now {
+        /// The name of the backup. Default: the current date and time.
+        #[arg(long)]
+        name: Option<String>,
+        /// Delete the backup automatically after this time, such as 30m, 12h or 7d. Default: keep it until it is
+        /// deleted.
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        keep: Option<Duration>,
+        /// Print JSON instead of text.
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        config: ConfigArgs,
+    },
+    /// List the backups in the store.
+    List {
+        /// The id of the cluster whose backups are listed. Default: the cluster that owns the store.
+        #[arg(long, value_name = "ID")]
+        cluster: Option<String>,
+        /// Print JSON instead of text.
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        config: ConfigArgs,
+    },
+    /// Verify the checksums of a backup, or of the archive and all backups. Exits with 1 when anything is damaged or
+    /// missing.
+    Verify {
+        /// The name of the backup. Default: the archive and all backups.
+        name: Option<String>,
+        /// Also check that every object that the backups refer to exists.
+        #[arg(long)]
+        objects: bool,
+        /// The id of the cluster whose backups are verified. Default: the cluster that owns the store.
+        #[arg(long, value_name = "ID")]
+        cluster: Option<String>,
+        /// Print JSON instead of text.
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        config: ConfigArgs,
+    },
+    /// Delete a backup. Objects that only this backup refers to are garbage-collected afterwards.
+    Delete {
+        name: String,
+        #[command(flatten)]
+        config: ConfigArgs,
+    },
+}
+
+pub(crate) fn run(verb: BackupCommand) -> Result<(), Failure> {
+    let (BackupCommand::Now { config, .. }
+    | BackupCommand::List { config, .. }
+    | BackupCommand::Verify { config, .. }
+    | BackupCommand::Delete { config, .. }) = &verb;
+    let config = config.clone().load()?;
+    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
+    runtime.block_on(answer(verb, config)).map_err(Failure::Run)
+}
+
+async fn answer(verb: BackupCommand, config: Config) -> anyhow::Result<()> {
+    match verb {
+        BackupCommand::Now { name, keep, json, .. } => now(&config, name, keep, json).await,
+        BackupCommand::List { cluster, json, .. } => list(&config, cluster, json).await,
+        BackupCommand::Verify { name, objects, cluster, json, .. } => {
+            verify(&config, name, objects, cluster, json).await
+        }
+        BackupCommand::Delete { name, .. } => {
+            AdminClient::new(&config).await?.call_leader::<_, ()>(BACKUP_DELETE_PATH, &name).await?;
+            println!("deleted {name}");
+            Ok(())
+        }
+    }
+}
+
+async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_json: bool) -> anyhow::Result<()> {
+    let admin = AdminClient::new(config).await?;
+    let keep = keep.map(|keep| u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
+    let name: String = admin.call_leader(BACKUP_NOW_PATH, &CreateBackup { name, keep }).await?;
+    let mut last_progress = Instant::now();
+    loop {
+        let pins: Vec<PinnedBackup> = admin.call_leader(BACKUP_LIST_PATH, &()).await?;
+        let Some(pin) = pins.into_iter().find(|pin| pin.name == name) else {
+            bail!("could not create the backup {name}; the log of the leader says why");
+        };
+        if let Some(snapshot) = pin.snapshot {
+            if as_json {
+                println!("{}", json!({ "name": name, "position": snapshot.position, "bytes": snapshot.length }));
+            } else {
+                println!("made {name}: position {}, {} bytes", snapshot.position, snapshot.length);
+            }
+            return Ok(());
+        }
+        // A former leader can still complete the backup.
+        if admin.call_leader::<_, Vec<String>>(BACKUP_WRITING_PATH, &()).await?.contains(&name) {
+            last_progress = Instant::now();
+        } else if last_progress.elapsed() > BACKUP_STALL_TIMEOUT {
+            bail!(
+                "could not create the backup {name}: no process writes it, because the store refuses it or the process has stopped; see \
+                 the log of the leader. If `roadstead backup list` does not show the backup as kept, run `roadstead backup delete {name}` \
+                 and create it again"
+            );
+        }
+        tokio::time::sleep(BACKUP_POLL_INTERVAL).await;
+    }
+}
+
+/// Opens the store and finds the cluster whose backups are meant.
+pub(super) async fn open_store(
+    config: &Config,
+    cluster: Option<String>,
+    option: &str,
+) -> anyhow::Result<(Arc<dyn Store>, String)> {
+    let storage = &config.storage;
+    if !config.cluster.index.is_empty() && storage.kind == StorageKind::Directory && storage.directory.is_none() {
+        bail!(
+            "could not open the store: this configuration names index nodes and no store; add the [storage] section of the cluster"
+        );
+    }
+    let metrics = StoreMetrics::register(&prometheus::Registry::new()).context("could not set up metrics")?;
+    let store = roadstead_store::open::open(config, metrics).await.context("could not open the store")?;
+    if let Some(cluster) = cluster {
+        return Ok((store, cluster));
+    }
+    let Some(owner) = owner::read_owner(store.as_ref()).await? else {
+        bail!(
+            "could not find out which cluster owns the store: the store does not say whose it is; check that {} is the right one and \
+             mounted, then name the cluster with {option}",
+            store_name(config)
+        );
+    };
+    Ok((store, owner.cluster))
+}
+
+async fn list_backups(store: &dyn Store, cluster: &str) -> anyhow::Result<Vec<FoundBackup>> {
+    Ok(find_backups(&object_io::list(store, &layout::cluster_prefix(cluster)).await?, cluster))
+}
+
+async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow::Result<()> {
+    let (store, cluster) = open_store(config, cluster, "--cluster").await?;
+    let backups = list_backups(store.as_ref(), &cluster).await?;
+    // Only the index knows how long backups are retained, and it need not run.
+    let pins = tokio::time::timeout(BACKUP_RETENTION_TIMEOUT, async {
+        AdminClient::new(config).await?.call_leader::<_, Vec<PinnedBackup>>(BACKUP_LIST_PATH, &()).await
+    });
+    let pins = pins.await.ok().and_then(Result::ok);
+    // A pin without a snapshot belongs to a backup that is still being written or deleted.
+    let fits = |pin: &&PinnedBackup, backup: &FoundBackup| {
+        pin.name == backup.name && pin.epoch == backup.epoch && pin.snapshot.is_some()
+    };
+    let until = |backup: &FoundBackup| {
+        let pin = pins.as_ref()?.iter().find(|pin| fits(pin, backup))?;
+        Some(pin.keep_until.map(|time| time.0))
+    };
+    if as_json {
+        let rows: Vec<_> = backups
+            .iter()
+            .map(|backup| {
+                let snapshot = &backup.snapshot;
+                json!({ "name": backup.name, "epoch": backup.epoch, "position": snapshot.name.position,
+                    "time": snapshot.time(), "bytes": snapshot.length, "pinned": pins.as_ref().map(|_| until(backup).is_some()),
+                    "keep_until": until(backup).flatten() })
+            })
+            .collect();
+        println!("{}", serde_json::to_string_pretty(&rows)?);
+        return Ok(());
+    }
+    println!("{:<32} {:>5} {:>10} {:>20} {:>12}  KEPT", "NAME", "EPOCH", "POSITION", "TIME (UTC)", "BYTES");
+    for backup in &backups {
+        let snapshot = &backup.snapshot;
+        let kept = match (&pins, until(backup)) {
+            (None, _) => "?".to_owned(),
+            (Some(_), None) => "not pinned".to_owned(),
+            (Some(_), Some(None)) => "until deleted".to_owned(),
+            (Some(_), Some(Some(time))) => format!("until {}", time_of(time)),
+        };
+        let (name, epoch, position) = (&backup.name, backup.epoch, snapshot.name.position);
+        println!(
+            "{name:<32} {epoch:>5} {position:>10} {:>20} {:>12}  {kept}",
+            time_of(snapshot.time()),
+            snapshot.length
+        );
+    }
+    Ok(())
+}
+
+/// Formats a time, given in milliseconds since 1970.
+fn time_of(milliseconds: u64) -> String {
+    let day = roadstead_types::object_key::utc_day(roadstead_types::time::Time(milliseconds));
+    let seconds = milliseconds / 1000 % 86_400;
+    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    format!("{:04}-{:02}-{:02} {hours:02}:{minutes:02}:{seconds:02}", day / 10_000, day / 100 % 100, day % 100)
+}
+
+async fn verify(
+    config: &Config,
+    name: Option<String>,
+    objects: bool,
+    cluster: Option<String>,
+    as_json: bool,
+) -> anyhow::Result<()> {
+    let (store, cluster) = open_store(config, cluster, "--cluster").await?;
+    let mut backups = list_backups(store.as_ref(), &cluster).await?;
+    let mut reports: BTreeMap<String, VerifyReport> = BTreeMap::new();
+    if let Some(name) = &name {
+        backups.retain(|backup| backup.name == *name);
+        if backups.is_empty() {
+            bail!("there is no backup {name}; `roadstead backup list` shows what there is");
+        }
+    } else if let Some(owner) = owner::read_owner(store.as_ref()).await?.filter(|owner| owner.cluster == cluster) {
+        let keys = object_io::list(store.as_ref(), &layout::snapshots_prefix(&cluster, owner.epoch)).await?;
+        if !keys.is_empty() {
+            let report = verify::verify_archive(&store, &cluster, owner.epoch).await?;
+            reports.insert(format!("archive of epoch {}", owner.epoch), report);
+        }
+    }
+    for backup in &backups {
+        let report = verify::verify_backup(&store, &cluster, backup, objects).await?;
+        reports.insert(format!("backup {}", backup.name), report);
+    }
+    if as_json {
+        println!("{}", serde_json::to_string_pretty(&reports)?);
+    } else {
+        for (title, report) in &reports {
+            let objects_checked =
+                report.objects.map(|count| format!(", {count} objects looked for")).unwrap_or_default();
+            println!(
+                "{title}: position {}, {} snapshots, {} segments with {} entries, {} bytes read{objects_checked}: {}",
+                report.position,
+                report.snapshots,
+                report.segments,
+                report.entries,
+                report.bytes,
+                if report.problems.is_empty() { "whole" } else { "DAMAGED" }
+            );
+            for problem in &report.problems {
+                println!("  {problem}");
+            }
+        }
+    }
+    let damaged = reports.values().filter(|report| !report.problems.is_empty()).count();
+    if reports.is_empty() {
+        bail!("could not verify anything: cluster {cluster} has neither an archive nor a backup");
+    }
+    anyhow::ensure!(damaged == 0, "{damaged} of {} are damaged", reports.len());
+    Ok(())
+}
+
+/// The name of the store in messages.
+pub fn store_name(config: &Config) -> String {
+    let s3 = &config.storage.s3;
+    match config.storage.kind {
+        StorageKind::S3 if s3.prefix.is_empty() => format!("the bucket {}", s3.bucket),
+        StorageKind::S3 => format!("the bucket {} (prefix {})", s3.bucket, s3.prefix),
+        StorageKind::Directory => format!("the directory {}", config.store_directory().display()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_has_a_number_and_a_unit() {
+        assert_eq!(parse_duration("90s"), Ok(Duration::from_secs(90)));
+        assert_eq!(parse_duration("7d"), Ok(Duration::from_hours(168)));
+        for wrong in ["", "7", "d", "-1d", "0h", "99999999999999999999d", "7ä"] {
+            assert!(parse_duration(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_time_is_shown_in_utc() {
+        assert_eq!(time_of(1_709_251_199_000), "2024-02-29 23:59:59");
+    }
+}

@@ -1,0 +1,228 @@
+//! API operations for people who look around: repositories and tags with their details, one image, the search, and the caller's
+//! permissions. The pages for browsers call the same functions.
+
+use futures::TryStreamExt;
+
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
+use crate::api_error::{ApiError, bad_request};
+use crate::request_context::denied;
+use roadstead_api::browse::{
+    self as api, AttachmentBody, ConfigBody, ImageBody, LayerBody, ListQuery, PlatformBody, RepositoryBody,
+    SearchHitBody, SelectedImage, TagBody,
+};
+use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::messages::Allowed;
+use roadstead_protocol::access::policy::Verbs;
+use roadstead_protocol::browse::{
+    GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, SearchImages, SearchText, SelectedManifest,
+};
+use roadstead_protocol::query::{GetBlob, Lookup};
+use roadstead_store::blob_reader;
+use roadstead_types::image_document::{Descriptor, ImageConfig, ImageDocument};
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
+
+/// Larger configurations are not read from the store.
+const MAX_CONFIG_BYTES: u64 = 1 << 20;
+
+/// The annotation with the name of a file that is a layer of an artifact (OCI image specification, "Pre-Defined Annotation Keys").
+const TITLE_ANNOTATION: &str = "org.opencontainers.image.title";
+
+impl ApiContext<'_> {
+    /// The repositories that the caller can pull.
+    pub async fn repositories(&self, list: ListQuery) -> Result<Part<RepositoryBody>, ApiError> {
+        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
+        let mut found = Part { items: Vec::new(), next: None };
+        loop {
+            let (caller, rest) = (self.caller(), limit - found.items.len());
+            let query = ListRepositoryDetails { caller, contains: contains.clone(), order, last, limit: rest };
+            let part = self.index.query(query).await?.map_err(denied)?;
+            found.items.extend(part.items.into_iter().map(RepositoryBody::from));
+            if part.next.is_none() || found.items.len() == limit {
+                return Ok(Part { next: part.next, ..found });
+            }
+            last = part.next;
+        }
+    }
+
+    /// The tags of a repository, without those that clients made for attachments.
+    pub async fn tags(&self, repository: &RepositoryName, list: ListQuery) -> Result<Part<TagBody>, ApiError> {
+        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
+        let mut found = Part { items: Vec::new(), next: None };
+        loop {
+            let (repository, rest) = (repository.clone(), limit - found.items.len());
+            let contains = contains.clone();
+            let query = ListTagDetails { repository: repository.clone(), contains, order, last, limit: rest };
+            let Lookup::Here(part) = self.query(query).await? else {
+                return Err(missing(format!("there is no repository {repository}")));
+            };
+            let hides_names = self.hides_names();
+            found.items.extend(part.items.into_iter().map(|mut details| {
+                details.who = details.who.filter(|_| !hides_names);
+                TagBody::from(details)
+            }));
+            if part.next.is_none() || found.items.len() == limit {
+                return Ok(Part { next: part.next, ..found });
+            }
+            last = part.next;
+        }
+    }
+
+    /// An image with its parts. Without a platform, the usual one is selected.
+    pub async fn image(&self, image: &ImageName, platform: Option<String>) -> Result<ImageBody, ApiError> {
+        let Some(reference) = image.reference() else {
+            return Err(bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
+        };
+        let query = GetImage { repository: image.repository.clone(), reference, platform: platform.clone() };
+        let found = match self.query(query).await? {
+            Lookup::Here(found) => found,
+            Lookup::Nothing => return Err(missing(format!("there is no image {image}"))),
+            Lookup::NoRepository => return Err(missing(format!("there is no repository {}", image.repository))),
+        };
+        let Image { summary, time, who, tags, has_more_tags, platforms, selected, attachments, .. } = found;
+        let selected = match selected {
+            Some(manifest) => Some(self.selected_image(&image.repository, manifest).await?),
+            None => None,
+        };
+        Ok(ImageBody {
+            repository: image.repository.to_string(),
+            summary: summary.into(),
+            pushed: roadstead_types::time::rfc3339(time),
+            who: who.filter(|_| !self.hides_names()),
+            tags: tags.iter().map(ToString::to_string).collect(),
+            annotations: found.annotations,
+            images: platforms
+                .into_iter()
+                .map(|image| PlatformBody {
+                    platform: image.platform,
+                    digest: image.digest.to_string(),
+                    size: image.size,
+                })
+                .collect(),
+            selected,
+            attachments: attachments.into_iter().map(AttachmentBody::from).collect(),
+            more: has_more_tags || found.has_more_attachments,
+        })
+    }
+
+    async fn selected_image(
+        &self,
+        repository: &RepositoryName,
+        manifest: SelectedManifest,
+    ) -> Result<SelectedImage, ApiError> {
+        let document = ImageDocument::read(&manifest.bytes);
+        let config = match (&manifest.config, &document.config) {
+            (Some(bytes), _) => Some(ImageConfig::read(bytes)),
+            (None, Some(config)) => self.stored_config(repository, config).await?,
+            (None, None) => None,
+        };
+        // Other artifacts use this field for anything.
+        let config = config.filter(|config| !config.platform.os.is_empty());
+        let commands = config.as_ref().map(|config| config.layer_commands(document.layers.len())).unwrap_or_default();
+        let titles = commands.into_iter().chain(std::iter::repeat(String::new()));
+        let layers = document.layers.into_iter().zip(titles).map(|(layer, command)| LayerBody {
+            digest: layer.digest.to_string(),
+            media_type: layer.media_type,
+            size: layer.size,
+            title: layer.annotations.get(TITLE_ANNOTATION).cloned().unwrap_or(command),
+        });
+        Ok(SelectedImage {
+            digest: manifest.digest.to_string(),
+            platform: config.as_ref().map(|config| config.platform.to_string()),
+            layers: layers.collect(),
+            annotations: document.annotations,
+            config: config.map(config_body),
+        })
+    }
+
+    /// Reads the configuration of an image from the store.
+    async fn stored_config(
+        &self,
+        repository: &RepositoryName,
+        config: &Descriptor,
+    ) -> Result<Option<ImageConfig>, ApiError> {
+        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
+        let query =
+            GetBlob { repository: repository.clone(), digest: config.digest, linearizable: false, for_push: false };
+        let Lookup::Here(blob) = request.query(query).await? else { return Ok(None) };
+        if blob.damaged || blob.size > MAX_CONFIG_BYTES {
+            return Ok(None);
+        }
+        let store = std::sync::Arc::clone(&request.app.store);
+        let pieces: Result<Vec<_>, _> = blob_reader::read(store, blob.segments, 0..blob.size).try_collect().await;
+        // The rest of the image can be shown without it.
+        Ok(pieces.ok().map(|pieces| ImageConfig::read(&pieces.concat())))
+    }
+
+    /// The repositories, tags and digests that match a text.
+    pub async fn search(&self, list: ListQuery) -> Result<Part<SearchHitBody>, ApiError> {
+        let ListQuery { contains, mut last, limit: Limit(limit), .. } = list;
+        let (wanted, mut found) = (SearchText::parse(&contains), Part { items: Vec::new(), next: None });
+        loop {
+            let (caller, rest) = (self.caller(), limit - found.items.len());
+            let query = SearchImages { caller, wanted: wanted.clone(), last, limit: rest };
+            let part = self.index.query(query).await?.map_err(denied)?;
+            found.items.extend(part.items.into_iter().map(SearchHitBody::from));
+            if part.next.is_none() || found.items.len() == limit {
+                return Ok(Part { next: part.next, ..found });
+            }
+            last = part.next;
+        }
+    }
+
+    /// What the caller may do in a repository.
+    pub async fn rights(&self, repository: &RepositoryName) -> Result<Verbs, ApiError> {
+        let RequestOrigin::Client(request) = self.by else { return Ok(Verbs::ALL) };
+        let query = Allowed { caller: request.caller.clone(), wanted: vec![(repository.clone(), Verbs::ALL)] };
+        let answer = request.query_authorized(query).await?;
+        Ok(answer.into_iter().next().map_or(Verbs::NONE, |(_, verbs)| verbs))
+    }
+}
+
+fn config_body(config: ImageConfig) -> ConfigBody {
+    let ImageConfig { created, config, .. } = config;
+    ConfigBody {
+        created,
+        user: config.user,
+        working_directory: config.working_dir,
+        entrypoint: config.entrypoint,
+        command: config.cmd,
+        environment: config.env,
+        ports: config.exposed_ports.into_keys().collect(),
+        labels: config.labels,
+    }
+}
+
+impl Handler for api::ListRepositories {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::RepositoryPage> {
+        let Part { items, next } = context.repositories(self.list).await?;
+        Ok(api::RepositoryPage { repositories: items, next })
+    }
+}
+
+impl Handler for api::ListTags {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::TagPage> {
+        let Part { items, next } = context.tags(&self.repository, self.list).await?;
+        Ok(api::TagPage { repository: self.repository.to_string(), tags: items, next })
+    }
+}
+
+impl Handler for api::GetImage {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageBody> {
+        context.image(&self.image, self.platform).await
+    }
+}
+
+impl Handler for api::Search {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::SearchPage> {
+        let Part { items, next } = context.search(self.list).await?;
+        Ok(api::SearchPage { results: items, next })
+    }
+}
+
+impl Handler for api::GetPermissions {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::Permissions> {
+        let verbs = context.rights(&self.repository).await?.iter().collect();
+        Ok(api::Permissions { repository: self.repository.to_string(), verbs })
+    }
+}

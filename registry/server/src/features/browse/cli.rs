@@ -1,0 +1,280 @@
+//! `roadstead repository list`, `tag list`, `image show` and `search`: what a running registry has.
+
+pub(crate) mod image_argument;
+
+use clap::{Args, Subcommand};
+
+use super::image_kind::is_container_image;
+use crate::cli::Failure;
+use crate::cli::api::{ApiArgs, ApiClient, print_json};
+use crate::cli::table::{Align, print_table};
+use crate::cli::terminal::{escape_invisible, print_line};
+use crate::display_size::display_size as size;
+use image_argument::ImageArgument;
+use roadstead_api::browse::{
+    AttachmentBody, ConfigBody, GetImage, GetPermissions, ImageBody, LayerBody, ListQuery, ListRepositories, ListTags,
+    RepositoryBody, Search, SearchHitBody, SelectedImage, SummaryBody, TagBody,
+};
+use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::browse::ListOrder;
+use roadstead_types::repository_name::RepositoryName;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RepositoryCommand {
+    /// List the repositories with their sizes.
+    List {
+        #[command(flatten)]
+        list: ListArgs,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// Show what you may do in a repository.
+    Permissions {
+        repository: RepositoryName,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+}
+
+/// The filter and the order of a list.
+#[derive(Debug, Args)]
+pub(crate) struct ListArgs {
+    /// List only names that contain this text.
+    #[arg(value_name = "TEXT")]
+    contains: Option<String>,
+    /// Sort by name, which is the default, or with the latest push first.
+    #[arg(long, value_parser = ["name", "pushed"])]
+    sort: Option<String>,
+}
+
+impl ListArgs {
+    fn query(&self, last: Option<String>) -> ListQuery {
+        let order = if self.sort.as_deref() == Some("pushed") { ListOrder::Pushed } else { ListOrder::Name };
+        ListQuery { contains: self.contains.clone().unwrap_or_default(), order, last, limit: Limit::default() }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShowArgs {
+    /// The image, such as team/app:1.4 or team/app@sha256:….
+    image: ImageArgument,
+    /// Show the layers of this platform, such as linux/arm64. Default: linux/amd64, or else the first one.
+    #[arg(long)]
+    platform: Option<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SearchArgs {
+    /// A part of the name of a repository, the beginning of a tag or of a digest, or an image, with or without its host.
+    text: String,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+/// A digest as people compare it.
+fn short(digest: &str) -> String {
+    digest.chars().take("sha256:".len() + 12).collect()
+}
+
+/// The platforms, or what else the image is.
+fn kind(image: &SummaryBody) -> String {
+    match (&image.artifact_type, image.platforms.as_slice()) {
+        (Some(artifact), []) if !is_container_image(image) => artifact.clone(),
+        (_, []) => "not stated".to_owned(),
+        (_, platforms) => platforms.join(" "),
+    }
+}
+
+pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
+    match verb {
+        RepositoryCommand::List { list, api } => {
+            api.run(|client| async move { list_repositories(&client, &list, api.json).await })
+        }
+        RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
+            let verbs: Vec<_> =
+                client.call(GetPermissions { repository }).await?.verbs.into_iter().map(Verb::as_str).collect();
+            if api.json {
+                return print_json(&verbs);
+            }
+            print_line(&if verbs.is_empty() { "nothing".to_owned() } else { verbs.join(" ") });
+            Ok(())
+        }),
+    }
+}
+
+async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> anyhow::Result<()> {
+    let all = client
+        .list_all(|last| ListRepositories { list: list.query(last) }, |page| (page.repositories, page.next))
+        .await?;
+    if json {
+        return print_json(&all);
+    }
+    let row = |repository: RepositoryBody| {
+        let RepositoryBody { name, tags, bytes, created, pushed, .. } = repository;
+        [name, tags.to_string(), size(bytes), created, pushed.unwrap_or_default()]
+    };
+    let columns = [
+        ("REPOSITORY", Align::Left),
+        ("TAGS", Align::Right),
+        ("SIZE", Align::Right),
+        ("CREATED", Align::Left),
+        ("PUSHED", Align::Left),
+    ];
+    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    Ok(())
+}
+
+/// Lists the tags of a repository with their images.
+pub(crate) async fn list_tags(
+    client: &ApiClient,
+    repository: &RepositoryName,
+    list: &ListArgs,
+    json: bool,
+) -> anyhow::Result<()> {
+    let request = |last| ListTags { repository: repository.clone(), list: list.query(last) };
+    let all = client.list_all(request, |page| (page.tags, page.next)).await?;
+    if json {
+        return print_json(&all);
+    }
+    let row = |tag: TagBody| {
+        let TagBody { tag, pushed, who, image } = tag;
+        let signed = if image.signed { "yes" } else { "" };
+        let who = who.unwrap_or_default();
+        [tag, short(&image.digest), size(image.size), pushed, who, signed.to_owned(), kind(&image)]
+    };
+    let columns = [
+        ("TAG", Align::Left),
+        ("DIGEST", Align::Left),
+        ("SIZE", Align::Right),
+        ("PUSHED", Align::Left),
+        ("BY", Align::Left),
+        ("SIGNED", Align::Left),
+        ("PLATFORMS", Align::Left),
+    ];
+    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    Ok(())
+}
+
+pub(crate) fn run_show(arguments: ShowArgs) -> Result<(), Failure> {
+    let ShowArgs { image, platform, api } = arguments;
+    api.run(|client| async move {
+        let image = image.complete(&client).await?;
+        let found = client.call(GetImage { image, platform }).await?;
+        if api.json { print_json(&found) } else { print_image(&found) }
+    })
+}
+
+fn print_field(name: &str, value: &str) {
+    if !value.is_empty() {
+        print_line(&format!("{name:<12} {value}"));
+    }
+}
+
+#[allow(clippy::unnecessary_wraps)] // the form of everything that prints an answer
+fn print_image(image: &ImageBody) -> anyhow::Result<()> {
+    let ImageBody { repository, summary, pushed, who, tags, annotations, images, selected, attachments, more } = image;
+    print_field("digest", &format!("{repository}@{}", summary.digest));
+    print_field("tags", &tags.join(" "));
+    let by = who.as_ref().map(|who| format!(" by {who}")).unwrap_or_default();
+    print_field("pushed", &format!("{pushed}{by}"));
+    print_field("type", summary.artifact_type.as_ref().unwrap_or(&summary.media_type));
+    print_field("signed", if summary.signed { "yes, not verified" } else { "" });
+    for (name, value) in annotations {
+        print_field("annotation", &format!("{name}={value}"));
+    }
+    for image in images {
+        let known = image.size.map_or_else(|| "not in this repository".to_owned(), size);
+        print_field("platform", &format!("{}  {known}  {}", image.platform, image.digest));
+    }
+    match selected {
+        Some(selected) => print_selected(selected),
+        None => println!("\nno image for this platform"),
+    }
+    if !attachments.is_empty() {
+        println!("\nAttached:");
+        let row = |attachment: &AttachmentBody| {
+            let kind = attachment.artifact_type.clone().unwrap_or_default();
+            [size(attachment.size), kind, attachment.digest.clone()]
+        };
+        let columns = [("SIZE", Align::Right), ("TYPE", Align::Left), ("DIGEST", Align::Left)];
+        print_table(columns, &attachments.iter().map(row).collect::<Vec<_>>());
+    }
+    if *more {
+        println!("There are more tags or attachments than these.");
+    }
+    Ok(())
+}
+
+fn print_selected(selected: &SelectedImage) {
+    let platform = selected.platform.as_deref().unwrap_or_default();
+    println!("\n{}", escape_invisible(format!("Layers {platform}").trim_end()));
+    let row = |layer: &LayerBody| [size(layer.size), short(&layer.digest), layer.title.clone()];
+    let columns = [("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
+    print_table(columns, &selected.layers.iter().map(row).collect::<Vec<_>>());
+    let Some(config) = &selected.config else { return };
+    let ConfigBody { created, user, working_directory, entrypoint, command, environment, ports, labels } = config;
+    println!();
+    print_field("created", created.as_deref().unwrap_or_default());
+    print_field("entrypoint", &entrypoint.join(" "));
+    print_field("command", &command.join(" "));
+    print_field("user", user);
+    print_field("directory", working_directory);
+    print_field("ports", &ports.join(" "));
+    for variable in environment {
+        print_field("environment", variable);
+    }
+    for (name, value) in labels {
+        print_field("label", &format!("{name}={value}"));
+    }
+}
+
+pub(super) async fn search(client: &ApiClient, text: &str) -> anyhow::Result<Vec<SearchHitBody>> {
+    let request = |last| Search { list: ListQuery { contains: text.to_owned(), last, ..ListQuery::default() } };
+    client.list_all(request, |page| (page.results, page.next)).await
+}
+
+pub(crate) fn run_search(arguments: SearchArgs) -> Result<(), Failure> {
+    let SearchArgs { text, api } = arguments;
+    api.run(|client| async move {
+        let hits = search(&client, &text).await?;
+        if api.json {
+            return print_json(&hits);
+        }
+        for SearchHitBody { repository, tags, digests } in hits {
+            if tags.is_empty() && digests.is_empty() {
+                print_line(&repository);
+            }
+            for tag in tags {
+                print_line(&format!("{repository}:{tag}"));
+            }
+            for digest in digests {
+                print_line(&format!("{repository}@{digest}"));
+            }
+        }
+        Ok(())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_other_artifacts_show_their_type_in_place_of_platforms() {
+        let kind_of = |artifact_type: &str| {
+            kind(&SummaryBody {
+                digest: String::new(),
+                media_type: String::new(),
+                artifact_type: Some(artifact_type.to_owned()),
+                size: 0,
+                platforms: Vec::new(),
+                signed: false,
+            })
+        };
+        assert_eq!(kind_of("application/vnd.docker.container.image.v1+json"), "not stated");
+        assert_eq!(kind_of("text/markdown"), "text/markdown");
+    }
+}

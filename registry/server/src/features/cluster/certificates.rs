@@ -1,0 +1,94 @@
+//! `roadstead certificates`: creates a CA and certificates for the processes of a cluster. In Kubernetes the operator
+//! does this.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use rcgen::{Issuer, KeyPair};
+
+use roadstead_config::input::certificates::{self, PemFile};
+use roadstead_protocol::rpc::{Role, certificate_params};
+
+const PEER_CA_NAME: &str = "roadstead peers";
+
+#[derive(Debug, Args)]
+pub(crate) struct CertificatesArgs {
+    /// The directory for the files: NAME.pem and NAME-key.pem for each certificate, and the CA in ca.pem and
+    /// ca-key.pem. An existing CA is used again.
+    #[arg(long, value_name = "DIRECTORY")]
+    dir: PathBuf,
+    /// Hosts of index nodes, separated by commas. Each gets a certificate.
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    index: Vec<String>,
+    /// Names of registry processes, separated by commas. Each gets a certificate.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    registry: Vec<String>,
+    /// Names of administrators, separated by commas. Each gets a certificate.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    admin: Vec<String>,
+}
+
+pub(crate) fn run(arguments: &CertificatesArgs) -> anyhow::Result<()> {
+    let dir = &arguments.dir;
+    if [&arguments.index, &arguments.registry, &arguments.admin].iter().all(|names| names.is_empty()) {
+        bail!(
+            "could not create certificates: no name was given; add hosts with --index, or names with --registry or --admin"
+        );
+    }
+    fs::create_dir_all(dir).with_context(|| format!("could not create {}", dir.display()))?;
+    let issuer = authority(dir)?;
+    let kinds =
+        [(Role::Index, &arguments.index), (Role::Registry, &arguments.registry), (Role::Admin, &arguments.admin)];
+    for (role, names) in kinds {
+        for name in names {
+            if name.is_empty() || name.contains(['/', ':']) || name.contains(char::is_whitespace) {
+                bail!("{name:?} is not a host name");
+            }
+            let params = certificate_params::leaf_params(name, vec![name.clone()], Some(role));
+            let params = params.with_context(|| format!("{name:?} is not a host name"))?;
+            let key = KeyPair::generate().context("could not generate a key")?;
+            let certificate = params.signed_by(&key, &issuer).context("could not sign a certificate")?;
+            write(&dir.join(format!("{name}.pem")), &certificate.pem(), 0o644)?;
+            write(&dir.join(format!("{name}-key.pem")), &key.serialize_pem(), 0o600)?;
+        }
+    }
+    Ok(())
+}
+
+/// Loads the CA of the directory, or creates it.
+fn authority(dir: &Path) -> anyhow::Result<Issuer<'static, KeyPair>> {
+    let params = certificate_params::ca_params(PEER_CA_NAME);
+    let (certificate, key_file) = (dir.join("ca.pem"), dir.join("ca-key.pem"));
+    if certificate.exists() {
+        let [ca, key] = [&certificate, &key_file].map(|path| certificates::read(path));
+        let (ca, key) = (ca?, key.context("could not read the key of the CA")?);
+        let [ca, key] = [(&certificate, &ca), (&key_file, &key)].map(|(path, content)| PemFile { path, content });
+        let chain = certificates::load_chain(ca, key, &certificates::crypto_provider())?;
+        let key = KeyPair::try_from(&chain.key).with_context(|| format!("could not use {}", key_file.display()))?;
+        // The issuer name comes from `params`. Peers reject certificates whose issuer is not the subject of the CA.
+        let reissued = params.self_signed(&key).context("could not sign the CA certificate")?;
+        anyhow::ensure!(
+            chain.certificates.first().and_then(certificates::subject) == certificates::subject(reissued.der()),
+            "could not use {} as the CA: `roadstead certificates` did not create it; use another --dir, or sign the certificates with the \
+             tool that created the CA",
+            certificate.display()
+        );
+        return Ok(Issuer::new(params, key));
+    }
+    let key = KeyPair::generate().context("could not generate a key")?;
+    let ca = params.self_signed(&key).context("could not sign the CA certificate")?;
+    write(&key_file, &key.serialize_pem(), 0o600)?;
+    write(&certificate, &ca.pem(), 0o644)?;
+    Ok(Issuer::new(params, key))
+}
+
+fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
+    let mut options = fs::OpenOptions::new();
+    let file = options.write(true).create(true).truncate(true).mode(mode).open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes()))
+        .with_context(|| format!("could not write {}", path.display()))
+}

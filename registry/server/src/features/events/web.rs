@@ -1,0 +1,235 @@
+//! The pages that show what changed: events, and the history of a tag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use askama::Template;
+use axum::Extension;
+use axum::Router;
+use axum::extract::{Path, Query};
+use axum::routing::get;
+use futures::stream::{self, StreamExt};
+use serde::Deserialize;
+
+use crate::api_error::ApiError;
+use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short, short_digest};
+use crate::web::texts::Texts;
+use crate::web::{PAGE_ROWS, PageResult, Visit, Visitor, not_found, page};
+use roadstead_api::events::{EventBody, EventQuery};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::browse::GetImage;
+use roadstead_protocol::changes::EventOrder;
+use roadstead_protocol::query::TagHistory;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::reference::Reference;
+use roadstead_types::time::rfc3339;
+
+pub fn routes() -> Router {
+    Router::new().route("/-/changes", get(list)).route("/-/history/{*tag}", get(history))
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ChangeParameters {
+    repository: Option<String>,
+    before: Option<String>,
+}
+
+#[derive(Template)]
+#[template(path = "events/changes.html")]
+struct ChangesPage {
+    frame: Frame,
+    t: &'static Texts,
+    repository: Option<String>,
+    rows: Vec<ChangeRow>,
+    next: Option<String>,
+}
+
+struct ChangeRow {
+    time: Moment,
+    address: String,
+    image: String,
+    repository: String,
+    change: &'static str,
+    before: Option<ImageLink>,
+    after: Option<ImageLink>,
+    who: String,
+    cause: Option<String>,
+    position: u64,
+    can_undo: bool,
+}
+
+struct ImageLink {
+    text: String,
+    address: String,
+}
+
+pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameters>) -> PageResult {
+    let before = query.before.as_deref().map(str::parse).transpose().map_err(|_| not_found())?;
+    let name = query.repository.as_deref().filter(|name| !name.is_empty());
+    let repositories = name.map(str::parse).transpose().map_err(|_| not_found())?.into_iter().collect();
+    let events = EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS);
+    let found = visit.api().events(&events).await?;
+    let frame = Frame::new(&visit);
+    let t = frame.language.texts();
+    let names = tag_names(&visit, &found.items).await;
+    // Newest first, so an undo is listed above the change that it reverted.
+    let cause = |event: &EventBody| event.cause.as_deref()?.strip_prefix("undo:")?.parse().ok();
+    let reverted: BTreeSet<u64> = found.items.iter().filter_map(cause).collect();
+    let mut rows = Vec::new();
+    let mut known: Option<(String, bool)> = None;
+    for event in found.items {
+        // Events of one entry are mostly in one repository.
+        let may_change = match &known {
+            Some((repository, may_change)) if *repository == event.repository => *may_change,
+            _ => may_change(&visit, &event.repository).await?,
+        };
+        known = Some((event.repository.clone(), may_change));
+        let can_undo = may_change && !reverted.contains(&event.position);
+        rows.extend(change_row(&visit, &names, event, can_undo));
+    }
+    let next = found.next.filter(|_| found.more);
+    let next = next.map(|next| query_of([("repository", name.unwrap_or_default()), ("before", &next.to_string())]));
+    page(&ChangesPage { t, repository: name.map(str::to_owned), rows, next, frame })
+}
+
+/// Whether the reader can revert changes in a repository. The index decides again.
+async fn may_change(visit: &Visit, repository: &str) -> Result<bool, ApiError> {
+    let Ok(name) = repository.parse() else { return Ok(false) };
+    Ok(visit.api().rights(&name).await?.has(Verb::Push) && visit.api().mirror_of(&name).await.is_none())
+}
+
+/// The images whose tags are looked up for one page.
+const MAX_NAMED_IMAGES: usize = 60;
+
+/// The first tag of each image in some events, besides the tags of the events themselves.
+async fn tag_names(visit: &Visit, events: &[EventBody]) -> BTreeMap<(String, String), String> {
+    let digests = |event: &EventBody| event.before.clone().into_iter().chain(event.digest.clone()).collect::<Vec<_>>();
+    let moves = events.iter().filter(|event| event.tag.is_some() && event.before.is_some());
+    let images: BTreeSet<_> = moves
+        .flat_map(|event| digests(event).into_iter().map(|digest| (event.repository.clone(), digest)))
+        .take(MAX_NAMED_IMAGES)
+        .collect();
+    let moved: BTreeSet<_> = events.iter().filter_map(|event| Some((&event.repository, event.tag.as_ref()?))).collect();
+    let names = images.into_iter().map(|(repository, digest)| {
+        let moved = &moved;
+        async move {
+            let reference = Reference::Digest(digest.parse().ok()?);
+            let query = GetImage { repository: repository.parse().ok()?, reference, platform: None };
+            let image = visit.context.query(query).await.ok()?.into_option()?;
+            let tags: Vec<String> = image.tags.iter().map(ToString::to_string).collect();
+            // A tag that stays says more than one that moves.
+            let name = tags.iter().find(|tag| !moved.contains(&(&repository, *tag))).or(tags.first())?.clone();
+            Some(((repository, digest), name))
+        }
+    });
+    stream::iter(names).buffered(8).filter_map(std::future::ready).collect().await
+}
+
+fn change_row(
+    visit: &Visit,
+    names: &BTreeMap<(String, String), String>,
+    event: EventBody,
+    can_undo: bool,
+) -> Option<ChangeRow> {
+    let t = Frame::new(visit).language.texts();
+    let EventBody { position, time, kind, repository, tag, digest, before, who, cause, .. } = event;
+    let change = match (kind.as_str(), &before) {
+        ("tag.set", Some(_)) => t.change_moved,
+        ("tag.set", None) => t.change_set,
+        _ => t.change_deleted,
+    };
+    let image = match (&tag, &digest) {
+        (Some(tag), _) => format!("{repository}:{tag}"),
+        (None, Some(digest)) => format!("{repository}@{digest}"),
+        (None, None) => repository.clone(),
+    };
+    let link = |digest: &str| {
+        let text = match names.get(&(repository.clone(), digest.to_owned())) {
+            Some(name) if tag.as_ref() != Some(name) => format!("{name} ({})", short(digest)),
+            _ => short(digest),
+        };
+        Some(ImageLink { text, address: address(&format!("{repository}@{digest}").parse().ok()?) })
+    };
+    // Hidden: the events of its tags already show this push.
+    if kind == "manifest.pushed" {
+        return None;
+    }
+    Some(ChangeRow {
+        time: time.into(),
+        address: image.parse::<ImageName>().as_ref().map(address).ok()?,
+        image: if tag.is_some() { image } else { format!("{repository}@{}", digest.as_deref().map(short)?) },
+        change,
+        after: digest.as_deref().and_then(link).filter(|_| tag.is_some()),
+        before: before.as_deref().and_then(link),
+        who: person(visit, t, who),
+        cause: cause.map(|cause| cause_text(t, cause)),
+        position,
+        can_undo,
+        repository,
+    })
+}
+
+/// Who made a change. Readers without a login do not learn it.
+pub fn person(visit: &Visit, t: &Texts, who: Option<String>) -> String {
+    let unknown = if visit.context.caller.subject.is_none() { "–" } else { t.anonymous };
+    who.unwrap_or_else(|| unknown.to_owned())
+}
+
+/// What caused a change, for people.
+fn cause_text(t: &Texts, cause: String) -> String {
+    if cause.starts_with("undo:") { t.reverted.to_owned() } else { cause }
+}
+
+#[derive(Template)]
+#[template(path = "events/history.html")]
+struct HistoryPage {
+    frame: Frame,
+    t: &'static Texts,
+    name: String,
+    tag: String,
+    repository_address: String,
+    /// The digest at which the tag points, or `none`.
+    current: String,
+    rows: Vec<HistoryRow>,
+}
+
+struct HistoryRow {
+    time: Moment,
+    digest: Option<String>,
+    short: String,
+    who: String,
+    cause: Option<String>,
+    is_current: bool,
+    can_return: bool,
+}
+
+pub async fn history(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+    let name: ImageName = text.parse().map_err(|_| not_found())?;
+    let ImageName { repository, tag: Some(tag), digest: None } = name else { return Err(not_found()) };
+    let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: PAGE_ROWS };
+    let changes = visit.context.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
+    let rights = visit.api().rights(&repository).await?;
+    let hides_names = visit.context.caller.subject.is_none();
+    let frame = Frame::new(&visit);
+    let t = frame.language.texts();
+    let current = changes.first().and_then(|change| change.digest);
+    let needed = if current.is_some() { Verb::Overwrite } else { Verb::Push };
+    let rows = changes.into_iter().enumerate().map(|(number, change)| HistoryRow {
+        time: rfc3339(change.time).into(),
+        short: change.digest.as_ref().map(short_digest).unwrap_or_default(),
+        digest: change.digest.map(|digest| digest.to_string()),
+        who: person(&visit, t, change.who.filter(|_| !hides_names)),
+        cause: change.cause.map(|cause| cause_text(t, cause)),
+        is_current: number == 0,
+        can_return: change.digest.is_some() && change.digest != current && rights.has(needed),
+    });
+    page(&HistoryPage {
+        rows: rows.collect(),
+        current: current.map_or_else(|| "none".to_owned(), |digest| digest.to_string()),
+        repository_address: repository_address(&repository),
+        name: repository.to_string(),
+        tag: tag.to_string(),
+        t,
+        frame,
+    })
+}

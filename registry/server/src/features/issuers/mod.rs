@@ -1,0 +1,5 @@
+//! Trusted issuers of tokens, such as OpenID providers and CI systems.
+
+mod api;
+mod cli;
+pub(crate) mod web;

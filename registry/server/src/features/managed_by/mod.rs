@@ -1,0 +1,3 @@
+//! Which Kubernetes object manages an account, a policy or another resource.
+
+mod api;

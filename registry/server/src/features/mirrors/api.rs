@@ -1,0 +1,78 @@
+//! API operations on mirrors. What they define is managed by an administrator.
+
+use super::configured::check_hosts;
+use crate::api::{ApiContext, ApiResult, ResourceHandler};
+use crate::api_error::{ApiError, bad_request};
+use roadstead_api::mirrors::{MirrorBody, Mirrors, NamedMirror};
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
+use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorKeeper, split_mirror};
+use roadstead_protocol::query::GetStatus;
+use roadstead_types::repository_name::RepositoryName;
+
+impl ApiContext<'_> {
+    /// The name of the mirror that fetches a repository.
+    pub async fn mirror_of(&self, repository: &RepositoryName) -> Option<String> {
+        let (name, _) = split_mirror(repository)?;
+        let defined = self.index.query_allow_stale(GetMirrors { known: 0 }).await.ok()?.answer?.mirrors;
+        defined.into_iter().find(|found| found.name == name && found.mirror.has_upstream()).map(|found| found.name)
+    }
+
+    /// Whether the index keeps no deleted images of a repository, because a mirror has fetched them.
+    pub async fn has_only_copies(&self, repository: &RepositoryName) -> Result<bool, ApiError> {
+        let Some((name, _)) = split_mirror(repository) else { return Ok(false) };
+        let level = self.index.query(GetStatus).await?.level;
+        if level < MIRRORS_LEVEL {
+            return Ok(false);
+        }
+        let mirrors = self.index.query(ListMirrors { now: self.index.time() }).await?;
+        Ok(mirrors
+            .iter()
+            .filter(|status| status.defined.name == name)
+            .any(|status| status.defined.mirror.has_upstream() || (level < DRAFT_LEVEL && status.usage.manifests > 0)))
+    }
+}
+
+/// Returns when the change is in force in all processes.
+async fn change(context: ApiContext<'_>, change: AccessChange) -> Result<(), ApiError> {
+    context.change(change).await?;
+    tokio::time::sleep(MAX_DEFINITIONS_AGE).await;
+    Ok(())
+}
+
+impl ResourceHandler for Mirrors {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedMirror>> {
+        context.check_level(MIRRORS_LEVEL).await?;
+        let now = context.index.time();
+        Ok(context
+            .index
+            .query(ListMirrors { now })
+            .await?
+            .into_iter()
+            .map(|status| NamedMirror::of(status, now))
+            .collect())
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiResult<NamedMirror> {
+        let mirror = Box::new(body.parse(name).map_err(bad_request)?);
+        if !context.config.server.knows_own_names() {
+            return Err(bad_request(
+                "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that \
+             clients use",
+            ));
+        }
+        check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
+        change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
+            .await?;
+        Self::find(context, name).await
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        change(context, AccessChange::DeleteMirror { name, keeper: MirrorKeeper::Administrator }).await
+    }
+
+    fn unknown(name: &str) -> ApiError {
+        Refusal::MirrorUnknown { name: name.to_owned() }.into()
+    }
+}

@@ -1,0 +1,65 @@
+//! The features, a folder for each. `api.rs` has its handlers, `cli.rs` its commands, `web.rs` its pages, and `worker.rs` its
+//! background work. A feature may use others. This file lists their pages and workers, and [`crate::commands`] their commands.
+
+pub(crate) mod accounts;
+pub(crate) mod audit;
+pub(crate) mod backups;
+pub(crate) mod browse;
+pub(crate) mod cluster;
+pub(crate) mod events;
+pub(crate) mod images;
+mod issuers;
+mod managed_by;
+pub mod mirrors;
+pub(crate) mod notes;
+pub(crate) mod policies;
+pub(crate) mod quotas;
+pub(crate) mod retention;
+pub(crate) mod status;
+pub(crate) mod uses;
+pub mod webhooks;
+
+use std::sync::LazyLock;
+
+use axum::Router;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::web;
+use crate::workers::WorkerContext;
+use roadstead_config::Config;
+
+/// The routes of the web UI.
+pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
+    let routes = [
+        accounts::web::routes(),
+        audit::web::routes(),
+        browse::web::routes(),
+        events::web::routes(),
+        images::web::routes(),
+        issuers::web::routes(),
+        mirrors::web::routes(),
+        notes::web::routes(),
+        policies::web::routes(),
+        quotas::web::routes(),
+        retention::web::routes(),
+        status::web::routes(),
+        webhooks::web::routes(),
+    ];
+    web::router(routes.into_iter().fold(Router::new(), Router::merge))
+});
+
+/// Starts the background work of the leader. It ends when `stop` is cancelled.
+pub fn start_workers(context: WorkerContext, config: &Config, stop: &CancellationToken) -> JoinHandle<()> {
+    let (config, stop) = (config.clone(), stop.clone());
+    tokio::spawn(async move {
+        let work = async {
+            tokio::join!(
+                retention::worker::run(&context, &config.retention),
+                webhooks::worker::run(&context, &config),
+                context.report(),
+            )
+        };
+        stop.run_until_cancelled(Box::pin(work)).await;
+    })
+}

@@ -1,0 +1,53 @@
+//! API operations on the notes of repositories and tags.
+
+use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api_error::{ApiError, bad_request};
+use roadstead_api::notes::{self as api, NoteChange, NotesBody};
+use roadstead_api::retention::check_tag_pattern;
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::upkeep::{GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, UpkeepChange};
+
+impl Handler for api::GetNotes {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<NotesBody> {
+        context.check_level(UPKEEP_LEVEL).await?;
+        let query = GetNotes { repository: self.image.repository, tag: self.image.tag, now: context.index.time() };
+        Ok(context.query(query).await?.into())
+    }
+}
+
+/// A text with Unix line ends, and without space around it.
+fn clean(field: &str, text: &str, most: usize) -> Result<String, ApiError> {
+    let text = text.trim().replace("\r\n", "\n");
+    if text.len() > most {
+        return Err(bad_request(format!("{field} can have at most {most} bytes")));
+    }
+    Ok(text)
+}
+
+impl Handler for api::ChangeNotes {
+    async fn handle(self, context: ApiContext<'_>, body: NoteChange) -> ApiResult {
+        let repository = &self.repository;
+        let mut changes = Vec::new();
+        if let Some(text) = &body.description {
+            let text = clean("description", text, MAX_DESCRIPTION_BYTES)?;
+            changes.push(UpkeepChange::Describe { repository: repository.clone(), text });
+        }
+        if let Some(text) = &body.deprecated {
+            let (tags, text) =
+                (body.tags.unwrap_or_else(|| "*".into()), clean("deprecated", text, MAX_DEPRECATION_BYTES)?);
+            check_tag_pattern(&tags).map_err(bad_request)?;
+            changes.push(UpkeepChange::Deprecate { repository: repository.clone(), tags, text });
+        }
+        if changes.is_empty() {
+            return Err(bad_request("set description, deprecated or both"));
+        }
+        context.precheck(Verb::Overwrite, repository).await?;
+        for change in changes {
+            context.submit(Command::Access(Box::new(AccessChange::Upkeep(Box::new(change))))).await?;
+        }
+        Ok(())
+    }
+}

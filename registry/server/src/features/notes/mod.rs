@@ -1,0 +1,5 @@
+//! Descriptions of repositories, and deprecations of tags.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

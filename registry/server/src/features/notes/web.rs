@@ -1,0 +1,74 @@
+//! The notes on the pages of repositories and images, and the page that changes them.
+
+use askama::Template;
+use axum::extract::Path;
+use axum::routing::get;
+use axum::{Extension, Form, Router};
+
+use crate::web::forms::{given, go_to};
+use crate::web::frame::{Done, Frame, repository_address};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PageResult, Visit, Visitor, not_found, page};
+use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
+use roadstead_protocol::upkeep::Deprecation;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
+
+pub fn routes() -> Router {
+    Router::new().route("/-/notes/{*repository}", get(form).post(save))
+}
+
+/// The notes of a repository or an image. Below their feature level there are none.
+pub struct ShownNotes(NotesBody);
+
+impl ShownNotes {
+    pub async fn of(visit: &Visit, image: &ImageName) -> Self {
+        Self(visit.call(GetNotes { image: image.clone() }).await.unwrap_or_default())
+    }
+
+    pub fn description(&self) -> std::str::Lines<'_> {
+        self.0.description.lines()
+    }
+
+    /// The deprecation of a tag, or with an empty text that of the whole repository.
+    pub fn deprecation(&self, tag: &str) -> Option<&str> {
+        Deprecation::find(&self.0.deprecations, Some(tag)).map(|found| found.text.as_str())
+    }
+
+    /// What retention does with the tag, in lines.
+    pub fn fate(&self, t: &Texts) -> Vec<String> {
+        let Some(fate) = &self.0.retention else { return Vec::new() };
+        let first = match fate.goes.as_ref().zip(fate.by.as_ref()) {
+            Some((time, by)) => {
+                let text = if fate.report_only { t.would_go_on } else { t.goes_on };
+                fill(text, time.split('T').next().unwrap_or_default()).replace("{by}", by)
+            }
+            None => t.stays.to_owned(),
+        };
+        [first, fate.reason.clone()].into_iter().chain(fate.paused.clone()).collect()
+    }
+}
+
+#[derive(Template)]
+#[template(path = "notes/notes.html")]
+struct NotesPage {
+    frame: Frame,
+    t: &'static Texts,
+    name: String,
+    repository_address: String,
+    notes: NotesBody,
+}
+
+async fn form(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+    let repository: RepositoryName = text.parse().map_err(|_| not_found())?;
+    let (frame, repository_address) = (Frame::new(&visit), repository_address(&repository));
+    let notes = visit.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
+    page(&NotesPage { t: frame.language.texts(), name: text, repository_address, notes, frame })
+}
+
+async fn save(Extension(visit): Visitor, Path(text): Path<String>, Form(mut change): Form<NoteChange>) -> PageResult {
+    let repository = text.parse().map_err(|_| not_found())?;
+    change.tags = change.tags.as_deref().and_then(given).map(str::to_owned);
+    visit.send(ChangeNotes { repository }, change).await?;
+    go_to(&format!("/-/notes/{text}"), Done::Saved.cookie(&text, None))
+}

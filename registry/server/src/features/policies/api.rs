@@ -1,0 +1,214 @@
+//! API operations on policies, and the explanation of an access decision.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use http::StatusCode;
+use serde_json::Value;
+
+use crate::api::handler::read;
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, changed_meanwhile, check_name};
+use crate::api_error::{ApiError, Code, bad_request};
+use roadstead_api::policies::{self as api, NamedPolicy, Policies};
+use roadstead_config::AnonymousAccess;
+use roadstead_index::IndexError;
+use roadstead_protocol::access::messages::{
+    AccessChange, Explain, GetAccount, ListAccounts, ListIssuers, ListPolicies,
+};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
+use roadstead_protocol::access::unknown_names::{
+    SUBJECT_PREFIXES, assigned_groups, group_problem, policy_name_problems,
+};
+use roadstead_protocol::command::{Command, Refusal};
+
+/// The warning when `access.anonymous` allows everything that policies could restrict.
+const ANONYMOUS_PUSH_WARNING: &str = "everyone who can reach this registry can push without an account, whatever policies say; set \
+                                      access.anonymous=nothing (ROADSTEAD_ACCESS_ANONYMOUS, or spec.access.anonymous \
+                                      of the Registry in Kubernetes)";
+
+pub const NO_RULES: &str = "the policy has no rules, so nothing was changed; to end the rules of a policy, delete it";
+
+/// How many accounts of a policy are looked up, one by one, to warn about missing ones. Policies written by hand name
+/// fewer.
+const MAX_ACCOUNT_LOOKUPS: usize = 100;
+/// Accounts that one query reads.
+const MEMBER_QUERY_PAGE_SIZE: usize = 1000;
+
+impl ResourceHandler for Policies {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedPolicy>> {
+        let policies = context.index.query(ListPolicies).await?.into_iter();
+        let shown = policies.filter(|(_, policy)| context.area.is_none_or(|area| area.contains_policy(policy)));
+        Ok(shown.map(|(name, policy)| NamedPolicy { name, policy, warnings: Vec::new() }).collect())
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult<NamedPolicy> {
+        check_name("policy", name)?;
+        let warnings = check(context, &policy).await?;
+        context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
+        Ok(NamedPolicy { name: name.to_owned(), policy, warnings })
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.change(AccessChange::DeletePolicy { name }).await.map(drop)
+    }
+
+    /// A document without content must not end the rules in force.
+    fn read_spec(body: &Bytes) -> ApiResult<Policy> {
+        let document: Value = read(body)?;
+        if ["rules", "writeOnce"].into_iter().all(|key| document.get(key).is_none()) {
+            return Err(bad_request(NO_RULES));
+        }
+        read(body)
+    }
+}
+
+/// Refuses a policy with names that cannot exist. Returns warnings about likely mistakes.
+async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, ApiError> {
+    let issuers = context.index.query(ListIssuers).await?;
+    let issuer_groups = assigned_groups(issuers.iter().map(|view| &view.issuer));
+    check_names(policy, &issuer_groups)?;
+    let subjects: BTreeSet<_> =
+        policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect();
+    let warnings: Vec<_> = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind))
+        .map(|subject| {
+            format!("{subject} matches no one: its prefix is neither the name of an issuer nor user, robot or group")
+        })
+        .chain(
+            missing_accounts(context, &subjects)
+                .await?
+                .into_iter()
+                .map(|subject| format!("{subject} does not exist yet")),
+        )
+        .chain(
+            empty_groups(context, &subjects, &issuer_groups)
+                .await?
+                .into_iter()
+                .map(|group| format!("group:{group} has no members yet")),
+        )
+        .chain((context.everyone >= AnonymousAccess::Push).then(|| ANONYMOUS_PUSH_WARNING.to_owned()))
+        .collect();
+    Ok(warnings)
+}
+
+/// Changes a policy that was read before, without reverting what another request has changed since.
+/// Returns warnings about likely mistakes.
+pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<String>, ApiError> {
+    check_name("policy", &edit.name)?;
+    let warnings = match &edit.after {
+        Some(policy) => check(context, policy).await?,
+        None => Vec::new(),
+    };
+    match context.submit(Command::Access(Box::new(AccessChange::EditPolicy(Box::new(edit))))).await {
+        Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
+        Err(error) => Err(context.change_error(error).await),
+        Ok(_) => Ok(warnings),
+    }
+}
+
+fn check_names(policy: &Policy, issuer_groups: &BTreeSet<String>) -> Result<(), ApiError> {
+    let problems = policy_name_problems(policy, issuer_groups);
+    if problems.is_empty() { Ok(()) } else { Err(bad_request(problems.join("; "))) }
+}
+
+/// Subjects whose prefix is unknown: probably a typo, or their issuer does not exist yet.
+fn unknown_subjects<'a>(
+    subjects: &BTreeSet<&'a str>,
+    is_issuer: impl Fn(&str) -> bool,
+) -> impl Iterator<Item = &'a str> {
+    let is_unknown = move |text: &&str| {
+        let named = text.strip_prefix("group:").unwrap_or(text).split_once(':');
+        named.is_some_and(|(kind, _)| !SUBJECT_PREFIXES.contains(&kind) && !kind.contains('*') && !is_issuer(kind))
+    };
+    subjects.iter().copied().filter(is_unknown)
+}
+
+/// Accounts that do not exist: probably a typo, or they are created after the policy.
+async fn missing_accounts<'a>(context: ApiContext<'_>, subjects: &BTreeSet<&'a str>) -> Result<Vec<&'a str>, ApiError> {
+    let accounts = subjects.iter().filter_map(|subject| {
+        let (kind, name) = subject.split_once(':')?;
+        (matches!(kind, "user" | "robot") && !name.contains('*')).then_some((*subject, kind, name))
+    });
+    let mut missing_accounts = Vec::new();
+    for (subject, kind, name) in accounts.take(MAX_ACCOUNT_LOOKUPS) {
+        let account = context.index.query(GetAccount { name: name.to_owned() }).await?;
+        if account.is_none_or(|account| account.kind.as_str() != kind) {
+            missing_accounts.push(subject);
+        }
+    }
+    Ok(missing_accounts)
+}
+
+/// Groups of the registry without members: probably a typo, or members are added later. The members of external groups
+/// are not known here.
+async fn empty_groups<'a>(
+    context: ApiContext<'_>,
+    subjects: &BTreeSet<&'a str>,
+    issuer_groups: &BTreeSet<String>,
+) -> Result<BTreeSet<&'a str>, ApiError> {
+    let groups = subjects.iter().filter_map(|subject| subject.strip_prefix("group:"));
+    let mut empty_groups: BTreeSet<_> =
+        groups.filter(|name| !name.contains([':', '*']) && !issuer_groups.contains(*name)).collect();
+    let (mut last, mut more) = (None, true);
+    while more && !empty_groups.is_empty() {
+        let page = context.index.query(ListAccounts { last, limit: MEMBER_QUERY_PAGE_SIZE }).await?;
+        empty_groups.retain(|group| !page.items.iter().any(|account| account.groups.contains(*group)));
+        more = page.more;
+        last = page.items.last().map(|account| account.name.clone());
+    }
+    Ok(empty_groups)
+}
+
+impl Handler for api::Explain {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::Explanation> {
+        let Self { subject, group: groups, verb, repository } = self;
+        let subject = subject.as_deref().filter(|subject| *subject != "anonymous");
+        if let Some(not_a_caller) =
+            subject.filter(|subject| subject.starts_with("group:") || ["everyone", "authenticated"].contains(subject))
+        {
+            let text = format!(
+                "{not_a_caller} is not a single caller; name one, such as user:<name>, and add its external groups (--group)"
+            );
+            return Err(bad_request(text));
+        }
+        if !groups.is_empty() {
+            let issuers = context.index.query(ListIssuers).await?;
+            let assigned = assigned_groups(issuers.iter().map(|view| &view.issuer));
+            if let Some(problem) = groups.iter().find_map(|group| group_problem(group, &assigned)) {
+                return Err(bad_request(problem));
+            }
+        }
+        if !context.shows(&Pattern::exactly(&repository)) {
+            return Err(ApiError::new(
+                StatusCode::FORBIDDEN,
+                Code::Denied,
+                "permission denied: you do not administer this repository",
+            ));
+        }
+        let query = Explain {
+            subject: subject.map(str::to_owned),
+            groups,
+            verb,
+            repository,
+            everyone: context.everyone,
+            at: context.index.time(),
+        };
+        let explanation = context.index.query(query).await?;
+        Ok(api::Explanation { allowed: explanation.is_allowed, reason: explanation.reason })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subject_with_an_unknown_prefix_is_reported() {
+        let subjects =
+            ["user:bob", "usr:bob", "grp:dev", "ci:main", "group:ci:dev", "group:cj:dev", "everyone", "robots:*"]
+                .into();
+        let unknown_subjects: Vec<_> = unknown_subjects(&subjects, |kind| kind == "ci").collect();
+        assert_eq!(unknown_subjects, ["group:cj:dev", "grp:dev", "robots:*", "usr:bob"]);
+    }
+}

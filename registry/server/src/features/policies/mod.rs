@@ -1,0 +1,5 @@
+//! Access policies.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

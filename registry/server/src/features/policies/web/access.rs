@@ -1,0 +1,450 @@
+//! Who can do what in a repository. Managers give and take access here, and make robots for CI systems.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use axum::extract::{Path, Query};
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use serde::Deserialize;
+
+use crate::api::changed_meanwhile;
+use crate::api_error::ApiError;
+use crate::features::accounts::web::accounts;
+use crate::features::accounts::web::own_account::{TokenForm, show_token};
+use crate::features::audit;
+use crate::features::policies::api::edit;
+use crate::web::forms::{go_to, invalid_field, typed_image};
+use crate::web::frame::{Done, Frame};
+use crate::web::questions::Question;
+use crate::web::texts::{Texts, fill};
+use crate::web::{PageError, PageResult, Visit, Visitor, page};
+use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, GetAccount, NewAccount};
+use roadstead_api::grants::GrantBody;
+use roadstead_api::policies::{Explain, NamedPolicy, Policies};
+use roadstead_api::resource::Resource;
+use roadstead_api::tokens::CreateToken;
+use roadstead_config::AnonymousAccess;
+use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, Role, Rule, SubjectPattern, Verb, Verbs};
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/access/{*repositories}", get(show))
+        .route("/-/access", get(ask).post(give))
+        .route("/-/access/remove", post(take))
+        .route("/-/access/robot", post(create_robot))
+}
+
+impl Texts {
+    /// A role for people.
+    pub const fn role_name(&self, role: Role) -> &'static str {
+        match role {
+            Role::Pull => self.role_pull,
+            Role::Create => self.role_create,
+            Role::Push => self.role_push,
+            Role::Delete => self.role_delete,
+            Role::Admin => self.role_admin,
+        }
+    }
+
+    /// What a role consists of, for people.
+    pub const fn verb_name(&self, verb: Verb) -> &'static str {
+        match verb {
+            Verb::Pull => self.role_pull,
+            Verb::Push => self.role_create,
+            Verb::Overwrite => self.verb_overwrite,
+            Verb::Delete => self.role_delete,
+            Verb::Admin => self.role_admin,
+        }
+    }
+
+    /// The roles of a form, with their names.
+    pub fn roles(&self) -> Vec<(&'static str, &'static str)> {
+        Role::ALL.into_iter().map(|role| (role.as_str(), self.role_name(role))).collect()
+    }
+}
+
+fn verbs_text(verbs: Verbs) -> String {
+    verbs.iter().map(Verb::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// What a rule allows or denies, for people.
+pub fn rule_text(t: &Texts, rule: &Rule) -> String {
+    match rule.role {
+        Some(role) => t.role_name(role).to_owned(),
+        None if rule.deny.is_empty() => verbs_text(rule.allow),
+        None => fill(t.denied, &verbs_text(rule.deny)),
+    }
+}
+
+struct AccessRow {
+    subject: String,
+    is_disabled: bool,
+    repositories: String,
+    may: String,
+    /// Where the access was given, and the page of that.
+    source: String,
+    address: Option<String>,
+    /// What a form removes. The access of a robot is changed on its page.
+    rule: Option<RuleNumber>,
+}
+
+/// The most rows that are shown.
+const MAX_ACCESS_ROWS: usize = 500;
+
+struct RuleNumber {
+    policy: String,
+    number: usize,
+    denies: bool,
+}
+
+/// The answer to "may X do Y?".
+struct Verdict {
+    verb: Verb,
+    question: String,
+    is_allowed: bool,
+    reason: String,
+    /// The groups of the user, separated by commas. Only administrators see them.
+    groups: String,
+}
+
+#[derive(Template)]
+#[template(path = "policies/access.html")]
+struct AccessPage {
+    frame: Frame,
+    t: &'static Texts,
+    title: String,
+    repositories: String,
+    /// The repository, if there is only one.
+    repository: Option<String>,
+    rows: Vec<AccessRow>,
+    verbs: Vec<(&'static str, &'static str)>,
+    /// Who the forms are about.
+    subject: String,
+    verdict: Option<Verdict>,
+}
+
+impl AccessPage {
+    fn is_asked(&self, verb: &str) -> bool {
+        self.verdict.as_ref().is_some_and(|verdict| verdict.verb.as_str() == verb)
+    }
+}
+
+async fn policies(visit: &Visit) -> Result<Vec<NamedPolicy>, PageError> {
+    Ok(visit.call(Policies::list()).await?.0)
+}
+
+async fn show(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+    access_page(&visit, &text, String::new(), None).await
+}
+
+/// Who has access to the repositories of a pattern.
+async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Result<Vec<AccessRow>, PageError> {
+    let robots = accounts(visit, AccountKind::Robot).await?;
+    let users = if visit.manager.is_administrator { accounts(visit, AccountKind::User).await? } else { Vec::new() };
+    let disabled: BTreeSet<String> = robots
+        .iter()
+        .chain(&users)
+        .filter(|account| account.disabled)
+        .map(|account| format!("{}:{}", account.kind, account.name))
+        .collect();
+    let everyone = match visit.context.app.config.access.anonymous_access() {
+        AnonymousAccess::Nothing => None,
+        AnonymousAccess::Pull => Some(Role::Pull),
+        AnonymousAccess::Push => Some(Role::Push),
+        AnonymousAccess::Delete => Some(Role::Delete),
+    };
+    let mut rows: Vec<_> = everyone
+        .map(|role| AccessRow {
+            subject: t.everyone.to_owned(),
+            is_disabled: false,
+            repositories: "**".into(),
+            may: t.role_name(role).to_owned(),
+            source: "access.anonymous".into(),
+            address: None,
+            rule: None,
+        })
+        .into_iter()
+        .collect();
+    for NamedPolicy { name, policy, .. } in policies(visit).await? {
+        for (number, rule) in policy.rules.iter().enumerate() {
+            for known in rule.repositories.iter().filter(|known| known.overlaps(pattern)) {
+                rows.extend(rule.subjects.iter().map(|subject| AccessRow {
+                    subject: subject.as_str().to_owned(),
+                    is_disabled: disabled.contains(subject.as_str()),
+                    repositories: known.as_str().to_owned(),
+                    may: rule_text(t, rule),
+                    source: format!("{}, {}", fill(t.policy_of, &name), fill(t.rule_number, &(number + 1).to_string())),
+                    address: Some(format!("/-/policies/{name}")),
+                    rule: Some(RuleNumber { policy: name.clone(), number, denies: !rule.deny.is_empty() }),
+                }));
+            }
+        }
+    }
+    for robot in robots {
+        for grant in &robot.grants {
+            if grant.repositories.parse::<Pattern>().is_ok_and(|known| known.overlaps(pattern)) {
+                rows.push(AccessRow {
+                    subject: format!("robot:{}", robot.name),
+                    is_disabled: robot.disabled,
+                    repositories: grant.repositories.clone(),
+                    may: grant.role.map_or_else(|| grant.role_or_verbs(", "), |role| t.role_name(role).to_owned()),
+                    source: fill(t.robot_of, &robot.name),
+                    address: Some(format!("/-/robots/{}", robot.name)),
+                    rule: None,
+                });
+            }
+        }
+    }
+    rows.truncate(MAX_ACCESS_ROWS);
+    Ok(rows)
+}
+
+/// The page about the repositories of a pattern, or without one only its questions.
+async fn access_page(visit: &Visit, text: &str, subject: String, verdict: Option<Verdict>) -> PageResult {
+    let frame = Frame::new(visit);
+    let t = frame.language.texts();
+    let repository = text.parse::<RepositoryName>().ok();
+    let rows = if text.is_empty() {
+        Vec::new()
+    } else {
+        let invalid = |error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string());
+        access_rows(visit, t, &text.parse().map_err(invalid)?).await?
+    };
+    page(&AccessPage {
+        title: if text.is_empty() { t.ask.to_owned() } else { fill(t.access_to, text) },
+        subject,
+        repositories: text.to_owned(),
+        repository: repository.map(|name| name.to_string()),
+        verbs: Verb::ALL.into_iter().map(|verb| (verb.as_str(), t.verb_name(verb))).collect(),
+        rows,
+        verdict,
+        t,
+        frame,
+    })
+}
+
+#[derive(Deserialize)]
+struct AccessQuery {
+    #[serde(default)]
+    subject: String,
+    verb: Option<Verb>,
+    #[serde(default)]
+    repository: String,
+    /// Groups from LDAP or an issuer, separated by commas.
+    #[serde(default)]
+    groups: String,
+}
+
+/// Answers "may X do Y?".
+async fn ask(Extension(visit): Visitor, Query(question): Query<AccessQuery>) -> PageResult {
+    let AccessQuery { subject, verb, repository, groups } = question;
+    let Some(verb) = verb else { return access_page(&visit, "", subject, None).await };
+    let subject = complete(&visit, &subject).await?;
+    let frame = Frame::new(&visit);
+    // People paste the image that was refused.
+    let image = typed_image(&visit, &repository);
+    let repository = image.parse::<ImageName>().map_err(|error| invalid_field(error.to_string()))?.repository;
+    let groups = groups.split(',').map(str::trim).filter(|group| !group.is_empty());
+    let groups = groups.map(|group| group.strip_prefix("group:").unwrap_or(group).to_owned()).collect();
+    let answer = visit
+        .call(Explain { subject: Some(subject.clone()), group: groups, verb, repository: repository.clone() })
+        .await?;
+    let t = frame.language.texts();
+    let verdict = Verdict {
+        question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
+        verb,
+        is_allowed: answer.allowed,
+        reason: answer.reason,
+        groups: groups_of(&visit, &subject).await.unwrap_or_default().join(", "),
+    };
+    access_page(&visit, repository.as_str(), subject, Some(verdict)).await
+}
+
+async fn groups_of(visit: &Visit, subject: &str) -> Option<Vec<String>> {
+    let name = subject.strip_prefix("user:").filter(|_| visit.manager.is_administrator)?.to_owned();
+    Some(Vec::from_iter(visit.call(GetAccount { kind: AccountKind::User, name }).await.ok()?.groups))
+}
+
+/// A name without a kind is that of a user or a robot.
+async fn complete(visit: &Visit, subject: &str) -> Result<String, ApiError> {
+    match subject.trim() {
+        word @ ("everyone" | "authenticated") => Ok(word.to_owned()),
+        name => audit::api::subject(visit.api(), name.to_owned()).await,
+    }
+}
+
+#[derive(Deserialize)]
+struct GiveForm {
+    subject: String,
+    role: Role,
+    repositories: String,
+}
+
+async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResult {
+    let subject: SubjectPattern = complete(&visit, &form.subject).await?.parse().map_err(invalid_field)?;
+    let pattern: Pattern = form
+        .repositories
+        .trim()
+        .parse()
+        .map_err(|error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string()))?;
+    let known = policies(&visit).await?;
+    // Access that is given here goes to one policy for each pattern.
+    let is_about = |named: &&NamedPolicy| {
+        named.policy.write_once.is_empty()
+            && !named.policy.rules.is_empty()
+            && named.policy.rules.iter().all(|rule| rule.repositories == [pattern.clone()])
+    };
+    let before = known.iter().find(is_about);
+    let (name, before) = match before {
+        Some(named) => (named.name.clone(), Some(named.policy.clone())),
+        // A name may be taken by a policy that a manager cannot see.
+        None => {
+            (policy_name(pattern.as_str(), &visit.api().index.query(ListPolicies).await.map_err(ApiError::from)?), None)
+        }
+    };
+    let mut policy = before.clone().unwrap_or_default();
+    for rule in &mut policy.rules {
+        if rule.role.is_some() {
+            rule.subjects.retain(|known| *known != subject);
+        }
+    }
+    policy.rules.retain(|rule| !rule.subjects.is_empty());
+    let same = policy.rules.iter_mut().find(|rule| rule.role == Some(form.role));
+    match same {
+        Some(rule) => rule.subjects.push(subject.clone()),
+        None => policy.rules.push(Rule {
+            subjects: vec![subject.clone()],
+            repositories: vec![pattern.clone()],
+            role: Some(form.role),
+            allow: Verbs::NONE,
+            deny: Verbs::NONE,
+        }),
+    }
+    let mut warnings = edit(visit.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
+    warnings.retain(|warning| warning.split(' ').next() == Some(subject.as_str()));
+    go_to(&format!("/-/access/{pattern}"), Done::Saved.cookie_with(subject.as_str(), &warnings))
+}
+
+/// A free name for the policy of a pattern.
+fn policy_name(pattern: &str, known: &[(String, Policy)]) -> String {
+    let words = pattern.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let mut base = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
+    base.truncate(50);
+    let base = base.trim_end_matches('-');
+    let base = if base.is_empty() { "all" } else { base };
+    let is_free = |name: &String| known.iter().all(|(taken, _)| taken != name);
+    let others = (2..).map(|number| format!("{base}-{number}"));
+    std::iter::once(base.to_owned()).chain(others).find(is_free).unwrap_or_default()
+}
+
+#[derive(Deserialize)]
+struct TakeForm {
+    policy: String,
+    rule: usize,
+    subject: String,
+    repositories: String,
+    next: String,
+    /// See [`Question::answer`].
+    #[serde(default)]
+    confirmed: String,
+}
+
+/// Removes a subject from a rule, for these repositories only. The rule keeps its other subjects, and the subject its other repositories.
+fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories: &str) -> Option<()> {
+    let rule = policy.rules.get_mut(number)?;
+    let subject = rule.subjects.iter().find(|known| known.as_str() == subject)?.clone();
+    let others: Vec<_> = rule.repositories.iter().filter(|known| known.as_str() != repositories).cloned().collect();
+    if others.len() == rule.repositories.len() {
+        return None;
+    }
+    let kept = Rule { subjects: vec![subject.clone()], repositories: others, ..rule.clone() };
+    rule.subjects.retain(|known| *known != subject);
+    if rule.subjects.is_empty() {
+        policy.rules.remove(number);
+    }
+    if !kept.repositories.is_empty() {
+        policy.rules.push(kept);
+    }
+    Some(())
+}
+
+async fn take(Extension(visit): Visitor, Form(form): Form<TakeForm>) -> PageResult {
+    let TakeForm { policy: name, rule, subject, repositories, next, confirmed } = form;
+    let named = visit.call(Policies::get(&name)).await?;
+    let mut policy = named.policy.clone();
+    remove_access(&mut policy, rule, &subject, &repositories).ok_or_else(changed_meanwhile)?;
+    let after = (!policy.rules.is_empty() || !policy.write_once.is_empty()).then_some(policy);
+    let (question, rule) = (Question::of_policy(&visit, &name, &named.policy, after.as_ref()), rule.to_string());
+    let fields = [
+        ("policy", name.as_str()),
+        ("rule", &rule),
+        ("subject", &subject),
+        ("repositories", &repositories),
+        ("next", &next),
+    ];
+    if let Some(page) = question.ask(&visit, &confirmed, &fields) {
+        return page;
+    }
+    edit(visit.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
+    let done = if question.lines.is_empty() { Done::Gone } else { Done::Lifted };
+    go_to(&next, done.cookie(&subject, None))
+}
+
+#[derive(Deserialize)]
+struct RobotForm {
+    name: String,
+    role: Role,
+    repositories: String,
+    #[serde(flatten)]
+    token: TokenForm,
+}
+
+/// Creates a robot for a CI system, with its first token.
+async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) -> PageResult {
+    let RobotForm { name, role, repositories, token } = form;
+    let (name, repositories) = (name.trim().to_owned(), repositories.trim().to_owned());
+    let grant = GrantBody { repositories: repositories.clone(), role: Some(role), verbs: Vec::new() };
+    let change = ChangeAccountFields { grants: Some(vec![grant.clone()]), ..ChangeAccountFields::default() };
+    let new = NewAccount { name: name.clone(), password: None, change };
+    visit.send(CreateAccount { kind: AccountKind::Robot }, new).await?;
+    let new = token.new_token(visit.context.app.index.time())?;
+    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name }, new.clone()).await?;
+    show_token(&visit, issued, new, &[grant], &format!("/-/access/{repositories}"))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_policy_of_a_pattern_gets_a_free_name() {
+        let named = |name: &str| (name.to_owned(), Policy::default());
+        assert_eq!(policy_name("team/app", &[]), "team-app");
+        assert_eq!(policy_name("team/**", &[named("team")]), "team-2");
+        assert_eq!(policy_name("**", &[]), "all");
+        assert!(roadstead_protocol::access::unknown_names::is_account_name(&policy_name(&"a._-/".repeat(40), &[])));
+    }
+
+    #[test]
+    fn access_is_taken_from_one_subject_in_one_place() {
+        let read = |text: &str| serde_saphyr::from_str::<Policy>(text).unwrap();
+        let rule = "{subjects: [user:bob, group:dev], repositories: [a, b], role: push}";
+        let mut policy = read(&format!("rules: [{rule}]"));
+        remove_access(&mut policy, 0, "user:bob", "a").unwrap();
+        let others = "{subjects: [group:dev], repositories: [a, b], role: push}";
+        assert_eq!(
+            policy,
+            read(&format!("rules: [{others}, {{subjects: [user:bob], repositories: [b], role: push}}]"))
+        );
+        remove_access(&mut policy, 1, "user:bob", "b").unwrap();
+        assert_eq!(policy, read(&format!("rules: [{others}]")));
+        assert!(remove_access(&mut policy, 0, "user:bob", "a").is_none(), "it has changed in the meantime");
+        assert!(remove_access(&mut policy, 0, "group:dev", "c").is_none() && policy.rules.len() == 1);
+    }
+}

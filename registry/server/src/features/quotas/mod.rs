@@ -1,0 +1,5 @@
+//! Quotas: how much groups of repositories can store.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

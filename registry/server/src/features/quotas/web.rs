@@ -1,0 +1,119 @@
+//! Quotas with their usage.
+
+use askama::Template;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use serde::Deserialize;
+
+use crate::display_size::display_size;
+use crate::web::forms::{given, go_to, invalid_field};
+use crate::web::frame::{Done, Frame};
+use crate::web::texts::Texts;
+use crate::web::{PageError, PageResult, Visitor, page};
+use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
+use roadstead_api::resource::Resource;
+
+pub fn routes() -> Router {
+    Router::new().route("/-/quotas", get(quotas).post(save_quota)).route("/-/quotas/delete", post(delete_quota))
+}
+
+struct QuotaRow {
+    name: String,
+    /// The name is shown with the first share.
+    is_first: bool,
+    /// The pattern of the quota.
+    pattern: String,
+    /// Whether what was there before the quota is counted. Until then, it is not enforced.
+    is_counted: bool,
+    share: String,
+    size: String,
+    tags: String,
+    /// How much of the limit is used, in percent.
+    percent: Option<u64>,
+}
+
+#[derive(Template)]
+#[template(path = "quotas/quotas.html")]
+struct QuotasPage {
+    frame: Frame,
+    t: &'static Texts,
+    rows: Vec<QuotaRow>,
+}
+
+fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
+    let NamedQuota { name, repositories, bytes, tags, shares, counted } = quota;
+    let row = |number: usize, share: String, used_bytes: u64, used_tags: u64| {
+        let of = |used: u64, most: Option<u64>| most.map(|most| (used * 100).checked_div(most).unwrap_or(100));
+        QuotaRow {
+            name: name.clone(),
+            is_first: number == 0,
+            pattern: repositories.clone(),
+            is_counted: counted,
+            share,
+            size: bytes.map_or_else(
+                || display_size(used_bytes),
+                |most| format!("{} / {}", display_size(used_bytes), display_size(most)),
+            ),
+            tags: tags.map_or_else(|| used_tags.to_string(), |most| format!("{used_tags} / {most}")),
+            percent: of(used_bytes, bytes).max(of(used_tags, tags)),
+        }
+    };
+    if shares.is_empty() {
+        return vec![row(0, repositories.clone(), 0, 0)];
+    }
+    let shares = shares.into_iter().enumerate();
+    shares
+        .map(|(number, share)| {
+            row(number, if share.share.is_empty() { "**".into() } else { share.share }, share.bytes, share.tags)
+        })
+        .collect()
+}
+
+async fn quotas(Extension(visit): Visitor) -> PageResult {
+    let quotas = visit.call(Quotas::list()).await?.0;
+    let frame = Frame::new(&visit);
+    page(&QuotasPage { t: frame.language.texts(), rows: quotas.into_iter().flat_map(rows_of).collect(), frame })
+}
+
+#[derive(Deserialize)]
+struct QuotaForm {
+    name: String,
+    #[serde(default)]
+    repositories: String,
+    #[serde(default)]
+    gigabytes: String,
+    #[serde(default)]
+    tags: String,
+}
+
+/// A size in GB, with a decimal point or a decimal comma. `1,000` and `1.000` mean one to some people and a thousand to others.
+fn gigabytes(text: &str) -> Result<u64, PageError> {
+    let decimal = text.replace(',', ".");
+    if decimal.split_once('.').is_some_and(|(whole, fraction)| fraction.len() == 3 && whole != "0") {
+        return Err(invalid_field(format!(
+            "{text:?} can be read in two ways; write it without a separator of thousands"
+        )));
+    }
+    let number = decimal.parse::<f64>().ok().filter(|number| (0.0..1e9).contains(number));
+    Ok((number.ok_or_else(|| invalid_field(format!("{text:?} is not a number of GB")))? * 1e9) as u64)
+}
+
+fn count(text: &str) -> Result<u64, PageError> {
+    text.parse().map_err(|_| invalid_field(format!("{text:?} is not a whole number; write only digits")))
+}
+
+async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
+    let body = QuotaBody {
+        repositories: form.repositories.trim().to_owned(),
+        bytes: given(&form.gigabytes).map(gigabytes).transpose()?,
+        tags: given(&form.tags).map(count).transpose()?,
+    };
+    let name = form.name.trim().to_owned();
+    visit.send(Quotas::put(&name), body).await?;
+    go_to("/-/quotas", Done::Saved.cookie(&name, None))
+}
+
+async fn delete_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
+    visit.call(Quotas::delete(&form.name)).await?;
+    go_to("/-/quotas", Done::Gone.cookie(&form.name, None))
+}

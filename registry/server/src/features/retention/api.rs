@@ -1,0 +1,142 @@
+//! API operations on retentions.
+
+mod report;
+
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, ResourceHandler, check_name, outside_of};
+use crate::api_error::{ApiError, bad_request};
+use report::Reporter;
+use roadstead_api::retention::{self as api, NamedRetention, RetentionBody, RetentionReport, Retentions, doubts};
+use roadstead_protocol::access::delegation::ObjectKind;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
+use roadstead_protocol::upkeep::{GetUpkeep, UpkeepChange};
+use roadstead_types::time::{Time, rfc3339};
+
+/// How far back a replay can begin.
+const MAX_REPLAY_DAYS: u64 = 366;
+
+/// The retentions that the caller manages.
+async fn views(context: ApiContext<'_>) -> Result<Vec<RetentionView>, ApiError> {
+    context.check_level(UPKEEP_LEVEL).await?;
+    let mut views = context.index.query(ListRetentions { now: context.index.time() }).await?;
+    views.retain(|view| view.retention.repositories.iter().all(|pattern| context.shows(pattern)));
+    for view in &mut views {
+        let listed = view.brakes.len();
+        view.brakes.retain(|(repository, _)| context.reaches(Verb::Pull, repository));
+        view.braked -= (listed - view.brakes.len()) as u64;
+    }
+    Ok(views)
+}
+
+fn parse(context: ApiContext<'_>, name: &str, body: &RetentionBody) -> Result<Retention, ApiError> {
+    check_name("retention", name)?;
+    let retention = body.parse(context.config.retention.is_in_kubernetes()).map_err(bad_request)?;
+    match context.area {
+        Some(area) if !retention.repositories.iter().all(|pattern| area.contains(pattern)) => Err(outside_of(area)),
+        _ => Ok(retention),
+    }
+}
+
+impl ResourceHandler for Retentions {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedRetention>> {
+        let mut retentions: Vec<_> = views(context).await?.into_iter().map(NamedRetention::from).collect();
+        let places = retentions.iter_mut().map(|named| (&named.name, &mut named.authored)).collect();
+        context.add_authors(ObjectKind::Retention, places).await?;
+        Ok(retentions)
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, body: RetentionBody) -> ApiResult<NamedRetention> {
+        let retention = parse(context, name, &body)?;
+        context.check_level(retention.required_level()).await?;
+        if retention.mode == Mode::Remove && matches!(context.by, RequestOrigin::Client(_)) {
+            context.check_deletion()?;
+        }
+        // Before the retention can delete what they are about.
+        let warnings = Reporter::new(context, (name.to_owned(), retention.clone()), None).warnings().await;
+        context.change_upkeep(UpkeepChange::PutRetention { name: name.to_owned(), retention }).await?;
+        let mut named = Self::find(context, name).await?;
+        named.warnings.extend(warnings);
+        Ok(named)
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.change_upkeep(UpkeepChange::DeleteRetention { name }).await
+    }
+
+    fn unknown(name: &str) -> ApiError {
+        Refusal::RetentionUnknown { name: name.to_owned() }.into()
+    }
+}
+
+impl Handler for api::ConfirmRetention {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        context.change_upkeep(UpkeepChange::ConfirmRetention { name: self.name, repository: self.only.0 }).await
+    }
+}
+
+impl Handler for api::ReportRetention {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<RetentionReport> {
+        let found = views(context).await?.into_iter().find(|view| view.name == self.name);
+        let view = found.ok_or_else(|| Retentions::unknown(&self.name))?;
+        let removes = view.retention.mode == Mode::Remove;
+        let mut report = Reporter::of_stored(context, (view.name, view.retention)).page(self.last.as_deref()).await?;
+        let only_reported =
+            report.items.iter().find(|item| item.fate.report_only && item.fate.by.as_ref() == Some(&self.name));
+        if let Some(item) = only_reported.filter(|_| removes) {
+            report.warnings.push(format!(
+                "it only reports where its author lacks pull, delete or admin, as for {}; to delete there, ask an administrator to apply it again",
+                item.image
+            ));
+        }
+        Ok(report)
+    }
+}
+
+/// What makes a trial show fewer deletions than its reader may expect.
+async fn trial_warnings(
+    context: ApiContext<'_>,
+    name: &str,
+    retention: &Retention,
+    since: Option<Time>,
+) -> Result<Vec<String>, ApiError> {
+    let mut warnings = doubts(retention);
+    let overlaps = |other: &Retention| {
+        other.repositories.iter().any(|one| retention.repositories.iter().any(|own| own.overlaps(one)))
+    };
+    for other in views(context).await?.iter().filter(|other| other.name != name && overlaps(&other.retention)) {
+        let other = &other.name;
+        warnings.push(format!("the retention {other} applies too, and may keep tags; if these rules replace it, try them with --name {other}"));
+    }
+    let known_since = context
+        .index
+        .query_allow_stale(GetUpkeep)
+        .await?
+        .answer
+        .uses_known_since
+        .unwrap_or_else(|| context.index.time());
+    if since.is_some_and(|since| since < known_since) {
+        warnings.push(format!("uses are known only since {}, so no tag counts as idle before", rfc3339(known_since)));
+    }
+    Ok(warnings)
+}
+
+impl Handler for api::TryRetention {
+    async fn handle(self, context: ApiContext<'_>, body: RetentionBody) -> ApiResult<RetentionReport> {
+        let (name, since, last) = (self.name.as_str(), self.since, self.last.as_deref());
+        let mut retention = parse(context, name, &body)?;
+        context.check_level(retention.required_level()).await?;
+        if let Some(since) = since {
+            if since.after((MAX_REPLAY_DAYS + 1) * DAY_MS) < context.index.time() {
+                return Err(bad_request(format!("a replay can begin at most {MAX_REPLAY_DAYS} days ago")));
+            }
+            retention.mode = Mode::Remove;
+        }
+        let mut warnings =
+            if last.is_none() { trial_warnings(context, name, &retention, since).await? } else { Vec::new() };
+        let page = Reporter::new(context, (name.to_owned(), retention), since).page(last).await?;
+        warnings.extend(page.warnings);
+        Ok(RetentionReport { warnings, ..page })
+    }
+}

@@ -1,0 +1,236 @@
+//! Builds one page of the report or the replay of a retention.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+use crate::api::{ApiContext, RequestOrigin};
+use crate::api_error::{ApiError, bad_request};
+use roadstead_api::retention::{FateBody, ReportItem, RetentionReport};
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::query::ListRepositories;
+use roadstead_protocol::retention::{
+    ReplayRetention, Retention, Survey, SurveyBasis, SurveyCursor, SurveyPage, Target, Verdict, matches_any,
+};
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::{Time, rfc3339};
+
+/// A page ends when it has so many items, or has taken so many queries.
+const REPORT_PAGE_ITEMS: usize = 1000;
+const MAX_QUERIES_PER_PAGE: usize = 200;
+const LISTED_REPOSITORIES: usize = 5000;
+const MAX_WARNINGS_PER_PAGE: usize = 20;
+/// How long a change of a retention looks for what to warn of.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Follows a cursor inside a repository. The basis of the survey comes after it, so that the next page need not read all tags again.
+const BASIS_SEPARATOR: char = '~';
+/// Proxies limit the length of a URL.
+const MAX_BASIS_CHARS: usize = 4000;
+
+pub struct Reporter<'r> {
+    context: ApiContext<'r>,
+    index: &'r Index,
+    /// The retention is in force, with the reach of its author. Otherwise it has that of the caller.
+    is_stored: bool,
+    proposed: (String, Retention),
+    /// `None` means a report, not a replay.
+    since: Option<Time>,
+    report: RetentionReport,
+    queries: usize,
+    /// The basis of the repository whose survey is unfinished. A forged one changes only the report of its sender.
+    basis: Option<SurveyBasis>,
+}
+
+/// Reads `last`: a repository that is done, or `repository:tag`, `repository@` or `repository@digest` for one that is not.
+fn parse_cursor(text: &str) -> Option<(RepositoryName, Option<SurveyCursor>)> {
+    let (name, cursor) = match (text.split_once('@'), text.split_once(':')) {
+        (Some((name, "")), _) => (name, Some(SurveyCursor::Untagged(None))),
+        (Some((name, digest)), _) => (name, Some(SurveyCursor::Untagged(Some(digest.parse().ok()?)))),
+        (None, Some((name, tag))) => (name, Some(SurveyCursor::Tags(Some(tag.parse().ok()?)))),
+        (None, None) => (text, None),
+    };
+    Some((name.parse().ok()?, cursor))
+}
+
+fn cursor_text(name: &RepositoryName, cursor: Option<&SurveyCursor>) -> String {
+    match cursor {
+        Some(SurveyCursor::Tags(Some(tag))) => format!("{name}:{tag}"),
+        Some(SurveyCursor::Untagged(digest)) => {
+            format!("{name}@{}", digest.map(|digest| digest.to_string()).unwrap_or_default())
+        }
+        Some(SurveyCursor::Tags(None)) | None => name.to_string(),
+    }
+}
+
+impl<'r> Reporter<'r> {
+    pub fn new(context: ApiContext<'r>, proposed: (String, Retention), since: Option<Time>) -> Self {
+        Self {
+            context,
+            index: context.index,
+            is_stored: false,
+            proposed,
+            since,
+            report: RetentionReport::default(),
+            queries: 0,
+            basis: None,
+        }
+    }
+
+    pub fn of_stored(context: ApiContext<'r>, stored: (String, Retention)) -> Self {
+        Self { is_stored: true, ..Self::new(context, stored, None) }
+    }
+
+    fn is_shown(&self, name: &RepositoryName) -> bool {
+        matches_any(&self.proposed.1.repositories, name.as_str())
+            && self.context.reaches(Verb::Pull, name)
+            && (self.is_stored || self.context.reaches(Verb::Delete, name))
+    }
+
+    const fn is_full(&self) -> bool {
+        self.report.items.len() >= REPORT_PAGE_ITEMS || self.queries >= MAX_QUERIES_PER_PAGE
+    }
+
+    pub async fn page(mut self, last: Option<&str>) -> Result<RetentionReport, ApiError> {
+        let (last, basis) = match last.and_then(|last| last.split_once(BASIS_SEPARATOR)) {
+            Some((last, basis)) => (Some(last), URL_SAFE_NO_PAD.decode(basis).ok()),
+            None => (last, None),
+        };
+        let cursor = last
+            .map(|last| parse_cursor(last).ok_or_else(|| bad_request("last is not the next of a report")))
+            .transpose()?;
+        let last = cursor.as_ref().map(|(name, _)| name.to_string());
+        // The last of them can become the cursor, so it must be one that the caller can see.
+        let listed = match self.context.by {
+            RequestOrigin::Client(request) => request.repositories(last, LISTED_REPOSITORIES).await?,
+            RequestOrigin::HostAdministrator => {
+                self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?
+            }
+        };
+        let is_first = cursor.is_none();
+        let unfinished = cursor.and_then(|(name, from)| Some((name, from?)));
+        let basis = basis.filter(|_| unfinished.as_ref().is_some_and(|(name, _)| self.is_shown(name)));
+        self.basis = basis.and_then(|basis| serde_json::from_slice(&basis).ok());
+        let end = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
+        for (name, from) in
+            unfinished.into_iter().chain(listed.items.into_iter().map(|name| (name, SurveyCursor::Tags(None))))
+        {
+            // This also keeps a manager from reading other repositories with a forged cursor.
+            if !self.is_shown(&name) {
+                continue;
+            }
+            let rest = match self.since {
+                Some(since) => self.replay(&name, since).await.map(|()| None)?,
+                None => self.survey(&name, from).await?,
+            };
+            if self.is_full() {
+                let next = cursor_text(&name, rest.as_ref()) + self.basis_text().await?.as_str();
+                return Ok(RetentionReport { next: Some(next), ..self.report });
+            }
+        }
+        if is_first && end.is_none() && self.queries == 0 {
+            self.report
+                .warnings
+                .push("the patterns match no repository; team/** matches all that are below team".into());
+        }
+        Ok(RetentionReport { next: end, ..self.report })
+    }
+
+    async fn basis_text(&self) -> Result<String, IndexError> {
+        let basis = self.basis.as_ref().filter(|basis| !basis.newest.is_empty());
+        let text = basis.and_then(|basis| serde_json::to_vec(basis).ok()).map(|json| URL_SAFE_NO_PAD.encode(json));
+        Ok(match text.filter(|text| text.len() <= MAX_BASIS_CHARS) {
+            // Below that level, a process of an older version may get the next request.
+            Some(text) if self.index.level().await? >= DRAFT_LEVEL => format!("{BASIS_SEPARATOR}{text}"),
+            _ => String::new(),
+        })
+    }
+
+    /// What the retention would do in its repositories, but probably should not.
+    pub async fn warnings(mut self) -> Vec<String> {
+        if self.proposed.1.remove.iter().all(|rule| rule.beyond_newest.is_none()) {
+            return Vec::new();
+        }
+        if !matches!(tokio::time::timeout(WARNINGS_TIMEOUT, self.find_warnings()).await, Ok(Ok(()))) {
+            let name = &self.proposed.0;
+            let text =
+                format!("not all repositories were checked; `roadstead retention report {name}` has all warnings");
+            self.report.warnings.push(text);
+        }
+        self.report.warnings
+    }
+
+    async fn find_warnings(&mut self) -> Result<(), IndexError> {
+        let mut last = None;
+        loop {
+            let listed = self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?;
+            for name in &listed.items {
+                if self.is_shown(name) {
+                    self.survey_page(name, SurveyCursor::Tags(None)).await?;
+                }
+            }
+            last = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
+            if last.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn survey_page(&mut self, name: &RepositoryName, from: SurveyCursor) -> Result<SurveyPage, IndexError> {
+        let (repository, proposed, basis) =
+            (name.clone(), (!self.is_stored).then(|| self.proposed.clone()), self.basis.take());
+        let survey = Survey { repository, now: self.index.time(), proposed, basis, from, only_actions: false };
+        let mut page = self.index.query(survey).await?;
+        self.queries += 1;
+        self.report.warnings.append(&mut page.warnings);
+        self.report.warnings.truncate(MAX_WARNINGS_PER_PAGE);
+        Ok(page)
+    }
+
+    /// Adds a repository until the page is full. Returns where its rest begins.
+    async fn survey(
+        &mut self,
+        name: &RepositoryName,
+        mut from: SurveyCursor,
+    ) -> Result<Option<SurveyCursor>, ApiError> {
+        loop {
+            let page = self.survey_page(name, from).await?;
+            for judged in page.items {
+                let image = match judged.target {
+                    Target::Tag(tag, _) => format!("{name}:{tag}"),
+                    Target::Untagged(digest) => format!("{name}@{digest}"),
+                };
+                let fate = FateBody::of(&judged.verdict).held(page.hold.as_ref(), page.brake.is_some());
+                self.report.items.push(ReportItem { image, fate, used_later: None });
+            }
+            self.basis = page.next.is_some().then_some(page.basis);
+            match page.next {
+                Some(next) if !self.is_full() => from = next,
+                rest => return Ok(rest),
+            }
+        }
+    }
+
+    async fn replay(&mut self, name: &RepositoryName, since: Time) -> Result<(), ApiError> {
+        let query = ReplayRetention {
+            repository: name.clone(),
+            proposed: self.proposed.clone(),
+            since,
+            now: self.index.time(),
+        };
+        self.queries += 1;
+        let Some(gone) = self.index.query(query).await? else {
+            self.report.warnings.push(format!("{name} is left out: its history is too long to replay"));
+            return Ok(());
+        };
+        self.report.items.extend(gone.into_iter().map(|replayed| ReportItem {
+            image: format!("{name}:{}", replayed.tag),
+            fate: FateBody::of(&Verdict::Goes(replayed.removal)),
+            used_later: replayed.used_later.map(rfc3339),
+        }));
+        Ok(())
+    }
+}

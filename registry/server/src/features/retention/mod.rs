@@ -1,0 +1,6 @@
+//! Retention policies, which delete old tags and images.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;
+pub(crate) mod worker;

@@ -1,0 +1,250 @@
+//! Walks all repositories at a bounded pace, and proposes what the index has found to be due. It decides only about the brake: the entry
+//! judges each tag again.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::app::pull_recorder::SEND_INTERVAL;
+use crate::workers::pace::Pace;
+use crate::workers::{WORKER_POLL_INTERVAL, WorkerContext, log_failure};
+use roadstead_config::telemetry::LogDedup;
+use roadstead_index::IndexError;
+use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::query::ListRepositories;
+use roadstead_protocol::retention::{
+    Action, ApplyRetention, Brake, Judged, MAX_RETENTION_BATCH, Survey, SurveyCursor, SurveyPage, Verdict,
+};
+use roadstead_protocol::upkeep::UpkeepCommand;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// The caller in the history and the audit log.
+const RETENTION_SUBJECT: &str = "retention";
+
+/// A change costs about as much as judging so many records.
+const RECORDS_PER_TARGET: usize = 5;
+const REPOSITORIES_PER_PAGE: usize = 1000;
+/// A notice may be withdrawn, given again and carried out in one visit. The last round finds when the next visit is due.
+const MAX_ROUNDS: usize = 4;
+/// How soon a repository is visited again that is on hold or still has work, in milliseconds.
+const HOLD_RETRY_MS: u64 = 30_000;
+const UNFINISHED_RETRY_MS: u64 = 1000;
+/// A due deletion starts the next pass early, but not before this many times the duration of the last one.
+const REST_PER_PASS: u64 = 10;
+/// How long a leader waits after an election or an outage, so that the pulls of that time arrive first.
+const CATCH_UP_TIME: Duration = SEND_INTERVAL.saturating_mul(3);
+
+/// Runs the passes while this node leads.
+pub(crate) async fn run(context: &WorkerContext, config: &roadstead_config::Retention) {
+    let (index, log, interval) = (&context.index, LogDedup::new(), config.interval_seconds.saturating_mul(1000));
+    let (mut pace, mut last_pass) = (Pace::new(Instant::now()), None);
+    let mut caught_up = Instant::now();
+    loop {
+        tokio::time::sleep(WORKER_POLL_INTERVAL).await;
+        // A wrong clock would make every tag old.
+        let can_record = index.local().is_some_and(|local| local.has_reserve() && !local.has_lost_quorum());
+        let Some(revisions) = context.revisions().await.filter(|_| can_record && !index.is_clock_in_doubt()) else {
+            (last_pass, caught_up) = (None, Instant::now() + CATCH_UP_TIME);
+            continue;
+        };
+        if revisions.level >= UPKEEP_LEVEL
+            && revisions.uses_known_since.is_none()
+            && let Err(error) = context.submit(None, UpkeepCommand::ResumeUses).await
+        {
+            log_failure(&log, "retention", error);
+        }
+        let began = index.time();
+        if revisions.retentions == 0
+            || Instant::now() < caught_up
+            || last_pass.is_some_and(|(revision, next)| revision == revisions.retentions && began < next)
+        {
+            continue;
+        }
+        let mut pass = Pass { context, pace: &mut pace, next: began.after(interval) };
+        match pass.run().await {
+            Ok(()) => {
+                let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
+                last_pass = Some((revisions.retentions, pass.next.max(rested).min(began.after(interval))));
+            }
+            Err(error) => {
+                caught_up = Instant::now() + CATCH_UP_TIME;
+                log_failure(&log, "retention", error);
+            }
+        }
+    }
+}
+
+/// The deletions that wait for their announcement in a repository, as far as they count for the brake.
+#[derive(Debug, Default)]
+struct Wanted {
+    by: Option<String>,
+    tags: u64,
+}
+
+impl Wanted {
+    fn add(&mut self, items: &[Judged]) {
+        for judged in items.iter().filter(|judged| judged.action == Action::Announce) {
+            if let Verdict::Goes(removal) = &judged.verdict
+                && removal.counts_for_brake
+            {
+                self.by.get_or_insert_with(|| removal.by.clone());
+                self.tags += 1;
+            }
+        }
+    }
+
+    /// The brake that the repository needs. A new day does not release it: only a confirmation does, or fewer deletions.
+    fn brake(self, page: &SurveyPage) -> Option<Brake> {
+        let is_on = self.tags > page.room || page.brake.as_ref().is_some_and(|brake| self.tags >= brake.tags);
+        self.by.filter(|_| is_on).map(|by| Brake { by, tags: self.tags, of: page.tags })
+    }
+}
+
+/// One walk over all repositories.
+struct Pass<'p> {
+    context: &'p WorkerContext,
+    pace: &'p mut Pace,
+    /// When the next one has something to do.
+    next: Time,
+}
+
+impl Pass<'_> {
+    async fn paced<T>(
+        &mut self,
+        records: impl FnOnce(&T) -> usize,
+        step: impl Future<Output = Result<T, IndexError>>,
+    ) -> Result<T, IndexError> {
+        let began = Instant::now();
+        let result = step.await?;
+        let pause = self.pace.charge(began, Instant::now(), records(&result));
+        if pause > Duration::ZERO {
+            tokio::time::sleep(pause).await;
+        }
+        Ok(result)
+    }
+
+    fn visit_within(&mut self, milliseconds: u64) {
+        self.next = self.next.min(self.context.index.time().after(milliseconds));
+    }
+
+    async fn run(&mut self) -> Result<(), IndexError> {
+        let (index, mut last) = (&self.context.index, None);
+        loop {
+            let page = self.paced(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
+            for repository in &page.items {
+                if !index.is_leader() || index.is_clock_in_doubt() {
+                    self.visit_within(0);
+                    return Ok(());
+                }
+                match self.visit(repository).await {
+                    Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {
+                        self.visit_within(UNFINISHED_RETRY_MS);
+                    }
+                    // One repository must not keep the others from their turn.
+                    Err(IndexError::Refused { refusal, .. }) => {
+                        tracing::warn!(%repository, %refusal, "retention was refused");
+                    }
+                    result => result?,
+                }
+            }
+            last = page.items.last().filter(|_| page.more).map(ToString::to_string);
+            if last.is_none() {
+                self.context.metrics.passes.inc();
+                return Ok(());
+            }
+        }
+    }
+
+    async fn visit(&mut self, repository: &RepositoryName) -> Result<(), IndexError> {
+        for _ in 0..MAX_ROUNDS {
+            if !self.round(repository).await? {
+                return Ok(());
+            }
+        }
+        self.visit_within(UNFINISHED_RETRY_MS);
+        Ok(())
+    }
+
+    /// The first page of a repository, or the one after `before`.
+    async fn page(
+        &mut self,
+        repository: &RepositoryName,
+        before: Option<&SurveyPage>,
+    ) -> Result<SurveyPage, IndexError> {
+        let index = &self.context.index;
+        let from = before.and_then(|before| before.next.clone()).unwrap_or(SurveyCursor::Tags(None));
+        let basis = before.map(|before| before.basis.clone());
+        let survey = Survey {
+            repository: repository.clone(),
+            now: index.time(),
+            proposed: None,
+            basis,
+            from,
+            only_actions: true,
+        };
+        let page = self.paced(|page: &SurveyPage| page.examined, index.query(survey)).await?;
+        self.next = page.next_action.map_or(self.next, |next| next.min(self.next));
+        Ok(page)
+    }
+
+    /// Counts first, so that the brake stops all deletions of a repository and not only the last ones. Returns whether it has acted.
+    async fn round(&mut self, repository: &RepositoryName) -> Result<bool, IndexError> {
+        let first = self.page(repository, None).await?;
+        let (mut page, mut wanted, mut has_work) = (first.clone(), Wanted::default(), false);
+        loop {
+            wanted.add(&page.items);
+            has_work |= !page.items.is_empty();
+            if page.next.is_none() {
+                break;
+            }
+            page = self.page(repository, Some(&page)).await?;
+        }
+        let brake = wanted.brake(&first);
+        if brake != first.brake {
+            if let Some(Brake { by, tags, of }) = &brake {
+                tracing::warn!(retention = by, %repository, tags, of, "retention would delete too many tags, and waits for a confirmation");
+            }
+            let (repository, revision, brake) = (repository.clone(), first.basis.revision, brake.clone());
+            self.paced(|_| 0, self.context.submit(None, UpkeepCommand::SetBrake { repository, revision, brake }))
+                .await?;
+        }
+        if first.hold.is_some() && has_work {
+            self.visit_within(HOLD_RETRY_MS);
+        }
+        let (is_stopped, mut has_acted) = (brake.is_some() || first.hold.is_some(), false);
+        page = first;
+        while has_work {
+            page.items.retain(|judged| !is_stopped || judged.action == Action::Withdraw);
+            for batch in page.items.chunks(MAX_RETENTION_BATCH) {
+                let targets = batch.iter().map(|judged| judged.target.clone()).collect();
+                self.apply(ApplyRetention { repository: repository.clone(), basis: page.basis.clone(), targets })
+                    .await?;
+                has_acted = true;
+            }
+            has_work = page.next.is_some();
+            if has_work {
+                page = self.page(repository, Some(&page)).await?;
+            }
+        }
+        Ok(has_acted)
+    }
+
+    async fn apply(&mut self, apply: ApplyRetention) -> Result<(), IndexError> {
+        let (context, repository) = (self.context, apply.repository.clone());
+        let records = apply.targets.len() * RECORDS_PER_TARGET;
+        let outcome = self
+            .paced(|_| records, context.submit(Some(RETENTION_SUBJECT), UpkeepCommand::ApplyRetention(apply)))
+            .await?;
+        if let Outcome::Changed(changed) = outcome
+            && changed.tags + changed.manifests > 0
+        {
+            context.metrics.deleted_tags.inc_by(changed.tags);
+            context.metrics.deleted_manifests.inc_by(changed.manifests);
+            let (position, tags, manifests) = (changed.position, changed.tags, changed.manifests);
+            tracing::info!(%repository, position, tags, manifests, "retention deleted tags or manifests");
+        }
+        Ok(())
+    }
+}

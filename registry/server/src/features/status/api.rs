@@ -1,0 +1,80 @@
+//! The API operation that shows the state of the registry: what is stored, the index nodes, the backups, and the mirrors.
+
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use roadstead_api::mirrors::Mirrors;
+use roadstead_api::status::{self as api, BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, risks_at};
+use roadstead_protocol::query::{GetStatus, ListBackups};
+use roadstead_protocol::rpc::messages::NodeStatus;
+use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
+use roadstead_types::time::rfc3339;
+
+impl Handler for api::GetStatus {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<StatusBody> {
+        let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
+        let (status, nodes) = (status?, context.index.node_statuses().await);
+        let backup = |backup: roadstead_protocol::query::PinnedBackup| BackupBody {
+            name: backup.name,
+            created: rfc3339(backup.time),
+            expires: backup.keep_until.map(rfc3339),
+            complete: backup.snapshot.is_some(),
+        };
+        let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { Mirrors::all(context).await? };
+        let traffic = GetCacheTraffic { now: context.index.time() };
+        let cache = if status.level < DRAFT_LEVEL { None } else { cache_of(context.index.query(traffic).await?) };
+        let counts = status.counts;
+        Ok(StatusBody {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            cluster: context.index.cluster().id.clone(),
+            level: status.level,
+            risks: risks_at(status.level),
+            storage: StorageBody {
+                repositories: counts.repositories,
+                tags: counts.tags,
+                manifests: counts.manifests,
+                blobs: counts.blobs,
+                bytes: counts.blob_bytes,
+                uploads: counts.uploads,
+                reclaimable_objects: counts.condemned,
+                deleted_manifests: counts.deleted_manifests,
+                deleted_bytes: counts.deleted_bytes,
+            },
+            cache,
+            nodes: nodes_of(&nodes),
+            backups: backups?.into_iter().map(backup).collect(),
+            authorless: context.authorless().await?,
+            mirrors,
+        })
+    }
+}
+
+fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
+    let hit_percent = (u128::from(sent.saturating_sub(fetched)) * 100).checked_div(sent.into())? as u8;
+    Some(CacheBody { sent_bytes: sent, fetched_bytes: fetched, hit_percent })
+}
+
+/// The nodes with their distance from the end of the log.
+fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> {
+    let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
+    let end = answers.clone().map(|status| status.applied).max().unwrap_or_default();
+    // An earlier leader that lost its majority can still believe that it leads.
+    let leader = answers.filter(|status| status.leader == Some(status.id)).max_by_key(|status| status.term);
+    let leader = leader.map(|status| status.id);
+    let node = |(name, status): &(String, Result<NodeStatus, String>)| match status {
+        Ok(status) => NodeBody {
+            name: status.name.clone(),
+            leader: leader == Some(status.id),
+            behind: Some(end.saturating_sub(status.applied)),
+            version: Some(status.version.clone()),
+            problem: (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned()),
+        },
+        Err(reason) => NodeBody {
+            name: name.clone(),
+            leader: false,
+            behind: None,
+            version: None,
+            problem: Some(format!("does not answer: {reason}")),
+        },
+    };
+    statuses.iter().map(node).collect()
+}

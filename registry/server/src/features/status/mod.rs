@@ -1,0 +1,5 @@
+//! The state of the registry as a whole.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

@@ -1,0 +1,124 @@
+//! The registry as a whole: what is stored, and how its processes are.
+
+use std::cmp::Reverse;
+
+use askama::Template;
+use axum::routing::get;
+use axum::{Extension, Router};
+
+use crate::display_size::display_size;
+use crate::web::frame::{Frame, Moment, repository_address};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PageError, PageResult, Visit, Visitor, page};
+use roadstead_api::browse::{ListQuery, RepositoryBody};
+use roadstead_api::parameters::Limit;
+use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
+use roadstead_config::{Config, StorageKind};
+use roadstead_protocol::browse::ListOrder;
+use roadstead_store::disk_space::free_bytes;
+
+pub fn routes() -> Router {
+    Router::new().route("/-/registry", get(show))
+}
+
+struct NodeRow {
+    name: String,
+    is_leader: bool,
+    state: String,
+    version: String,
+    problem: Option<String>,
+}
+
+struct BackupRow {
+    name: String,
+    created: Moment,
+    expires: Option<Moment>,
+}
+
+#[derive(Template)]
+#[template(path = "status/registry.html")]
+struct RegistryPage {
+    frame: Frame,
+    t: &'static Texts,
+    /// Names and values.
+    facts: Vec<(&'static str, String)>,
+    nodes: Vec<NodeRow>,
+    backups: Vec<BackupRow>,
+    /// Name, address and size.
+    largest: Vec<(String, String, String)>,
+}
+
+/// How many repositories are compared by size, and how many are shown.
+const MAX_COMPARED_REPOSITORIES: usize = 20_000;
+const LARGEST_REPOSITORIES: usize = 10;
+
+/// The largest repositories, the largest first.
+async fn largest(visit: &Visit) -> Result<Vec<(String, String, String)>, PageError> {
+    let (mut all, mut compared, mut last) = (Vec::new(), 0, None);
+    while compared < MAX_COMPARED_REPOSITORIES {
+        let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: Limit(1000) };
+        let found = visit.api().repositories(list).await?;
+        compared += found.items.len();
+        all.extend(found.items);
+        all.sort_by_key(|repository| Reverse(repository.bytes));
+        all.truncate(LARGEST_REPOSITORIES);
+        last = found.next;
+        if last.is_none() {
+            break;
+        }
+    }
+    let row = |repository: RepositoryBody| {
+        let address = repository.name.parse().as_ref().map(repository_address).unwrap_or_default();
+        (repository.name, address, display_size(repository.bytes))
+    };
+    Ok(all.into_iter().map(row).collect())
+}
+
+/// The free space of a store that is a directory. Buckets have no limit.
+fn free_space(config: &Config) -> Option<u64> {
+    (config.storage.kind == StorageKind::Directory).then(|| free_bytes(config.store_directory()).ok())?
+}
+
+async fn show(Extension(visit): Visitor) -> PageResult {
+    let status = visit.call(GetStatus {}).await?;
+    let frame = Frame::new(&visit);
+    let t = frame.language.texts();
+    let storage = &status.storage;
+    let free = free_space(&visit.context.app.config).map_or_else(|| t.no_limit.to_owned(), display_size);
+    let facts = vec![
+        (t.stored, display_size(storage.bytes)),
+        (t.free, free),
+        (t.repositories, storage.repositories.to_string()),
+        (t.tags, storage.tags.to_string()),
+        (t.manifests, storage.manifests.to_string()),
+        (t.blobs, storage.blobs.to_string()),
+        (t.set_aside, display_size(storage.deleted_bytes)),
+        (t.reclaimed, fill(t.objects, &storage.reclaimable_objects.to_string())),
+        (t.version, status.version.clone()),
+        (t.level, status.level.to_string()),
+    ];
+    let node = |node: NodeBody| NodeRow {
+        state: match node.behind {
+            None => t.unreachable.to_owned(),
+            Some(0) => String::new(),
+            Some(entries) => fill(t.behind, &entries.to_string()),
+        },
+        name: node.name,
+        is_leader: node.leader,
+        version: node.version.unwrap_or_default(),
+        problem: node.problem,
+    };
+    let backup = |backup: BackupBody| BackupRow {
+        name: backup.name,
+        created: backup.created.into(),
+        expires: backup.expires.map(Moment::from),
+    };
+    page(&RegistryPage {
+        largest: largest(&visit).await?,
+        facts,
+        nodes: status.nodes.into_iter().map(node).collect(),
+        backups: status.backups.into_iter().map(backup).collect(),
+        t,
+        frame,
+    })
+}

@@ -1,0 +1,198 @@
+//! API operations on what uses images: the clusters that report it, and the answer to "may this be deleted?".
+
+use std::collections::BTreeMap;
+
+use crate::api::{ApiContext, ApiResult, Handler, check_name, missing};
+use crate::api_error::ApiError;
+use roadstead_api::uses::{self as api, ClusterReport, ImageUses, ReportedImage, ReportingCluster};
+use roadstead_index::IndexError;
+use roadstead_protocol::browse::without_host;
+use roadstead_protocol::command::{Command, Outcome, Refusal};
+use roadstead_protocol::feature_level::CHANGES_LEVEL;
+use roadstead_protocol::uses::{
+    ForgetUses, GetUses, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
+    MAX_WORKLOAD_NAME_BYTES, ReportUses, UsedImage,
+};
+use roadstead_types::image_name::ImageName;
+
+/// The most bytes of a list of used images: 100,000 images with their workloads.
+const MAX_REPORT_BYTES: usize = 32 << 20;
+
+/// The most uses in one response.
+const MAX_LISTED_USES: usize = 100;
+
+/// How often a report starts again when another one has changed the list meanwhile.
+const MAX_REPORT_ATTEMPTS: usize = 3;
+
+impl ApiContext<'_> {
+    /// What uses an image, or anything in a repository.
+    pub async fn uses(&self, image: &ImageName) -> Result<ImageUses, ApiError> {
+        self.check_level(CHANGES_LEVEL).await?;
+        let digest = if image.reference().is_some() { Some(self.resolve(image).await?) } else { None };
+        let query = GetUses { repository: image.repository.clone(), digest, limit: MAX_LISTED_USES };
+        let found = self.query(query).await?;
+        // A mistyped name must not look like an image that nothing uses.
+        if found.is_repository_unknown && found.uses.is_empty() {
+            let what = if digest.is_some() { "image" } else { "repository" };
+            return Err(missing(format!("there is no {what} {image}")));
+        }
+        let mut found = ImageUses::from(found);
+        if self.hides_names() {
+            for used in &mut found.uses {
+                used.more += std::mem::take(&mut used.workloads).len() as u64;
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl Handler for api::GetUses {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageUses> {
+        context.uses(&self.image).await
+    }
+}
+
+impl Handler for api::ListClusters {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::ClusterList> {
+        let clusters = context.index.query(ListClusters).await?;
+        Ok(api::ClusterList { clusters: clusters.into_iter().map(ReportingCluster::from).collect() })
+    }
+}
+
+/// The image in a report. The host of its name does not matter, because nodes can be configured to pull from any host here.
+/// `None` if the text is no image, such as a placeholder in a workload that cannot start.
+fn parse_image(text: &str) -> Option<UsedImage> {
+    // What runs counts, whatever the tag was at that time.
+    if let Ok(digest) = text.rsplit('@').next()?.parse() {
+        return Some(UsedImage::Digest(digest));
+    }
+    let image: ImageName = without_host(text).parse().ok()?;
+    Some(UsedImage::Tag { repository: image.repository, tag: image.tag.or_else(|| "latest".parse().ok())? })
+}
+
+/// Joins the images of a report that mean the same. Skips invalid ones: one broken workload must not leave all others unprotected.
+fn parse_report(report: ClusterReport) -> BTreeMap<UsedImage, ImageUse> {
+    let mut all: BTreeMap<UsedImage, ImageUse> = BTreeMap::new();
+    for ReportedImage { image, workloads } in report.images {
+        let Some(image) = parse_image(&image) else { continue };
+        let used = all.entry(image.clone()).or_insert_with(|| ImageUse { image, workloads: Vec::new(), more: 0 });
+        for mut workload in workloads {
+            if used.workloads.contains(&workload) {
+                continue;
+            }
+            if used.workloads.len() < MAX_NAMED_WORKLOADS {
+                workload.truncate(workload.floor_char_boundary(MAX_WORKLOAD_NAME_BYTES));
+                used.workloads.push(workload);
+            } else {
+                used.more += 1;
+            }
+        }
+    }
+    all
+}
+
+/// The images in the list of a cluster.
+async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap<UsedImage, ImageUse>, IndexError> {
+    let (mut all, mut last) = (BTreeMap::new(), None);
+    loop {
+        let query = ListUsedImages { cluster: cluster.to_owned(), last, limit: MAX_REPORTED_USES };
+        let page = context.index.query(query).await?;
+        last = page.items.last().map(|used| used.image.clone());
+        all.extend(page.items.into_iter().map(|used| (used.image.clone(), used)));
+        if !page.more {
+            return Ok(all);
+        }
+    }
+}
+
+impl Handler for api::PutClusterUses {
+    const MAX_BODY_BYTES: usize = MAX_REPORT_BYTES;
+
+    async fn handle(self, context: ApiContext<'_>, body: ClusterReport) -> ApiResult {
+        let cluster = &self.cluster;
+        check_name("cluster", cluster)?;
+        let wanted = parse_report(body);
+        for attempt in 1.. {
+            match replace(&context, cluster, &wanted).await {
+                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
+                result => {
+                    result?;
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Changes the list of a cluster to what is wanted. New images come first, so that none is without protection in between.
+async fn replace(
+    context: &ApiContext<'_>,
+    cluster: &str,
+    wanted: &BTreeMap<UsedImage, ImageUse>,
+) -> Result<(), IndexError> {
+    let clusters = context.index.query(ListClusters).await?;
+    let mut revision = clusters.iter().find(|known| known.cluster == cluster).map_or(0, |known| known.revision);
+    let stored = stored_uses(context, cluster).await?;
+    let mut put: Vec<_> = wanted.values().filter(|used| stored.get(&used.image) != Some(used)).cloned().collect();
+    let mut remove: Vec<_> = stored.into_keys().filter(|image| !wanted.contains_key(image)).collect();
+    loop {
+        let now: Vec<_> = put.drain(..put.len().min(MAX_REPORTED_USES)).collect();
+        let gone: Vec<_> = remove.drain(..remove.len().min(MAX_REPORTED_USES - now.len())).collect();
+        let is_complete = put.is_empty() && remove.is_empty();
+        let report = ReportUses { cluster: cluster.to_owned(), revision, put: now, remove: gone, is_complete };
+        if let Outcome::Changed(changed) = context.submit(Command::ReportUses(report)).await? {
+            revision = changed.position;
+        }
+        if is_complete {
+            return Ok(());
+        }
+    }
+}
+
+impl Handler for api::DeleteClusterUses {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let forget = || Command::ForgetUses(ForgetUses { cluster: self.cluster.clone() });
+        while matches!(context.submit(forget()).await?, Outcome::Changed(changed) if changed.more) {}
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use roadstead_types::digest::Digest;
+
+    #[test]
+    fn an_image_counts_under_any_host_and_by_its_digest_if_it_has_one() {
+        let digest = Digest::of(b"");
+        let tag = |repository: &str, tag: &str| UsedImage::Tag {
+            repository: repository.parse().unwrap(),
+            tag: tag.parse().unwrap(),
+        };
+        for (text, expected) in [
+            ("docker.io/library/nginx:1.27".to_owned(), tag("library/nginx", "1.27")),
+            ("registry.example.com:5000/team/app:v1".to_owned(), tag("team/app", "v1")),
+            ("team/app".to_owned(), tag("team/app", "latest")),
+            (format!("docker.io/library/nginx:1.27@{digest}"), UsedImage::Digest(digest)),
+            (format!("docker-pullable://nginx@{digest}"), UsedImage::Digest(digest)),
+            (digest.to_string(), UsedImage::Digest(digest)),
+        ] {
+            assert_eq!(parse_image(&text).unwrap(), expected, "{text}");
+        }
+        assert_eq!(
+            ["", "a b", "REPLACE_ME", "app:${TAG}", "app@sha256:0"].map(parse_image),
+            [None, None, None, None, None]
+        );
+    }
+
+    #[test]
+    fn the_workloads_of_one_image_are_joined_and_counted() {
+        let reported = |image: &str, workload: String| ReportedImage { image: image.into(), workloads: vec![workload] };
+        let images = (0..12).map(|number| reported(["docker.io/a:1", "a:1"][number % 2], format!("n/Pod/{number}")));
+        let all = parse_report(ClusterReport { images: images.chain([reported("a:1", "n/Pod/0".into())]).collect() });
+        let all: Vec<_> = all.into_values().collect();
+        assert_eq!((all.len(), all[0].workloads.len(), all[0].more), (1, MAX_NAMED_WORKLOADS, 4));
+    }
+}

@@ -1,0 +1,4 @@
+//! Which workloads run an image.
+
+mod api;
+pub(crate) mod cli;

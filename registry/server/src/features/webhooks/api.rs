@@ -1,0 +1,138 @@
+//! API operations on webhooks.
+
+use http::HeaderValue;
+use reqwest::Url;
+
+use super::worker::secrets::{Secrets, generate_secret};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
+use crate::api_error::{ApiError, bad_request, internal_error};
+use crate::login::secret_encryption::SecretCipher;
+use crate::origin::Origin;
+use crate::upstream::transport::Network;
+use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBody, Webhooks};
+use roadstead_config::Config;
+use roadstead_protocol::access::delegation::ObjectKind;
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::webhook::{ListFailures, ListWebhooks, Resend, WebhookRecord};
+
+const FAILURES_PER_PAGE: usize = 1000;
+
+/// The webhooks that the caller manages.
+async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
+    context.check_level(UPKEEP_LEVEL).await?;
+    let mut webhooks = context.index.query(ListWebhooks).await?;
+    webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
+    Ok(webhooks)
+}
+
+impl ResourceHandler for Webhooks {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedWebhook>> {
+        let mut webhooks: Vec<_> =
+            records(context).await?.into_iter().map(|(name, record)| NamedWebhook::of(name, record)).collect();
+        let places = webhooks.iter_mut().map(|named| (&named.name, &mut named.authored)).collect();
+        context.add_authors(ObjectKind::Webhook, places).await?;
+        Ok(webhooks)
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, body: WebhookBody) -> ApiResult<NamedWebhook> {
+        check_name("webhook", name)?;
+        let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
+        let before = records(context).await?.into_iter().find(|(known, _)| known == name);
+        let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
+        let (secrets, is_generated) = merge_secrets(&body, stored)?;
+        let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
+        let (receiver, registry_url) =
+            (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
+        let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
+        // An index node of an older version would drop the field without a word.
+        if !webhook.success_codes.is_empty() {
+            context.check_level(DRAFT_LEVEL).await?;
+        }
+        context.change_upkeep(UpkeepChange::PutWebhook { name: name.to_owned(), webhook }).await?;
+        Ok(NamedWebhook {
+            generated_secret: is_generated.then_some(secrets.secret),
+            ..Self::find(context, name).await?
+        })
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.change_upkeep(UpkeepChange::DeleteWebhook { name }).await
+    }
+
+    fn unknown(name: &str) -> ApiError {
+        Refusal::WebhookUnknown { name: name.to_owned() }.into()
+    }
+}
+
+/// The secrets of a definition, and whether the signing secret is new. Stored secrets never go to another URL.
+fn merge_secrets(body: &WebhookBody, stored: Option<Result<Secrets, String>>) -> Result<(Secrets, bool), ApiError> {
+    let trimmed = |text: &Option<String>| text.as_deref().map(|text| text.trim().to_owned());
+    let (url, secret, authorization) = match (trimmed(&body.url), stored) {
+        (None, None) => return Err(bad_request("a new webhook needs url")),
+        (None, Some(stored)) => {
+            stored.map(|stored| (stored.url, Some(stored.secret), stored.authorization)).map_err(bad_request)?
+        }
+        (Some(url), Some(Ok(stored))) if stored.url == url => (url, Some(stored.secret), None),
+        (Some(url), _) => (url, None, None),
+    };
+    let (secret, is_generated) = match trimmed(&body.secret).or(secret) {
+        Some(secret) => (secret, false),
+        None => (generate_secret().map_err(|error| internal_error().cause(error))?, true),
+    };
+    let secrets = Secrets { url, secret, authorization: trimmed(&body.authorization).or(authorization) };
+    if secrets.signing_key().is_none_or(|key| key.is_empty()) {
+        return Err(bad_request("secret is empty, or begins with whsec_ and does not go on in base64"));
+    }
+    if secrets.authorization.as_ref().is_some_and(|value| HeaderValue::from_str(value).is_err()) {
+        return Err(bad_request("authorization must be one line"));
+    }
+    Ok((secrets, is_generated))
+}
+
+/// The scheme and the host of a receiver. The errors do not repeat the URL, which may have a token.
+fn check_receiver(config: &Config, url: &str) -> Result<String, ApiError> {
+    let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or_else(|| bad_request("url is invalid; write it as https://host/path"))?;
+    if !url.username().is_empty() || url.password().is_some() {
+        return Err(bad_request("url has a user name or a password; set authorization instead"));
+    }
+    Network::for_webhooks(&config.webhooks).check(&url).map_err(|why| bad_request(format!("url: {why}")))?;
+    Ok(url.origin().ascii_serialization())
+}
+
+fn registry_url(config: &Config, given: Option<&String>) -> Result<String, ApiError> {
+    let server = &config.server;
+    let scheme = if config.tls.certificate.is_some() { "https" } else { "http" };
+    let is_local = server.role == roadstead_config::Role::All && server.listen.ip().is_loopback();
+    let url = given
+        .or(server.public_url.first())
+        .cloned()
+        .or_else(|| is_local.then(|| format!("{scheme}://{}", server.listen)));
+    let url = url.ok_or_else(|| {
+        bad_request("messages name the registry; set registryUrl, such as https://registry.example.com")
+    })?;
+    let origin = Origin::parse(&url)
+        .ok_or_else(|| bad_request("registryUrl is invalid; write it as https://registry.example.com"))?;
+    Ok(origin.to_string())
+}
+
+impl Handler for api::ListFailures {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::FailurePage> {
+        let Self { name, last: after } = self;
+        Webhooks::find(context, &name).await?;
+        let page = context.index.query(ListFailures { name, after, limit: FAILURES_PER_PAGE }).await?;
+        let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
+        // An administrator may have narrowed the webhook to the repositories of this manager.
+        let shown = page.items.into_iter().filter(|failure| context.shows_repository(&failure.event.repository));
+        Ok(api::FailurePage { failures: shown.map(FailureBody::from).collect(), next })
+    }
+}
+
+impl Handler for api::ResendWebhook {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let resend = self.id.map_or(Resend::All, Resend::One);
+        context.change_upkeep(UpkeepChange::ResendWebhook { name: self.name, resend }).await
+    }
+}

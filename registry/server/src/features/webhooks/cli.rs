@@ -1,0 +1,98 @@
+//! `roadstead webhook`: manages webhooks, and shows and repeats their failures.
+
+use anyhow::anyhow;
+use clap::Subcommand;
+
+use crate::cli::Failure;
+use crate::cli::api::files::{display_name, read_document};
+use crate::cli::api::{ApiArgs, print_json};
+use crate::cli::authors::by_author;
+use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
+use crate::cli::table::{Align, print_table};
+use crate::cli::terminal::{escape_invisible, print_line};
+use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, WebhookBody, Webhooks};
+use roadstead_config::input::pem;
+use roadstead_protocol::changes::EventCursor;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum WebhookCommand {
+    #[command(flatten)]
+    Common(ResourceCommand<Webhooks>),
+    /// List the events whose delivery was given up.
+    Failures {
+        name: String,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// Send failures again, and pending events at once. Enables a webhook that is disabled.
+    Resend {
+        name: String,
+        /// Only this failure.
+        id: Option<EventCursor>,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+}
+
+impl ResourceCommands for Webhooks {
+    const LIST: &str = "List the webhooks, how far they have come, and why they fail";
+    const APPLY: &str = "Create a webhook, which gets the events from now on, or change it. Its URL and its secrets are never shown again";
+
+    type ApplyArgs = FileArg;
+    type DeleteArgs = NoArgs;
+
+    fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<WebhookBody> {
+        let body: WebhookBody = read_document(file, Some(name), "roadstead webhook delete")?;
+        // A private key among the certificates is not sent.
+        let ca = body.ca.as_deref().map(pem::inline_certificates).transpose();
+        Ok(WebhookBody { ca: ca.map_err(|why| anyhow!("{}: ca: {why}", display_name(file)))?, ..body })
+    }
+
+    fn print_list(objects: &[NamedWebhook]) {
+        for named @ NamedWebhook { name, receiver, delivered, pending, failures, authored, .. } in objects {
+            let problem =
+                named.problem().map(|problem| format!("; {}", escape_invisible(&problem))).unwrap_or_default();
+            let author = by_author(authored);
+            print_line(&format!(
+                "{name} {receiver}: {delivered} delivered, {pending} pending, {failures} given up{problem}{author}"
+            ));
+        }
+    }
+
+    fn print_applied(NamedWebhook { name, definition, receiver, generated_secret, .. }: &NamedWebhook) {
+        print_line(&format!("webhook {name}: events of {} go to {receiver}", definition.repositories.join(", ")));
+        if let Some(secret) = generated_secret {
+            print_line(&format!("its signing secret is shown only now: {secret}"));
+        }
+    }
+}
+
+pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
+    match verb {
+        WebhookCommand::Common(verb) => verb.run(),
+        WebhookCommand::Failures { name, api } => api.run(|client| async move {
+            let failures = client
+                .list_all(|last| ListFailures { name: name.clone(), last }, |page| (page.failures, page.next))
+                .await?;
+            if api.json {
+                return print_json(&failures);
+            }
+            let row = |FailureBody { event, error }: FailureBody| {
+                let image = event.image();
+                [event.id, event.time, event.kind, image, error]
+            };
+            let columns = ["ID", "TIME", "TYPE", "IMAGE", "ERROR"].map(|heading| (heading, Align::Left));
+            print_table(columns, &failures.into_iter().map(row).collect::<Vec<_>>());
+            Ok(())
+        }),
+        WebhookCommand::Resend { name, id, api } => api.run(|client| async move {
+            client.call(ResendWebhook { name: name.clone(), id }).await?;
+            if !api.json {
+                print_line(&format!(
+                    "webhook {name} resends its failed events; `roadstead webhook list` shows the result"
+                ));
+            }
+            Ok(())
+        }),
+    }
+}

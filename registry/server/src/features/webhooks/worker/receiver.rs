@@ -1,0 +1,182 @@
+//! Signs a message and sends it once, as Standard Webhooks says (github.com/standard-webhooks/standard-webhooks, `spec/`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use hmac::{Hmac, KeyInit, Mac};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
+use http::{HeaderMap, HeaderName, Method, StatusCode};
+use sha2::Sha256;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc2822;
+
+use super::Dispatcher;
+use super::message::Message;
+use super::secrets::Secrets;
+use crate::upstream::transport::Transport;
+use roadstead_protocol::changes::{Event, EventChange};
+use roadstead_protocol::query::GetManifest;
+use roadstead_protocol::webhook::Webhook;
+use roadstead_types::reference::Reference;
+use roadstead_types::time::Time;
+
+/// The longest pause that a receiver can ask for.
+const MAX_RETRY_AFTER_MS: u64 = 3_600_000;
+
+/// Why an attempt failed. Managers read the text, so it has nothing from the body of the response.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Undelivered {
+    pub error: String,
+    /// The receiver wants nothing before this time.
+    pub not_before: Option<Time>,
+    /// The receiver wants nothing any more.
+    pub is_gone: bool,
+}
+
+pub struct Receiver {
+    dispatcher: Arc<Dispatcher>,
+    name: String,
+    webhook: Webhook,
+    secrets: Result<Secrets, String>,
+    transport: Transport,
+}
+
+fn hmac(key: &[u8], content: &str) -> Vec<u8> {
+    let mac = Hmac::<Sha256>::new_from_slice(key).map(|mac| mac.chain_update(content).finalize().into_bytes().to_vec());
+    mac.unwrap_or_default() // HMAC takes keys of any length
+}
+
+/// `X-Signature` is for the receiver `generic-hmac` of Flux, whose key is the secret as it is written.
+fn headers(secrets: &Secrets, id: &str, now: Time, (content_type, body): (&str, &str)) -> Option<HeaderMap> {
+    let timestamp = (now.0 / 1000).to_string();
+    let signature = BASE64_STANDARD.encode(hmac(&secrets.signing_key()?, &format!("{id}.{timestamp}.{body}")));
+    let all = [
+        (CONTENT_TYPE, content_type.to_owned()),
+        (HeaderName::from_static("webhook-id"), id.to_owned()),
+        (HeaderName::from_static("webhook-timestamp"), timestamp),
+        (HeaderName::from_static("webhook-signature"), format!("v1,{signature}")),
+        (
+            HeaderName::from_static("x-signature"),
+            format!("sha256={}", hex::encode(hmac(secrets.secret.as_bytes(), body))),
+        ),
+    ];
+    let authorization = secrets.authorization.clone().map(|value| (AUTHORIZATION, value));
+    all.into_iter().chain(authorization).map(|(name, value)| Some((name, value.parse().ok()?))).collect()
+}
+
+/// Reads `Retry-After`: seconds or a date (RFC 9110 §10.2.3).
+fn retry_after(text: &str, now: Time) -> Option<Time> {
+    let date = || {
+        u64::try_from(OffsetDateTime::parse(text, &Rfc2822).ok()?.unix_timestamp())
+            .ok()
+            .map(|seconds| Time(seconds * 1000))
+    };
+    let time = text.trim().parse::<u64>().ok().map(|seconds| now.after(seconds.saturating_mul(1000))).or_else(date)?;
+    Some(time.min(now.after(MAX_RETRY_AFTER_MS)))
+}
+
+impl Receiver {
+    pub fn new(dispatcher: Arc<Dispatcher>, name: String, webhook: Webhook) -> Self {
+        let transport = Transport::new(Arc::clone(&dispatcher.network), webhook.ca.clone(), Box::new(|_| {}));
+        Self {
+            secrets: Secrets::load(&dispatcher.cipher, &name, &webhook.secrets),
+            dispatcher,
+            name,
+            webhook,
+            transport,
+        }
+    }
+
+    /// Makes one attempt.
+    pub async fn send(&self, event: &Event) -> Result<(), Undelivered> {
+        let result = self.attempt(event).await;
+        let label = if result.is_ok() { "delivered" } else { "failed" };
+        self.dispatcher.context.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
+        result
+    }
+
+    async fn manifest(&self, event: &Event) -> Option<(String, u64)> {
+        let (EventChange::TagSet { digest, .. } | EventChange::ManifestPushed { digest }) = event.change else {
+            return None;
+        };
+        let (repository, reference) = (event.repository.clone(), Reference::Digest(digest));
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: true };
+        let manifest = self.dispatcher.context.index.query_allow_stale(query).await.ok()?.answer.into_option()?;
+        Some((manifest.media_type, manifest.size))
+    }
+
+    async fn attempt(&self, event: &Event) -> Result<(), Undelivered> {
+        let failed = |error: String| Undelivered { error, ..Undelivered::default() };
+        let (secrets, index) =
+            (self.secrets.as_ref().map_err(|why| failed(why.clone()))?, &self.dispatcher.context.index);
+        let message = Message { event, registry_url: &self.webhook.registry_url, manifest: self.manifest(event).await };
+        let (content_type, body) = message.encode(self.webhook.format);
+        let headers = headers(secrets, &event.cursor.to_string(), index.time(), (content_type, &body));
+        let (url, headers) =
+            secrets.url.parse().ok().zip(headers).ok_or_else(|| failed("its URL or a secret is invalid".into()))?;
+        let seconds = self.dispatcher.config.timeout_seconds;
+        let response = tokio::time::timeout(
+            Duration::from_secs(seconds),
+            self.transport.send(Method::POST, url, headers, Some(body)),
+        );
+        let response = response
+            .await
+            .map_err(|_| failed(format!("no answer from {} within {seconds} s", self.webhook.receiver)))?;
+        // The body is never read, so an endless one costs nothing.
+        let response = response.map_err(|error| failed(error.to_string()))?;
+        let status = response.status();
+        if status.is_success() || self.webhook.success_codes.contains(&status.as_u16()) {
+            return Ok(());
+        }
+        // A redirect is no success by default, because a login page answers with one, too.
+        let advice = if status.is_redirection() {
+            format!(
+                ", and redirects are not followed; change the URL, or set `successCodes: [{}]` if the receiver has done its work",
+                status.as_u16()
+            )
+        } else {
+            String::new()
+        };
+        Err(Undelivered {
+            error: format!("{} has answered {status}{advice}", self.webhook.receiver),
+            not_before: response
+                .headers()
+                .get(RETRY_AFTER)
+                .and_then(|value| retry_after(value.to_str().ok()?, index.time())),
+            is_gone: status == StatusCode::GONE,
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// The values are the test vector of the libraries of Standard Webhooks.
+    #[test]
+    fn the_signature_is_that_of_standard_webhooks() {
+        let secrets = Secrets {
+            url: String::new(),
+            secret: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".into(),
+            authorization: None,
+        };
+        let message = ("application/json", r#"{"test": 2432232314}"#);
+        let headers = headers(&secrets, "msg_p5jXN8AQM9LWM0D4loKWxJek", Time(1_614_265_330_000), message).unwrap();
+        assert_eq!(headers["webhook-signature"], "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+    }
+
+    #[test]
+    fn a_receiver_can_ask_for_a_pause_of_at_most_an_hour() {
+        let now = Time(784_111_770_000);
+        for (text, seconds) in [
+            ("120", Some(120)),
+            ("Sun, 06 Nov 1994 08:49:37 GMT", Some(7)),
+            ("99999999999", Some(3600)),
+            ("soon", None),
+        ] {
+            assert_eq!(retry_after(text, now), seconds.map(|seconds| now.after(seconds * 1000)), "{text}");
+        }
+    }
+}

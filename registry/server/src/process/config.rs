@@ -1,0 +1,39 @@
+//! `roadstead config`: checks or prints the configuration.
+
+use anyhow::Context;
+use clap::Subcommand;
+
+use super::certificate_files;
+use crate::cli::{ConfigArgs, Failure};
+use roadstead_config::show::show;
+use roadstead_config::warnings::warnings;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Check the configuration and the certificates that it names, and list all problems. Exits with 78 when there are
+    /// any.
+    Check(ConfigArgs),
+    /// Print the configuration in force as TOML, with secrets hidden.
+    Show(ConfigArgs),
+}
+
+pub(crate) fn run(verb: ConfigCommand) -> Result<(), Failure> {
+    match verb {
+        ConfigCommand::Check(args) => {
+            let config = args.load()?;
+            let findings = certificate_files::check_files(&config);
+            for warning in warnings(&config).iter().chain(&findings.warnings) {
+                eprintln!("warning: {warning}");
+            }
+            if !findings.problems.is_empty() {
+                return Err(Failure::Check(findings.problems));
+            }
+            println!("the configuration is valid");
+        }
+        ConfigCommand::Show(args) => {
+            let text = show(&args.load()?).context("could not write the configuration as TOML")?;
+            print!("{text}");
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,9 @@
+//! Builds a process out of the parts of the server, runs it, and shuts it down.
+
+mod certificate_files;
+mod certificate_metrics;
+pub(crate) mod config;
+mod open;
+pub mod readiness;
+pub(crate) mod scrub;
+pub(crate) mod serve;

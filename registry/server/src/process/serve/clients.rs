@@ -1,0 +1,211 @@
+//! Runs a process that serves clients: a whole registry, or one whose index is in other processes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::startup_message::{self, BeforePush};
+use super::{Process, SHUTDOWN_TIMEOUT, bind, systemd};
+use crate::api::calls::AdminRpcServer;
+use crate::api::open_registry::has_administrator;
+use crate::app::{App, cache_tasks};
+use crate::cli::peers;
+use crate::features::mirrors::Mirrors;
+use crate::features::mirrors::configured::ConfiguredMirrors;
+use crate::features::start_workers;
+use crate::http::service;
+use crate::listener::ConnectionLimits;
+use crate::listener::accept::{self, ListenerService};
+use crate::listener::drain::{Drain, Signals};
+use crate::listener::tls::ServerCertificate;
+use crate::process::certificate_metrics::CertificateMetrics;
+use crate::process::open::{self, OpenRegistry};
+use crate::process::readiness::{Dependencies, IndexDependency};
+use roadstead_config::{AnonymousAccess, Config, Role};
+use roadstead_index::Index;
+use roadstead_index::archive::admin_rpc::BackupRpcHandler;
+use roadstead_index::archive::backups::Backups;
+
+/// How often to check whether the index still runs.
+const INDEX_HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the start waits until the index has the mirrors of the configuration.
+const MIRRORS_STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the startup message says about logins. An index that does not answer soon does not delay the start.
+async fn before_push(app: &App) -> BeforePush<'_> {
+    if app.config.access.anonymous_access() >= AnonymousAccess::Push {
+        return BeforePush::Nothing;
+    }
+    let lookup = tokio::time::timeout(Duration::from_secs(1), has_administrator(&app.index));
+    if app.index.local().is_some() && lookup.await.is_ok_and(|found| found.is_ok_and(|found| !found)) {
+        BeforePush::CreateAdministrator(&app.config.server.data)
+    } else {
+        BeforePush::LogIn
+    }
+}
+
+/// Serves clients until a signal stops the process.
+pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Result<()> {
+    let certificates = certificates(&config)?;
+    // Bind the address first, so that a problem with it shows before a long replay of the log.
+    let listener = bind(config.server.listen, "server.listen")?;
+    let address = listener.local_addr().context("could not get the address of server.listen")?;
+    let mirror_listeners = config.mirrors.listen.iter().map(|address| bind(*address, "mirrors.listen"));
+    let listeners = std::iter::once(Ok(listener)).chain(mirror_listeners).collect::<anyhow::Result<Vec<_>>>()?;
+    let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
+    let identity = if config.server.role == Role::Registry { Some(peers::identity(&config)?) } else { None };
+    CertificateMetrics::register(&process.registry, identity.clone(), certificates.clone())
+        .context("could not set up the metrics of certificates")?;
+    let handler = service::ApiHandler::default();
+    let scheme = if certificates.is_some() { "https" } else { "http" };
+    // The listeners share the open files of the process.
+    let limits =
+        ConnectionLimits { connections: (process.limits.connections / listeners.len()).max(1), ..process.limits };
+    let service = || ListenerService {
+        handler: handler.clone(),
+        limits,
+        certificates: certificates.clone(),
+        metrics: process.server_metrics.clone(),
+        drain: process.drain.clone(),
+        requests: TaskTracker::new(),
+    };
+    let accepting: Vec<_> = listeners.into_iter().map(|listener| accept::run(listener, service())).collect();
+    // Role `registry` accepts clients immediately and reports that the index is unavailable. A registry that only reads
+    // its own volume lets clients wait.
+    let accepts_early = config.server.role == Role::Registry;
+    let (opened_now, is_open) = tokio::sync::oneshot::channel::<()>();
+    let clients = tokio::spawn(async move {
+        if accepts_early || is_open.await.is_ok() {
+            futures::future::join_all(accepting).await;
+        }
+    });
+    let opening = async {
+        let opened = match identity {
+            Some(identity) => {
+                let drain = process.drain.clone();
+                open::open_remote(config, &process.registry, identity, &process.readiness, drain).await?
+            }
+            None => Box::pin(open::open_local(config, &process.registry, process.drain.clone())).await?,
+        };
+        let mirrors = Mirrors::open(Arc::clone(&opened.app), &process.registry).await?;
+        // If this fails, it is repeated in the background.
+        let applying = tokio::time::timeout(MIRRORS_STARTUP_TIMEOUT, mirrors.apply_configured(&configured));
+        let applied = matches!(applying.await, Ok(Ok(()))).then_some(configured);
+        anyhow::Ok((opened, mirrors, applied))
+    };
+    let (opened, mirrors, applied): (OpenRegistry, _, _) = tokio::select! {
+        opened = opening => opened?,
+        signal = process.signals.next() => {
+            tracing::info!(signal, "stopped during startup");
+            return Ok(());
+        }
+    };
+    let app = Arc::clone(&opened.app);
+    let is_index_local = app.index.local().is_some();
+    process.readiness.set_started(Dependencies {
+        index: IndexDependency::Index(app.index.clone()),
+        store: Arc::clone(&app.store),
+        volume: is_index_local.then(|| (app.config.server.data.clone(), app.config.server.min_free_bytes)),
+    });
+
+    let stop_background = CancellationToken::new();
+    let mut background = Vec::new();
+    if let Some((reclaimer, workers)) = opened.reclaimer.zip(opened.workers) {
+        background = reclaimer.start(&app.config, &stop_background);
+        background.push(start_workers(workers, &app.config, &stop_background));
+    }
+    background.extend(opened.archiver.map(|archiver| archiver.start(&stop_background)));
+    let everyone = app.config.access.anonymous_access();
+    if let Some(socket) = opened.socket {
+        let backups = Backups::new(app.index.clone(), Arc::clone(&app.store));
+        socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
+            index: app.index.clone(),
+            everyone,
+            config: app.config.clone(),
+            backups: BackupRpcHandler(backups),
+        }));
+        background.push(tokio::spawn(socket.serve(stop_background.clone())));
+    }
+    if let Some(certificates) = certificates {
+        let stop = stop_background.clone();
+        background.push(tokio::spawn(async move {
+            stop.run_until_cancelled(certificates.reload_on_change()).await;
+        }));
+    }
+    let (recording, stop) = (Arc::clone(&app), stop_background.clone());
+    background.push(tokio::spawn(async move {
+        recording.pulls.run(&recording.index, &stop).await;
+    }));
+    let (caching, stop) = (Arc::clone(&app), stop_background.clone());
+    background.push(tokio::spawn(async move {
+        stop.run_until_cancelled(Box::pin(cache_tasks::run(&caching))).await;
+    }));
+    let (running, stop) = (Arc::clone(&mirrors), stop_background.clone());
+    let readiness = Arc::clone(&process.readiness);
+    background.push(tokio::spawn(async move {
+        let following = running.follow_configuration(applied, |problem| readiness.set_mirrors_problem(problem));
+        tokio::join!(running.run(&stop), stop.run_until_cancelled(following));
+    }));
+    handler.set_app(mirrors);
+    let _ = opened_now.send(()); // fails if the process accepts clients already
+    startup_message::print_addresses(scheme, address, process.admin_address);
+    systemd::notify_ready();
+    // With TLS, clients must use the name in the certificate and trust its CA. Both are unknown here, so there are no
+    // examples.
+    if scheme == "http" {
+        startup_message::print_examples(address, &before_push(&app).await);
+    }
+
+    let ended = tokio::select! {
+        signal = process.signals.next() => {
+            tracing::info!(signal, "shutting down: waiting for running requests; a second signal stops immediately");
+            Ok(())
+        }
+        reason = stopped(&app.index) => Err(anyhow::anyhow!("the index stopped: {reason}")),
+    };
+    systemd::notify_stopping();
+    finish(clients, &process.drain, Duration::from_secs(app.config.server.drain_seconds), &mut process.signals).await;
+    stop_background.cancel();
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, futures::future::join_all(background)).await;
+    // If both fail, return the first error.
+    let ended = ended.and(app.index.close().await.context("could not close the index"));
+    process.stop(app).await;
+    ended
+}
+
+fn certificates(config: &Config) -> anyhow::Result<Option<ServerCertificate>> {
+    match (&config.tls.certificate, &config.tls.key) {
+        (Some(certificate), Some(key)) => ServerCertificate::load(certificate, key, config.tls.client_ca.as_deref())
+            .map(Some)
+            .context("could not set up TLS (tls.certificate, tls.key, tls.client_ca)"),
+        _ => Ok(None),
+    }
+}
+
+/// Waits until the index has stopped permanently, and returns the reason. The process must then exit, since a restart
+/// may help.
+async fn stopped(index: &Index) -> String {
+    loop {
+        if let Some(reason) = index.stop_reason() {
+            return reason;
+        }
+        tokio::time::sleep(INDEX_HEALTH_INTERVAL).await;
+    }
+}
+
+/// Waits until running requests finish, at most for `time` or until another signal.
+async fn finish(mut clients: JoinHandle<()>, drain: &Drain, time: Duration, signals: &mut Signals) {
+    drain.begin();
+    tokio::select! {
+        _ = &mut clients => return,
+        () = tokio::time::sleep(time) => {}
+        _ = signals.next() => {}
+    }
+    tracing::warn!("stopping although requests are still running");
+    drain.abort();
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, clients).await;
+}

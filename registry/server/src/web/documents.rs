@@ -1,0 +1,194 @@
+//! The editor of documents, which is the same for all kinds: a list, a form with YAML, and a deletion.
+
+use askama::Template;
+use axum::extract::Path;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+
+use super::forms::{go_to, invalid_field};
+use super::frame::{Done, Frame};
+use super::texts::Texts;
+use super::{PageError, PageResult, Visit, Visitor, page};
+use crate::api::{ResourceHandler, changed_meanwhile};
+use crate::api_error::{ApiError, Code, internal_error};
+use roadstead_api::resource::Resource;
+use roadstead_config::input::document::{self, Definition};
+use roadstead_types::digest::Digest;
+
+/// What is particular to the pages of one kind.
+pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
+    /// The beginning of a new document.
+    const EXAMPLE: &str;
+
+    fn title(t: &Texts) -> &'static str;
+    /// The description in the list.
+    fn summary(object: Self::Object) -> String;
+
+    fn delete_hint(t: &Texts) -> &'static str {
+        t.delete_rules_hint
+    }
+
+    fn list_page(visit: &Visit, objects: Vec<Self::Object>) -> PageResult {
+        let frame = Frame::new(visit);
+        let t = frame.language.texts();
+        let rows = objects.into_iter().map(|object| (Self::name(&object).to_owned(), Self::summary(object))).collect();
+        page(&DocumentsPage { title: Self::title(t), path: Self::PLURAL, rows, example: Self::EXAMPLE, t, frame })
+    }
+
+    fn object_page(visit: &Visit, object: Self::Object) -> impl Future<Output = PageResult> + Send {
+        async move {
+            let (frame, name, spec) = (Frame::new(visit), Self::name(&object).to_owned(), Self::spec(object));
+            let (t, path) = (frame.language.texts(), Self::PLURAL);
+            let (delete_address, delete_hint) = (format!("/-/{path}/delete"), Self::delete_hint(t));
+            page(&DocumentPage {
+                delete_address,
+                delete_hint,
+                path,
+                name,
+                text: yaml(&spec)?,
+                shown: fingerprint(&spec),
+                t,
+                frame,
+            })
+        }
+    }
+
+    /// `before` is the object that has the name now.
+    fn save(
+        visit: &Visit,
+        form: DocumentForm,
+        before: Option<Self::Object>,
+    ) -> impl Future<Output = PageResult> + Send {
+        async move {
+            form.put::<Self>(visit, before).await?;
+            form.saved::<Self>(&[])
+        }
+    }
+
+    /// The page that asks before a deletion. `None` if there is nothing to ask.
+    fn ask_before_deletion(
+        _: &Visit,
+        _: &DocumentForm,
+    ) -> impl Future<Output = Result<Option<PageResult>, PageError>> + Send {
+        async { Ok(None) }
+    }
+}
+
+pub fn routes<R: ResourcePages>() -> Router {
+    let path = |rest: &str| format!("/-/{}{rest}", R::PLURAL);
+    Router::new()
+        .route(&path(""), get(list::<R>))
+        .route(&path("/{name}"), get(show::<R>))
+        .route(&path("/save"), post(save::<R>))
+        .route(&path("/delete"), post(delete::<R>))
+}
+
+async fn list<R: ResourcePages>(Extension(visit): Visitor) -> PageResult {
+    R::list_page(&visit, visit.call(R::list()).await?.0)
+}
+
+async fn show<R: ResourcePages>(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
+    R::object_page(&visit, visit.call(R::get(&name)).await?).await
+}
+
+async fn save<R: ResourcePages>(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
+    let form = DocumentForm { name: form.name.trim().to_owned(), ..form };
+    let before = match visit.call(R::get(&form.name)).await {
+        Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => None,
+        found => Some(found?),
+    };
+    R::save(&visit, form, before).await
+}
+
+async fn delete<R: ResourcePages>(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
+    if let Some(page) = R::ask_before_deletion(&visit, &form).await? {
+        return page;
+    }
+    visit.call(R::delete(&form.name)).await?;
+    go_to(&format!("/-/{}", R::PLURAL), Done::Gone.cookie(&form.name, None))
+}
+
+#[derive(Template)]
+#[template(path = "documents.html")]
+struct DocumentsPage {
+    frame: Frame,
+    t: &'static Texts,
+    title: &'static str,
+    path: &'static str,
+    /// Each name with its description.
+    rows: Vec<(String, String)>,
+    example: &'static str,
+}
+
+#[derive(Template)]
+#[template(path = "document.html")]
+struct DocumentPage {
+    frame: Frame,
+    t: &'static Texts,
+    delete_address: String,
+    delete_hint: &'static str,
+    path: &'static str,
+    name: String,
+    text: String,
+    /// See [`DocumentForm::shown`].
+    shown: String,
+}
+
+pub fn yaml(document: &impl Serialize) -> Result<String, PageError> {
+    Ok(serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?)
+}
+
+pub fn fingerprint(document: &impl Serialize) -> String {
+    Digest::of(&serde_json::to_vec(document).unwrap_or_default()).to_string()
+}
+
+#[derive(Deserialize)]
+pub struct DocumentForm {
+    pub name: String,
+    #[serde(default)]
+    pub text: String,
+    /// The fingerprint of the document that the page showed. Empty for a new one.
+    #[serde(default)]
+    pub shown: String,
+    /// See [`super::questions::Question::answer`].
+    #[serde(default)]
+    pub confirmed: String,
+}
+
+impl DocumentForm {
+    pub fn read<T: Definition>(&self) -> Result<T, PageError> {
+        document::read_definition(&self.text, Some(&self.name)).map_err(|error| invalid_field(error.to_string()))
+    }
+
+    /// Stores the document, unless `before` is not what the reader has seen.
+    pub async fn put<R: ResourcePages>(
+        &self,
+        visit: &Visit,
+        before: Option<R::Object>,
+    ) -> Result<R::Object, PageError> {
+        let spec = self.read()?;
+        self.check(before.map(R::spec).as_ref())?;
+        visit.send(R::put(&self.name), spec).await
+    }
+
+    /// Leads to the page of the document.
+    pub fn saved<R: Resource>(&self, warnings: &[String]) -> PageResult {
+        go_to(&format!("/-/{}/{}", R::PLURAL, self.name), Done::Saved.cookie_with(&self.name, warnings))
+    }
+
+    /// Refuses to replace a document that the reader has not seen.
+    pub fn check(&self, current: Option<&impl Serialize>) -> Result<(), ApiError> {
+        if current.map(fingerprint).unwrap_or_default() == self.shown {
+            return Ok(());
+        }
+        let taken =
+            format!("nothing was changed, because {} exists already; open it, or choose another name", self.name);
+        Err(if self.shown.is_empty() {
+            ApiError::new(StatusCode::CONFLICT, Code::Denied, taken)
+        } else {
+            changed_meanwhile()
+        })
+    }
+}

@@ -1,0 +1,232 @@
+//! What all pages have in common: the language, the colors, the search field, and the notice of what was just done.
+
+use std::sync::LazyLock;
+
+use http::HeaderMap;
+use http::header::{ACCEPT_LANGUAGE, HeaderValue, REFERER};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use super::cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
+use super::forms::own_path;
+use super::texts::{Language, fill};
+use super::{Visit, assets};
+use crate::api::open_registry::CLOSING_SETTING;
+use roadstead_types::digest::Digest;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
+
+static VERSION: LazyLock<String> = LazyLock::new(assets::version);
+
+/// Browsers keep cookies of up to 4,096 bytes (RFC 6265, section 6.1), and encoding a byte takes up to three.
+const MAX_WARNING_BYTES: usize = 600;
+
+/// The parts of `layout.html`.
+#[derive(Debug)]
+pub struct Frame {
+    pub language: Language,
+    pub theme: Option<&'static str>,
+    pub host: String,
+    /// Who is logged in, for people.
+    pub person: Option<String>,
+    /// Whether the reader administers some repositories, or all and the registry.
+    pub is_manager: bool,
+    pub is_administrator: bool,
+    /// The setting that closes a registry that only looks private.
+    pub closing_setting: Option<&'static str>,
+    pub version: &'static str,
+    /// The text in the search field.
+    pub search: String,
+    pub notice: Option<Notice>,
+    /// The address of this page, without and with its query.
+    pub path: String,
+    pub address: String,
+    /// Where the reader logs in, and comes back from.
+    pub login: String,
+}
+
+/// What was just done.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Notice {
+    pub text: String,
+    /// The image or the name in the text.
+    pub image: String,
+    /// The position with which it can be undone.
+    pub undo: Option<u64>,
+}
+
+/// What a notice says. It is passed on in a cookie, which no other site can set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Done {
+    Moved,
+    Deleted,
+    Undone,
+    Saved,
+    Gone,
+    /// A rule that denies was removed.
+    Lifted,
+}
+
+impl Done {
+    const ALL: [(&'static str, Self); 6] = [
+        ("moved", Self::Moved),
+        ("deleted", Self::Deleted),
+        ("undone", Self::Undone),
+        ("saved", Self::Saved),
+        ("gone", Self::Gone),
+        ("lifted", Self::Lifted),
+    ];
+
+    /// The cookie that makes the next page say this.
+    pub fn cookie(self, image: &str, undo: Option<u64>) -> Option<HeaderValue> {
+        let (word, _) = Self::ALL.into_iter().find(|(_, done)| *done == self)?;
+        let undo = undo.map(|position| position.to_string()).unwrap_or_default();
+        let image = utf8_percent_encode(image, NON_ALPHANUMERIC);
+        set_cookie(NOTICE_COOKIE, &format!("{word}/{undo}/{image}"), 60)
+    }
+
+    /// The same with warnings, as far as a cookie has room for them.
+    pub fn cookie_with(self, name: &str, warnings: &[String]) -> Option<HeaderValue> {
+        if warnings.is_empty() {
+            return self.cookie(name, None);
+        }
+        let warnings = warnings.join("; ");
+        self.cookie(&format!("{name} ({})", &warnings[..warnings.floor_char_boundary(MAX_WARNING_BYTES)]), None)
+    }
+}
+
+impl Notice {
+    fn parse(value: &str, language: Language) -> Option<Self> {
+        let mut parts = value.splitn(3, '/');
+        let word = parts.next()?;
+        let (_, done) = Done::ALL.into_iter().find(|(known, _)| *known == word)?;
+        let undo = parts.next()?.parse().ok();
+        let image = percent_decode_str(parts.next()?).decode_utf8_lossy();
+        let t = language.texts();
+        let text = match done {
+            Done::Moved => t.done_moved,
+            Done::Deleted => t.done_deleted,
+            Done::Undone => t.done_undone,
+            Done::Saved => t.done_saved,
+            Done::Gone => t.done_gone,
+            Done::Lifted => t.done_lifted,
+        };
+        Some(Self { text: fill(text, &image), image: image.into_owned(), undo })
+    }
+}
+
+impl Frame {
+    pub fn new(visit: &Visit) -> Self {
+        let (headers, uri) = (&*visit.headers, &visit.request.uri);
+        let accepted = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let chosen = cookie(headers, LANGUAGE_COOKIE).and_then(Language::from_tag);
+        let language = chosen.unwrap_or_else(|| Language::negotiate(accepted));
+        // A page that a form returned has no address of its own, so its links lead back to the form.
+        let address = if visit.request.method.is_safe() {
+            uri.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string)
+        } else {
+            form_address(headers)
+        };
+        Self {
+            login: super::login::address(&address),
+            address,
+            language,
+            theme: cookie(headers, THEME_COOKIE).and_then(theme),
+            host: visit.request.origin.host().to_string(),
+            person: visit.context.subject().map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
+            is_manager: visit.manager.is_any(),
+            is_administrator: visit.manager.is_administrator,
+            closing_setting: visit.looks_private.then_some(CLOSING_SETTING),
+            version: &VERSION,
+            search: String::new(),
+            notice: cookie(headers, NOTICE_COOKIE).and_then(|value| Notice::parse(value, language)),
+            path: uri.path().to_owned(),
+        }
+    }
+}
+
+/// The path of the page with the form that was sent. Browsers name it, since the pages have the referrer policy `same-origin`.
+fn form_address(headers: &HeaderMap) -> String {
+    let from = headers.get(REFERER).and_then(|value| value.to_str().ok()?.split_once("://")?.1.split_once('/'));
+    from.map_or_else(|| "/".to_owned(), |(_, path)| own_path(&format!("/{path}")).to_owned())
+}
+
+/// The colors that a reader chose. `None` follows the system.
+pub fn theme(name: &str) -> Option<&'static str> {
+    ["light", "dark"].into_iter().find(|known| *known == name)
+}
+
+/// A time for people and for the script.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Moment {
+    /// In RFC 3339.
+    pub exact: String,
+    pub shown: String,
+}
+
+impl From<String> for Moment {
+    fn from(exact: String) -> Self {
+        // 2026-12-01T02:13:00Z
+        let shown = match (exact.get(..10), exact.get(11..16)) {
+            (Some(day), Some(minute)) => format!("{day} {minute} UTC"),
+            _ => exact.clone(),
+        };
+        Self { exact, shown }
+    }
+}
+
+/// The address of a repository or an image. Some names have another meaning as a path.
+pub fn address(image: &ImageName) -> String {
+    let text = image.to_string();
+    let first = text.split(['/', ':', '@']).next().unwrap_or_default();
+    if matches!(first, "v2" | "api" | "token") { format!("/-/image/{text}") } else { format!("/{text}") }
+}
+
+pub fn repository_address(name: &RepositoryName) -> String {
+    address(&ImageName { repository: name.clone(), tag: None, digest: None })
+}
+
+/// The query of a link, without the parameters that are empty.
+pub fn query<const N: usize>(parameters: [(&str, &str); N]) -> String {
+    let given = parameters.into_iter().filter(|(_, value)| !value.is_empty());
+    format!("?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
+}
+
+/// A digest as people compare it.
+pub fn short(digest: &str) -> String {
+    digest.chars().take("sha256:".len() + 12).collect()
+}
+
+/// The same for a parsed one.
+pub fn short_digest(digest: &Digest) -> String {
+    short(&digest.to_string())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_says_what_was_done_to_which_image() {
+        let cookie = Done::Deleted.cookie("team/app:1.4", Some(8123)).unwrap();
+        let value = cookie.to_str().unwrap().split([';', '=']).nth(1).unwrap();
+        let notice = Notice::parse(value, Language::English).unwrap();
+        assert_eq!(
+            notice,
+            Notice { text: "team/app:1.4 was deleted.".into(), image: "team/app:1.4".into(), undo: Some(8123) }
+        );
+        assert_eq!(Notice::parse("bought/1/x", Language::English), None);
+    }
+
+    #[test]
+    fn names_that_are_paths_of_the_api_have_another_address() {
+        for (name, expected) in [
+            ("team/app:1.4", "/team/app:1.4"),
+            ("v2/app", "/-/image/v2/app"),
+            ("token:1", "/-/image/token:1"),
+            ("tokens", "/tokens"),
+        ] {
+            assert_eq!(address(&name.parse().unwrap()), expected);
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! What all pages of the web UI have in common. Their addresses are names of images: `/team/app:1.4`. All others begin with `/-/`, which no
+//! name does.
+//!
+//! `http` identifies the caller and passes requests to [`respond`]. Pages show what the endpoints of [`crate::api`] return, and need
+//! neither scripts nor other hosts.
+
+mod assets;
+pub(crate) mod cookies;
+pub(crate) mod documents;
+pub(crate) mod forms;
+pub(crate) mod frame;
+pub(crate) mod login;
+pub(crate) mod questions;
+pub(crate) mod texts;
+
+use std::io::Write;
+use std::sync::Arc;
+
+use askama::Template;
+use axum::extract::DefaultBodyLimit;
+use axum::response::{Html, IntoResponse};
+use axum::routing::{get, post};
+use axum::{Extension, Router};
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use http::header::{
+    ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, ORIGIN,
+    SET_COOKIE, VARY,
+};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use http_body_util::BodyExt;
+use tower::ServiceExt;
+
+use crate::api::{ApiContext, Handler};
+use crate::api_error::{ActionError, ApiError, Code, internal_error};
+use crate::origin::Origin;
+use crate::push::receive::RequestBody;
+use crate::request_context::RequestContext;
+pub use cookies::session as session_cookie;
+use cookies::{NOTICE_COOKIE, cookie, set_cookie};
+use frame::Frame;
+use roadstead_index::IndexError;
+use roadstead_protocol::access::managed_area::Manager;
+use roadstead_protocol::access::messages::GetManager;
+use roadstead_protocol::command::Refusal;
+
+/// The rows of a page.
+pub const PAGE_ROWS: usize = 100;
+const MAX_FORM_BYTES: usize = 64 << 10;
+/// Shorter pages are not compressed.
+const MIN_COMPRESSED_BYTES: usize = 1 << 10;
+
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// The headers of each page. Nothing is loaded from elsewhere, and no other page can contain this one.
+const PAGE_HEADERS: [(&str, &str); 4] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("x-frame-options", "DENY"),
+];
+
+/// A request for a page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenedPage {
+    pub method: Method,
+    pub uri: Uri,
+    /// The address under which the browser knows this registry.
+    pub origin: Origin,
+}
+
+impl OpenedPage {
+    /// Style sheets and the like are the same for all readers.
+    pub fn is_asset(&self) -> bool {
+        let path = self.uri.path();
+        path.starts_with("/-/page.") || path == "/-/icon.svg"
+    }
+
+    /// Whether the page shows nothing of the registry.
+    fn is_for_all(&self) -> bool {
+        self.is_asset() || self.uri.path().starts_with("/-/login")
+    }
+}
+
+/// A request with its caller, as the handlers of the pages see it.
+#[derive(Debug)]
+pub(crate) struct Visit {
+    pub(crate) context: RequestContext,
+    pub(crate) headers: Arc<HeaderMap>,
+    pub(crate) request: OpenedPage,
+    /// What the reader administers.
+    pub(crate) manager: Manager,
+    /// See [`ApiContext::looks_private`].
+    looks_private: bool,
+}
+
+impl Visit {
+    pub(crate) fn api(&self) -> ApiContext<'_> {
+        ApiContext::of(&self.context)
+    }
+
+    /// Calls an endpoint that takes no body.
+    pub(crate) async fn call<E: Handler<Body = ()>>(&self, request: E) -> Result<E::Response, PageError> {
+        self.send(request, ()).await
+    }
+
+    pub(crate) async fn send<E: Handler>(&self, request: E, body: E::Body) -> Result<E::Response, PageError> {
+        Ok(self.api().call(request, body).await?)
+    }
+}
+
+pub(crate) type Visitor = Extension<Arc<Visit>>;
+
+/// The failure of a handler. [`respond`] shows it as a page.
+#[derive(Clone, Debug)]
+pub(crate) struct PageError(pub(crate) Arc<ApiError>);
+
+impl From<ApiError> for PageError {
+    fn from(error: ApiError) -> Self {
+        Self(Arc::new(error))
+    }
+}
+
+impl IntoResponse for PageError {
+    fn into_response(self) -> axum::response::Response {
+        (self.0.status, Extension(self)).into_response()
+    }
+}
+
+pub(crate) fn not_found() -> PageError {
+    PageError::from(ApiError::from(ActionError::Route))
+}
+
+pub(crate) type PageResult = Result<axum::response::Response, PageError>;
+
+pub(crate) fn page(template: &impl Template) -> PageResult {
+    let html = template.render().map_err(|error| internal_error().cause(error))?;
+    Ok(Html(html).into_response())
+}
+
+/// Whether a request that is not for the API is for a page. Other clients get the answers of a registry.
+pub fn is_page(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
+    let path = uri.path();
+    if path.starts_with("/-/") {
+        return true;
+    }
+    let is_of_api =
+        |prefix: &str| path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    let accepts_html =
+        headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().windows(9).any(|part| part == b"text/html"));
+    accepts_html
+        && matches!(*method, Method::GET | Method::HEAD)
+        && !["/v2", "/api", "/token"].into_iter().any(is_of_api)
+}
+
+/// Adds the routes that belong to no feature.
+pub fn router(features: Router) -> Router {
+    features
+        .merge(login::routes())
+        .route("/-/display", post(forms::display))
+        .route("/-/page.css", get(assets::style))
+        .route("/-/page.js", get(assets::script))
+        .route("/-/icon.svg", get(assets::icon))
+        .layer(DefaultBodyLimit::max(MAX_FORM_BYTES))
+}
+
+/// CSRF protection: rejects cross-origin requests by `Sec-Fetch-Site`. Old browsers and plain HTTP have only `Origin`.
+pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
+    let is_same = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
+        (Some(site), _) => site == "same-origin",
+        (None, Some(origin)) => {
+            let host = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, host)| host);
+            host.is_some() && host == headers.get(HOST).and_then(|host| host.to_str().ok())
+        }
+        (None, None) => false,
+    };
+    if is_same {
+        return Ok(());
+    }
+    let text = "this change was not requested by a page of this registry; open the page again and repeat it";
+    Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text))
+}
+
+/// Answers a request for a page.
+pub async fn respond(
+    router: &Router,
+    context: &RequestContext,
+    headers: &Arc<HeaderMap>,
+    request: &OpenedPage,
+    body: RequestBody,
+) -> Result<Response<Bytes>, ApiError> {
+    let manager = manager(context).await?;
+    let looks_private =
+        !request.is_asset() && !context.lacks_loopback_default() && ApiContext::of(context).looks_private().await;
+    let visit = Arc::new(Visit {
+        context: context.fork(),
+        headers: Arc::clone(headers),
+        request: request.clone(),
+        manager,
+        looks_private,
+    });
+    let checked = if !request.method.is_safe() {
+        check_same_origin(headers)
+    } else if !request.is_for_all() && context.lacks_loopback_default() {
+        Err(ApiError::unknown_host())
+    } else {
+        Ok(())
+    };
+    let response = if let Err(error) = checked {
+        PageError::from(error).into_response()
+    } else {
+        let mut routed = Request::new(axum::body::Body::new(body));
+        (*routed.method_mut(), *routed.uri_mut()) = (request.method.clone(), request.uri.clone());
+        routed.headers_mut().clone_from(headers);
+        routed.extensions_mut().insert(Arc::clone(&visit));
+        router.clone().oneshot(routed).await.unwrap_or_else(|never| match never {})
+    };
+    let failure = response.extensions().get::<PageError>().cloned();
+    let response = match failure {
+        Some(PageError(error)) => error_page(&visit, &error)?,
+        None => response,
+    };
+    let (mut parts, content) = response.into_parts();
+    let mut content = content.collect().await.map_err(|error| internal_error().cause(error))?.to_bytes();
+    if accepts_gzip(headers) && content.len() >= MIN_COMPRESSED_BYTES {
+        content = compress(&content).map_err(|error| internal_error().cause(error))?;
+        parts.headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+        parts.headers.remove(CONTENT_LENGTH);
+    }
+    // The notice is shown once.
+    let is_shown = !request.is_asset() && !parts.status.is_redirection() && cookie(headers, NOTICE_COOKIE).is_some();
+    if is_shown && let Some(gone) = set_cookie(NOTICE_COOKIE, "", 0) {
+        parts.headers.append(SET_COOKIE, gone);
+    }
+    for (name, value) in PAGE_HEADERS {
+        parts.headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
+    }
+    parts.headers.append(VARY, HeaderValue::from_static("Accept, Accept-Encoding, Accept-Language, Cookie"));
+    parts.headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+    Ok(Response::from_parts(parts, content))
+}
+
+/// What the user administers. Skips the query for anonymous users.
+pub(crate) async fn manager(context: &RequestContext) -> Result<Manager, ApiError> {
+    if context.caller.subject.is_none() {
+        return Ok(Manager::default());
+    }
+    match context.query_authorized(GetManager { caller: context.caller.clone() }).await {
+        // An index node of an older version does not know. Or the session has just ended, as the page will say.
+        Err(IndexError::Unsupported { .. } | IndexError::Refused { refusal: Refusal::Forbidden { .. }, .. }) => {
+            Ok(Manager::default())
+        }
+        manager => Ok(manager?),
+    }
+}
+
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    accepted.split(',').any(|coding| matches!(coding.trim(), "gzip" | "*"))
+}
+
+fn compress(content: &[u8]) -> std::io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::with_capacity(content.len() / 4), Compression::fast());
+    encoder.write_all(content)?;
+    Ok(encoder.finish()?.into())
+}
+
+#[derive(Template)]
+#[template(path = "error.html")]
+struct ErrorPage {
+    pub(crate) frame: Frame,
+    pub(crate) t: &'static texts::Texts,
+    pub(crate) heading: &'static str,
+    pub(crate) message: String,
+    /// Where the reader can log in.
+    pub(crate) login: Option<String>,
+}
+
+fn error_page(visit: &Visit, error: &ApiError) -> Result<axum::response::Response, ApiError> {
+    let frame = Frame::new(visit);
+    let t = frame.language.texts();
+    let (status, heading, message) = match error.status {
+        // A browser would ask for a password after 401.
+        StatusCode::UNAUTHORIZED => (StatusCode::FORBIDDEN, t.login_required, t.login_required_hint.to_owned()),
+        StatusCode::NOT_FOUND if visit.request.method.is_safe() => {
+            (StatusCode::NOT_FOUND, t.not_found, t.not_found_hint.to_owned())
+        }
+        status => (status, t.failed, error.message.clone()),
+    };
+    if let Some(cause) = &error.cause {
+        tracing::warn!(status = status.as_u16(), error = format!("{cause:#}"), "could not show a page");
+    }
+    let login = (heading == t.login_required).then(|| login::address(&frame.address));
+    let html =
+        ErrorPage { frame, t, heading, message, login }.render().map_err(|error| internal_error().cause(error))?;
+    Ok((status, Html(html)).into_response())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    fn headers<const N: usize>(all: [(HeaderName, &'static str); N]) -> HeaderMap {
+        HeaderMap::from_iter(all.map(|(name, value)| (name, HeaderValue::from_static(value))))
+    }
+
+    #[test]
+    fn only_browsers_get_pages_at_names_of_images() {
+        let (browser, client) = (headers([(ACCEPT, "text/html,*/*;q=0.8")]), headers([(ACCEPT, "*/*")]));
+        let is = |path: &str, headers| is_page(&Method::GET, &path.parse().unwrap(), headers);
+        for (path, for_browser, for_client) in [
+            ("/", true, false),
+            ("/team/app:1.4", true, false),
+            ("/-/page.css", true, true),
+            ("/v2", false, false),
+            ("/v2/team/app", false, false),
+            ("/v2app", true, false),
+            ("/api/v2/", false, false),
+        ] {
+            assert_eq!((is(path, &browser), is(path, &client)), (for_browser, for_client), "{path}");
+        }
+        assert!(!is_page(&Method::PUT, &"/team/app".parse().unwrap(), &browser));
+    }
+
+    #[test]
+    fn only_pages_of_this_registry_can_change_something() {
+        for (sent, is_allowed) in [
+            (headers([(FETCH_SITE, "same-origin")]), true),
+            (headers([(FETCH_SITE, "same-site"), (ORIGIN, "http://r:5000"), (HOST, "r:5000")]), false),
+            (headers([(FETCH_SITE, "none")]), false),
+            (headers([(ORIGIN, "http://r:5000"), (HOST, "r:5000")]), true),
+            (headers([(ORIGIN, "http://r:5001"), (HOST, "r:5000")]), false),
+            (headers([(ORIGIN, "null"), (HOST, "r:5000")]), false),
+            (headers([(HOST, "r:5000")]), false),
+        ] {
+            assert_eq!(check_same_origin(&sent).is_ok(), is_allowed, "{sent:?}");
+        }
+    }
+}

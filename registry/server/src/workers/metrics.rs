@@ -1,0 +1,75 @@
+//! The metrics of retention and webhooks.
+
+use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
+
+use roadstead_protocol::retention::RetentionView;
+use roadstead_protocol::webhook::WebhookRecord;
+
+/// Clones share the same counters.
+#[derive(Clone, Debug)]
+pub struct WorkerMetrics {
+    pub(crate) passes: IntCounter,
+    pub(crate) deleted_tags: IntCounter,
+    pub(crate) deleted_manifests: IntCounter,
+    pub(crate) attempts: IntCounterVec,
+    braked: IntGaugeVec,
+    paused: IntGaugeVec,
+    pending: IntGaugeVec,
+    failures: IntGaugeVec,
+    failing: IntGaugeVec,
+}
+
+impl WorkerMetrics {
+    /// # Errors
+    /// If a name is already registered.
+    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let counter = |name: &str, help: &str| {
+            let counter = IntCounter::new(name, help)?;
+            registry.register(Box::new(counter.clone())).map(|()| counter)
+        };
+        let gauge = |name: &str, label: &str, help: &str| {
+            let gauge = IntGaugeVec::new(Opts::new(name, help), &[label])?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
+        let attempts = Opts::new("roadstead_webhook_attempts_total", "Attempts to deliver an event");
+        let attempts = IntCounterVec::new(attempts, &["webhook", "result"])?;
+        registry.register(Box::new(attempts.clone()))?;
+        Ok(Self {
+            passes: counter("roadstead_retention_passes_total", "Finished passes of retention over all repositories")?,
+            deleted_tags: counter("roadstead_retention_deleted_tags_total", "Tags deleted by retention")?,
+            deleted_manifests: counter(
+                "roadstead_retention_deleted_manifests_total",
+                "Manifests deleted by retention",
+            )?,
+            attempts,
+            braked: gauge(
+                "roadstead_retention_braked_repositories",
+                "retention",
+                "Repositories that wait for a confirmation",
+            )?,
+            paused: gauge("roadstead_retention_paused", "retention", "1 if a retention knows too little to delete")?,
+            pending: gauge("roadstead_webhook_pending_events", "webhook", "Events that wait for their delivery")?,
+            failures: gauge(
+                "roadstead_webhook_given_up_events",
+                "webhook",
+                "Events that were given up and not sent again",
+            )?,
+            failing: gauge("roadstead_webhook_failing", "webhook", "1 if deliveries fail or the webhook is disabled")?,
+        })
+    }
+
+    pub(super) fn set_gauges(&self, retentions: &[RetentionView], webhooks: &[(String, WebhookRecord)]) {
+        for gauge in [&self.braked, &self.paused, &self.pending, &self.failures, &self.failing] {
+            gauge.reset();
+        }
+        for RetentionView { name, holds, braked, .. } in retentions {
+            self.braked.with_label_values(&[name]).set(*braked as i64);
+            self.paused.with_label_values(&[name]).set((!holds.is_empty()).into());
+        }
+        for (name, WebhookRecord { state, failures, .. }) in webhooks {
+            self.pending.with_label_values(&[name]).set(state.pending as i64);
+            self.failures.with_label_values(&[name]).set(*failures as i64);
+            self.failing.with_label_values(&[name]).set((state.error.is_some() || state.disabled.is_some()).into());
+        }
+    }
+}
