@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if the top modules of a crate use each other in a circle. Tests do not count.
-
-  tests/lib/circles.py
-"""
+"""Fails if the top modules of a crate use each other in a circle. Tests do not count."""
 
 import re
 import subprocess
