@@ -9,7 +9,7 @@ enable_simulation() {
     [[ ${RUSTFLAGS:-} = *tokio_unstable* ]] || export RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }--cfg tokio_unstable"
 }
 
-# Builds report what `cargo clippy` would. Unlike its results, theirs can be run, so one build serves the checks and the tests.
+# Builds report what `cargo clippy` would. They also produce binaries, so one build serves the checks and the tests.
 enable_lints() {
     command -v clippy-driver >/dev/null || { echo "could not find clippy; install it with 'rustup component add clippy'" >&2; exit 1; }
     export RUSTC_WORKSPACE_WRAPPER=clippy-driver
