@@ -43,10 +43,16 @@ fn from_first_release(directive: &str) -> Vec<String> {
     renamed.unwrap_or_else(|| vec![directive.to_owned()])
 }
 
+/// The target of a directive, and what follows it.
+fn split_target(directive: &str) -> (&str, &str) {
+    let text = directive.trim_start();
+    text.split_at(text.find(|next| !is_of_name(next) && next != ':').unwrap_or(text.len()))
+}
+
 /// A directive, and the same for each moved module that it has selected. A part of its module may have stayed.
 fn with_moved_modules(directive: String) -> Vec<String> {
     let text = directive.trim_start();
-    let (target, level) = text.split_at(text.find(|next| !is_of_name(next) && next != ':').unwrap_or(text.len()));
+    let (target, level) = split_target(text);
     let moved = MOVED_MODULES.iter().filter_map(|(old, new)| match after_module(text, old) {
         Some(rest) => Some(format!("{new}{rest}")),
         None => (target.contains("::") && after_module(old, target).is_some()).then(|| format!("{new}{level}")),
@@ -57,7 +63,10 @@ fn with_moved_modules(directive: String) -> Vec<String> {
 
 /// Adds today's targets for the old ones in a filter.
 pub fn translate(filter: &str) -> String {
-    filter.split(',').flat_map(from_first_release).flat_map(with_moved_modules).collect::<Vec<_>>().join(",")
+    let mut directives: Vec<_> = filter.split(',').flat_map(from_first_release).collect();
+    // A parent and its child can both yield the same new target, and the last directive for a target wins.
+    directives.sort_by_key(|directive| split_target(directive).0.matches("::").count());
+    directives.into_iter().flat_map(with_moved_modules).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -88,5 +97,20 @@ mod tests {
             assert_eq!(translate(filter), format!("{filter},{added}"));
         }
         assert!(translate("roadstead::upkeep=off").contains(",roadstead::features::webhooks::worker=off"));
+    }
+
+    #[test]
+    fn the_more_specific_target_wins_in_either_order() {
+        use tracing::Level;
+        let worker = "roadstead::features::retention::worker";
+        for child in ["roadstead::upkeep::retention", worker] {
+            for filter in
+                [format!("{child}=off,roadstead::upkeep=debug"), format!("roadstead::upkeep=debug,{child}=off")]
+            {
+                let targets: tracing_subscriber::filter::Targets = translate(&filter).parse().unwrap();
+                assert!(!targets.would_enable(worker, &Level::ERROR), "{filter}");
+                assert!(targets.would_enable("roadstead::features::webhooks::worker", &Level::DEBUG), "{filter}");
+            }
+        }
     }
 }
