@@ -64,10 +64,16 @@ pub(super) fn stopped(error: impl std::fmt::Display) -> Fault {
 mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
+    use std::time::Duration;
 
-    use super::super::messages::VoteMessage;
+    use bytes::Bytes;
+    use futures::StreamExt;
+    use tokio::sync::oneshot;
+    use tokio::task::JoinHandle;
+
+    use super::super::messages::{RaftMessage, VoteMessage, encode_snapshot_header};
     use super::super::types::{EntryContent, Members, StoredEntry};
-    use super::super::{NodeOptions, snapshot_transfer};
+    use super::super::{NodeOptions, snapshot_receiver, snapshot_transfer};
     use super::*;
     use crate::metrics::IndexMetrics;
     use roadstead_protocol::rpc::dial::{Dialer, PeerStream};
@@ -121,14 +127,70 @@ mod tests {
         assert_eq!(commit(&node, at(1, 3)).await, Some(3));
     }
 
-    /// Installs the state of another follower, which has applied the entries up to `position`.
+    /// A snapshot in transit, which stalls after its header.
+    struct Transfer {
+        resume: oneshot::Sender<()>,
+        receiving: JoinHandle<Result<StoredVote, Fault>>,
+    }
+
+    impl Transfer {
+        /// Sends the state of another follower, which has applied the entries up to `position`.
+        async fn begin(node: &Node, vote: StoredVote, position: Position) -> (Self, oneshot::Receiver<()>) {
+            let directory = tempfile::tempdir().unwrap();
+            let other = follower(directory.path()).await;
+            commit(&other, at(1, position.index)).await;
+            other.raft().wait(None).applied_index_at_least(Some(position.index), "applied").await.unwrap();
+            let (state, _) = snapshot_transfer::write_snapshot(&other.view(), "c", Vec::new()).unwrap();
+            node.join_cluster("c", None).unwrap();
+            let content = SnapshotMessageHeader { vote, position: Some(position), members: members() };
+            let header = encode_snapshot_header(&RaftMessage { cluster: "c".into(), from: 1, to: 2, content }).unwrap();
+            let ((stalls, has_stalled), (resume, resumed)) = (oneshot::channel(), oneshot::channel());
+            let rest = futures::stream::once(async move {
+                let _ = stalls.send(());
+                resumed.await.map(|()| Bytes::from(state)).map_err(std::io::Error::other)
+            });
+            let (node, body) = (node.clone(), futures::stream::iter([Ok(header)]).chain(rest).boxed());
+            let receiving = tokio::spawn(async move { snapshot_receiver::receive(&node, body, || true).await });
+            (Self { resume, receiving }, has_stalled)
+        }
+
+        async fn finish(self) -> Result<StoredVote, Fault> {
+            let _ = self.resume.send(());
+            let received = tokio::time::timeout(Duration::from_mins(1), self.receiving).await;
+            received.expect("the transfer waits for another one").unwrap()
+        }
+    }
+
     async fn install(node: &Node, vote: StoredVote, position: Position) -> Result<StoredVote, Fault> {
+        Transfer::begin(node, vote, position).await.0.finish().await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_stalled_snapshot_does_not_hold_up_that_of_the_same_or_a_later_leader() {
+        for vote in [FIRST_LEADER, StoredVote { term: 2, ..FIRST_LEADER }] {
+            let directory = tempfile::tempdir().unwrap();
+            let node = follower(directory.path()).await;
+            let (stalled, has_stalled) = Transfer::begin(&node, FIRST_LEADER, at(1, 2)).await;
+            has_stalled.await.unwrap();
+            assert_eq!(install(&node, vote, at(1, 3)).await.unwrap(), vote);
+            node.raft().wait(None).applied_index_at_least(Some(3), "applied").await.unwrap();
+            assert!(matches!(stalled.finish().await, Err(Fault::Unavailable { .. })));
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_deposed_leader_does_not_interrupt_the_snapshot_of_its_successor() {
         let directory = tempfile::tempdir().unwrap();
-        let other = follower(directory.path()).await;
-        commit(&other, at(1, position.index)).await;
-        other.raft().wait(None).applied_index_at_least(Some(position.index), "applied").await.unwrap();
-        let store = snapshot_transfer::copy_state(&other.view(), &node.states()).unwrap();
-        node.install(SnapshotMessageHeader { vote, position: Some(position), members: members() }, store).await
+        let node = follower(directory.path()).await;
+        node.raft().wait(None).vote(FIRST_LEADER.into(), "the leader is known").await.unwrap();
+        let (current, has_stalled) = Transfer::begin(&node, FIRST_LEADER, at(1, 3)).await;
+        has_stalled.await.unwrap();
+        let (deposed, _) = Transfer::begin(&node, StoredVote { term: 0, ..FIRST_LEADER }, at(1, 2)).await;
+        while node.snapshot_lock().transfers() < 2 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(current.finish().await.unwrap(), FIRST_LEADER);
+        assert_eq!(deposed.finish().await.unwrap(), FIRST_LEADER);
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -22,6 +22,7 @@ pub mod restore;
 pub mod rollback_detection;
 pub mod rpc_client;
 pub mod rpc_handler;
+mod snapshot_receiver;
 pub mod snapshot_transfer;
 pub mod state_dirs;
 pub mod state_machine;

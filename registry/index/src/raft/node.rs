@@ -19,6 +19,7 @@ use super::read_index::{self, FreshnessMark};
 use super::rejoin_check::check_rejoin;
 use super::rollback_detection::{self, ObservedProgress};
 use super::rpc_client::RaftNetwork;
+use super::snapshot_receiver::SnapshotLock;
 use super::state_dirs::StateDirs;
 use super::state_machine::{StateMachine, read_applied};
 use super::types::{NodeId, Raft, Types};
@@ -131,8 +132,7 @@ struct Shared {
     states: StateDirs,
     generation: Generation,
     observed_progress: ObservedProgress,
-    /// Held while a snapshot is received: two would be written into the same directory.
-    receiving: Arc<tokio::sync::Mutex<()>>,
+    snapshot_lock: SnapshotLock,
     began: Instant,
     /// When this node last heard from a leader, in milliseconds since `began`, plus one; 0 means never.
     last_leader_contact: AtomicU64,
@@ -233,7 +233,7 @@ impl Node {
             identity: Mutex::new(identity),
             network,
             states,
-            receiving: Arc::default(),
+            snapshot_lock: SnapshotLock::default(),
             generation,
             observed_progress: ObservedProgress::default(),
             began: Instant::now(),
@@ -300,9 +300,8 @@ impl Node {
         self.shared.states.clone()
     }
 
-    /// The guard for receiving a snapshot; `None` while another one is received.
-    pub(super) fn try_lock_snapshot(&self) -> Option<tokio::sync::OwnedMutexGuard<()>> {
-        Arc::clone(&self.shared.receiving).try_lock_owned().ok()
+    pub(super) fn snapshot_lock(&self) -> &SnapshotLock {
+        &self.shared.snapshot_lock
     }
 
     /// The connections to other members.

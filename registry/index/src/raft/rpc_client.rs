@@ -316,6 +316,8 @@ impl RaftNetworkV2<Types> for MemberClient {
             ))
             .map(|piece| piece.map(Frame::data));
         let body = StreamBody::new(pieces).boxed_unsync();
+        tracing::info!(member = self.target, position, "sending a snapshot to a member that is behind the log");
+        let began = tokio::time::Instant::now();
         let sent = tokio::select! {
             biased;
             sent = peer.send(messages::SNAPSHOT_PATH, body, SNAPSHOT_TIMEOUT) => sent,
@@ -324,6 +326,11 @@ impl RaftNetworkV2<Types> for MemberClient {
         let answer =
             sent.inspect_err(|error| self.network.record_fault(self.target, error)).map_err(|error| failed(&error))?;
         let vote: StoredVote = decode(&answer).map_err(|error| failed(&io::Error::other(error)))?;
+        tracing::info!(
+            member = self.target,
+            seconds = began.elapsed().as_secs(),
+            "the member has received the snapshot"
+        );
         Ok(SnapshotResponse::new(vote.into()))
     }
 
