@@ -37,7 +37,7 @@ func runTags(r *Run) error {
 	var background sync.WaitGroup
 	background.Add(2)
 	go func() { defer background.Done(); t.load.run(ctx, r.seed) }()
-	go func() { defer background.Done(); t.epochs(ctx) }()
+	go func() { defer background.Done(); t.epochs(ctx, cluster) }()
 	record, nemeses, err := r.injectFaults(ctx, cluster, r.form.tags, t.load.answered.Load)
 	if err != nil {
 		return err
@@ -66,12 +66,16 @@ func runTags(r *Run) error {
 	return nil
 }
 
-// epochs switches to new keys from time to time and checks the histories of the old ones.
-func (t *Tags) epochs(ctx context.Context) {
+// epochs switches to new keys from time to time and checks the histories of the old ones. It ends the run at the first
+// violation.
+func (t *Tags) epochs(ctx context.Context, cluster *Cluster) {
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	for ctx.Err() == nil {
 		wait(ctx, t.run.form.epoch)
+		if len(cluster.wrongVolumes()) > 0 {
+			t.stop()
+		}
 		keys := t.load.nextEpoch()
 		checks.Add(1)
 		go func() {

@@ -152,5 +152,6 @@ func (r *Run) injectFaults(ctx context.Context, c *Cluster, s Schedule, useful f
 	if err != nil {
 		return nil, nil, err
 	}
+	s.Patience = patience
 	return s.run(ctx, c, nemeses, r.random(1), useful, r.out), nemeses, nil
 }

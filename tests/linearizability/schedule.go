@@ -18,6 +18,7 @@ type Schedule struct {
 	Useful   int64         // minimum of operations in total: faults continue until they are done
 	Calm     time.Duration // between two faults
 	Floor    float64       // minimum of useful operations a second in each calm
+	Patience time.Duration // how long a client may still wait for a request that the last fault has held up
 	Recovery time.Duration // how long writes may fail at any process after a fault is undone
 	Pause    [2]time.Duration
 	Down     time.Duration
@@ -84,13 +85,10 @@ func (s Schedule) run(ctx context.Context, c *Cluster, nemeses []Nemesis, random
 		}
 	}
 	for ctx.Err() == nil && (len(due) > 0 || s.isIncomplete(time.Since(began), useful())) {
-		before, calm := useful(), time.Now()
-		select {
-		case <-ctx.Done():
+		rate := s.calm(ctx, useful)
+		if ctx.Err() != nil {
 			return record
-		case <-time.After(s.Calm):
 		}
-		rate := float64(useful()-before) / time.Since(calm).Seconds()
 		record.floors = append(record.floors, rate)
 		if rate < s.Floor {
 			record.invalid = append(record.invalid, fmt.Sprintf("%.1f operations a second after %v, floor %.1f", rate, since(began), s.Floor))
@@ -136,6 +134,19 @@ func (s Schedule) run(ctx context.Context, c *Cluster, nemeses []Nemesis, random
 		}
 	}
 	return record
+}
+
+// calm waits between two faults, and returns the useful operations a second. A calm below the floor is repeated while
+// the clients may still wait for requests from the time of the fault.
+func (s Schedule) calm(ctx context.Context, useful func() int64) float64 {
+	for released := time.Now().Add(s.Patience); ; {
+		before, began := useful(), time.Now()
+		wait(ctx, s.Calm)
+		rate := float64(useful()-before) / time.Since(began).Seconds()
+		if rate >= s.Floor || !began.Before(released) || ctx.Err() != nil {
+			return rate
+		}
+	}
 }
 
 // awaitLoad waits for the first operation. That may take longer than a calm, which would then count as idle.

@@ -17,12 +17,18 @@ func calms(t *testing.T, from, to time.Duration) *Record {
 		at := time.Since(began)
 		return (min(at, from) + max(at-to, 0)).Milliseconds()
 	}
-	schedule := Schedule{Duration: 600 * time.Millisecond, Calm: 100 * time.Millisecond, Floor: 10, Recovery: 10 * time.Second}
+	schedule := Schedule{Duration: 600 * time.Millisecond, Calm: 100 * time.Millisecond, Floor: 10, Patience: time.Second, Recovery: 10 * time.Second}
 	return schedule.run(context.Background(), &Cluster{}, nil, rand.New(rand.NewPCG(1, 1)), useful, io.Discard)
 }
 
 func TestACalmIsCountedFromTheFirstOperationOn(t *testing.T) {
 	if record := calms(t, 0, 300*time.Millisecond); len(record.invalid) != 0 {
+		t.Error(record.invalid)
+	}
+}
+
+func TestACalmGoesOnWhileClientsMayStillWait(t *testing.T) {
+	if record := calms(t, 50*time.Millisecond, 500*time.Millisecond); len(record.invalid) != 0 {
 		t.Error(record.invalid)
 	}
 }
