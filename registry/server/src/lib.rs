@@ -7,7 +7,7 @@
 //! it into the hash and into an object of the store. Then one command goes to the index, which decides; its reply
 //! becomes the response. [`reclaim`] deletes what nothing needs any more. [`process`] builds a process out of these parts.
 //!
-//! Each of the [`features`] has a folder. [`api`], `cli`, `web` and [`workers`] are what they have in common, and name none of them.
+//! Each of the [`features`] has a folder. [`api`], `cli`, `web` and [`workers`] are what they have in common.
 //! `ARCHITECTURE.md` follows a request through the files.
 
 pub mod api;

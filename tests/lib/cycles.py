@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if the top modules of a crate use each other in a circle. Tests do not count."""
+"""Fails if the top modules of a crate use each other in a cycle. Tests do not count."""
 
 import re
 import subprocess
@@ -47,7 +47,7 @@ def main() -> int:
         try:
             TopologicalSorter(graph).prepare()
         except CycleError as error:
-            print(f"{crate}: these modules use each other in a circle: {' > '.join(reversed(error.args[1]))}")
+            print(f"{crate}: these modules use each other in a cycle: {' > '.join(reversed(error.args[1]))}")
             status = 1
     return status
 
