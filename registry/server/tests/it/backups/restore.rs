@@ -329,7 +329,7 @@ async fn a_cluster_restored_from_its_archive_accepts_new_members() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs fail points: make test-system ONLY=faults"]
 async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     let (bucket, mut tags) = (FakeS3::start().await, vec!["first".to_owned()]);
     let set = settings(&bucket);
     let mut server = Server::with(options(set.clone())).await;
@@ -340,7 +340,8 @@ async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
     // The first fail point is also passed by nodes that receive a snapshot.
     for point in ["index::snapshot::after_receive"].into_iter().chain(RESTORE_POINTS) {
         let directory = tempfile::tempdir().unwrap();
-        let died = run_with(&next, &[("FAILPOINTS", &format!("{point}=return"))], &verb, &set, directory.path()).await;
+        let died =
+            run_with(&faulty, &[("FAILPOINTS", &format!("{point}=return"))], &verb, &set, directory.path()).await;
         assert_eq!(died.status.code(), None, "the restore did not crash at {point}");
         if point != "index::restore::after_identity" {
             let output = fail(&["serve", "--listen", "127.0.0.1:0"], &set, directory.path()).await;

@@ -122,10 +122,10 @@ async fn start_with_older_copy() -> (Cluster, String, u64) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_with_a_diverged_state_is_detected_by_checksums_and_rebuilt() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
     // This binary compares checksums every 100 entries.
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     for name in &cluster.index {
         cluster.stop(name);
         cluster.start(name);
@@ -159,7 +159,7 @@ async fn a_node_with_a_diverged_state_is_detected_by_checksums_and_rebuilt() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_fails_again_during_its_rebuild_still_replaces_its_first_id() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     let cluster = Cluster::up(3, 1, &["cluster.snapshot_entries=10"]);
     let client = cluster.client(0);
     let image = client.image("a/b", "content").await;
@@ -175,7 +175,7 @@ async fn a_node_that_fails_again_during_its_rebuild_still_replaces_its_first_id(
     };
     cluster.kill(&victim);
     refuse();
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     cluster.start_with(&victim, &[("FAILPOINTS", "index::snapshot::after_receive=pause")]);
     let of_name = || {
         let members = cluster.status()["members"].as_array().cloned().unwrap_or_default();

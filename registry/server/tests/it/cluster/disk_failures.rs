@@ -80,7 +80,7 @@ async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
     let manifest = client.image("a", "one").await;
@@ -88,7 +88,7 @@ async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     let leader = cluster.leader().await;
     let victim = cluster.index.iter().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&victim);
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     cluster.start_with(&victim, &[("FAILPOINTS", "index::log::before_sync=100*off->pause")]);
     cluster.wait_until_caught_up(&victim).await;
     eventually("the node is the leader", async || {

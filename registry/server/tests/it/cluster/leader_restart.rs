@@ -16,7 +16,7 @@ const WRITERS: usize = 8;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn acknowledged_writes_survive_a_leader_that_lost_the_end_of_its_log() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     // The leader restarts before another node becomes a candidate.
     let cluster = Cluster::up(3, 1, &["cluster.election_milliseconds=3000"]);
     let manifest = cluster.client(0).image("a", "one").await;
@@ -24,7 +24,7 @@ async fn acknowledged_writes_survive_a_leader_that_lost_the_end_of_its_log() {
     let leader = cluster.leader().await;
     let victim = cluster.index.iter().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&victim);
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     // The disk hangs for a while, in which the followers accept new entries. Then the process crashes.
     cluster.start_with(&victim, &[("FAILPOINTS", "index::log::before_append=60*off->1*sleep(1500)->return")]);
     cluster.wait_until_caught_up(&victim).await;

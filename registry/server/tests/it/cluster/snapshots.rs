@@ -15,7 +15,7 @@ const SNAPSHOT_ENTRIES: u64 = 10;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_receives_a_snapshot_slowly_joins_during_many_writes() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     assert!(FAIL_POINTS.contains(&SLOW_RECEIVE_POINT));
     let cluster = Cluster::up(3, 1, &[&format!("cluster.snapshot_entries={SNAPSHOT_ENTRIES}")]);
     let client = cluster.client(0);
@@ -28,7 +28,7 @@ async fn a_node_that_receives_a_snapshot_slowly_joins_during_many_writes() {
     let victim = cluster.index.iter().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&victim);
     cluster.wipe(&victim);
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     cluster.start_with(&victim, &[("FAILPOINTS", &format!("{SLOW_RECEIVE_POINT}=sleep(3000)"))]);
     cluster.wait_until_empty(&victim).await;
 
@@ -79,7 +79,7 @@ const RECEIVE_FAIL_POINTS: [(&str, &str); 4] = [
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_node_that_crashes_while_receiving_a_snapshot_still_joins() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     for (point, action) in RECEIVE_FAIL_POINTS {
         assert!(FAIL_POINTS.contains(&point));
         let cluster = Cluster::up(3, 1, &["cluster.snapshot_entries=20"]);
@@ -91,7 +91,7 @@ async fn a_node_that_crashes_while_receiving_a_snapshot_still_joins() {
         let victim = cluster.index.iter().find(|name| **name != leader).unwrap().clone();
         cluster.kill(&victim);
         cluster.wipe(&victim);
-        cluster.use_binary(&next);
+        cluster.use_binary(&faulty);
         cluster.start_with(&victim, &[("FAILPOINTS", &format!("{point}={action}"))]);
         let address = cluster.address(&victim);
         cluster.wait_until_empty(&victim).await;

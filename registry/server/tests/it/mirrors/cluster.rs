@@ -145,13 +145,13 @@ async fn a_slow_line_keeps_its_lease_and_its_followers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn every_client_gets_the_right_bytes_when_the_holder_is_killed_at_any_step() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     let steps = FILL_FAIL_POINTS.len();
     let (fast, slow) = if std::env::var("TORTURE").is_ok() { (100, steps) } else { (steps, 0) };
     let mirror = up(3, "", 1).await;
     let (cluster, upstream, victim) = (&mirror.cluster, &mirror.upstream, &mirror.cluster.registries[0]);
     cluster.stop(victim);
-    cluster.use_binary(&next);
+    cluster.use_binary(&faulty);
     for round in 0..fast + slow {
         let point = FILL_FAIL_POINTS[round % steps];
         // The steps of a segment are passed several times.

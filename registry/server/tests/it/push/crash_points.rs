@@ -53,14 +53,14 @@ async fn image_exists(client: &Client, number: usize) -> bool {
 #[tokio::test]
 #[ignore = "needs fail points: make test-system ONLY=faults"]
 async fn a_push_can_be_repeated_after_a_crash_at_any_step() {
-    let next = faulty_binary();
+    let faulty = faulty_binary();
     for point in FAIL_POINTS {
         // On the first pass, and on the fourth.
         for action in ["return", "3*off->return"] {
             let directory = tempfile::tempdir().unwrap();
             let data = Some(directory.path().to_owned());
             let environment = vec![("FAILPOINTS".to_owned(), format!("{point}={action}"))];
-            let binary = Some(next.clone());
+            let binary = Some(faulty.clone());
             let mut dying =
                 Server::with(Options { data: data.clone(), environment, binary, ..Options::default() }).await;
             let mut acknowledged = 0;
