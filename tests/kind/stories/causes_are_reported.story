@@ -23,8 +23,8 @@ wait_ready images
 small_index | registry second registry.example.test
 wait_says second "" "the Registry $ns/images already uses the host name registry.example.test"
 k delete registry second >/dev/null
-# Less memory than the index needs to start.
-k patch registry images --type merge -p '{"spec":{"index":{"pods":{"resources":{"requests":{"memory":"16Mi"},"limits":{"memory":"16Mi"}}}}}}' >/dev/null
+# Less memory than the index needs to start, even if its binary is in the page cache already.
+k patch registry images --type merge -p '{"spec":{"index":{"pods":{"resources":{"requests":{"memory":"8Mi"},"limits":{"memory":"8Mi"}}}}}}' >/dev/null
 wait_says images "" OOMKilled
 note "too little memory: $(condition images Degraded message)"
 # Events have the timestamp that kubectl sorts by.
