@@ -230,7 +230,7 @@ impl Node {
                 "another node is the leader",
             )
             .await
-            .map_err(|_| NodeError::NoLeader("no other node became the leader in time".into()))?;
+            .map_err(|_| NodeError::NoTakeOver { node: to })?;
         Ok(self.health().leader)
     }
 

@@ -316,7 +316,6 @@ impl RaftNetworkV2<Types> for MemberClient {
             ))
             .map(|piece| piece.map(Frame::data));
         let body = StreamBody::new(pieces).boxed_unsync();
-        tracing::info!(member = self.target, position, "sending a snapshot to a member that is behind the log");
         let began = tokio::time::Instant::now();
         let sent = tokio::select! {
             biased;
@@ -328,8 +327,9 @@ impl RaftNetworkV2<Types> for MemberClient {
         let vote: StoredVote = decode(&answer).map_err(|error| failed(&io::Error::other(error)))?;
         tracing::info!(
             member = self.target,
+            position,
             seconds = began.elapsed().as_secs(),
-            "the member has received the snapshot"
+            "sent a snapshot to a member that was behind the log"
         );
         Ok(SnapshotResponse::new(vote.into()))
     }

@@ -49,6 +49,9 @@ pub async fn receive(
     has_reserve: impl Fn() -> bool,
 ) -> Result<StoredVote, Fault> {
     let (header, start) = read_header(node, &mut body).await?;
+    // Without the reserve, this node could not write what it must, and would stop.
+    let check_space = || if has_reserve() { Ok(()) } else { Err(Fault::Full) };
+    check_space()?;
     // A deposed leader must not interrupt its successor.
     if header.vote.term >= node.vote().term {
         node.snapshot_lock().interrupt.send_replace(());
@@ -64,10 +67,7 @@ pub async fn receive(
         if sender.send(piece).await.is_err() || broken {
             break; // the reader returns the error
         }
-        // Without the reserve, this node could not write what it must, and would stop.
-        if !has_reserve() {
-            return Err(Fault::Full);
-        }
+        check_space()?;
         next = tokio::select! {
             biased;
             _ = interrupted.changed() => Some(Err(io::Error::other("a newer snapshot is being received"))),

@@ -36,6 +36,7 @@ pub struct Traits {
     /// The approximate size in memory and in the log. It limits the memory of commands that are being replicated.
     pub bytes: usize,
     /// Whether the command is refused when disk space runs out. Uses are not: as long as retention can delete, it must learn what to keep.
+    /// Nor is a command that can take access away.
     pub adds_data: bool,
 }
 
@@ -65,7 +66,11 @@ impl Traits {
     }
 
     const fn adding_data(self) -> Self {
-        Self { adds_data: true, ..self }
+        self.adding_data_if(true)
+    }
+
+    const fn adding_data_if(self, adds_data: bool) -> Self {
+        Self { adds_data, ..self }
     }
 
     /// For a command that uses a field of a later level, if `is_used`.
@@ -154,12 +159,12 @@ fn of_access(change: &AccessChange) -> Traits {
     match change {
         AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
             .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
-            .adding_data(),
+            .adding_data_if(put.is_new),
         AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
         AccessChange::SetPassword { .. } => row("set_password", ACCESS_LEVEL, Caller),
-        AccessChange::PutToken(put) => {
-            row("put_token", ACCESS_LEVEL, Caller).with_content(grants(put.limits.as_ref())).adding_data()
-        }
+        AccessChange::PutToken(put) => row("put_token", ACCESS_LEVEL, Caller)
+            .with_content(grants(put.limits.as_ref()))
+            .adding_data_if(put.keep.is_none()),
         AccessChange::DeleteToken { .. } => row("delete_token", ACCESS_LEVEL, Caller),
         AccessChange::NoteUse { tokens } => row("note_use", ACCESS_LEVEL, Registry).with_content(64 * tokens.len()),
         AccessChange::ChangeGroup { add, remove, .. } => {

@@ -81,12 +81,23 @@ pub enum Fetched {
     Passed(Arc<DownloadedManifest>),
 }
 
+impl Fetched {
+    fn is_unrecorded_move(&self, cached: Option<&Manifest>) -> bool {
+        let digest = match self {
+            Self::Checked | Self::Stored => return false,
+            Self::Untagged(digest) => *digest,
+            Self::Passed(downloaded) => downloaded.digest,
+        };
+        cached.is_some_and(|cached| cached.digest != digest)
+    }
+}
+
 /// What to answer for a manifest.
 #[derive(Clone, Debug)]
 pub enum Resolved {
     /// The cached one.
     Cached,
-    /// The cached one, although its tag could not be checked.
+    /// The cached one, although its tag could not be checked or moved.
     Stale(MirrorError),
     Fetched(Fetched),
 }
@@ -140,6 +151,11 @@ impl MirroredRepository {
         let name = (self.name.clone(), reference.clone());
         was_missing &= !state.existing.contains_key(&name);
         match result {
+            // Without a record of its move, the tag would go back as soon as a check fails.
+            Ok(fetched) if freshness == Freshness::Stale && fetched.is_unrecorded_move(cached) => {
+                let reason = "the tag has moved at the upstream, but a quota or the disk of the index is full";
+                Ok(Resolved::Stale(MirrorError::Unavailable(reason.into())))
+            }
             Ok(fetched) => {
                 state.missing.invalidate(&key);
                 Ok(Resolved::Fetched(fetched))

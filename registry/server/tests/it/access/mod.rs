@@ -12,6 +12,7 @@ mod input_files;
 mod known_vulnerabilities;
 mod kubernetes;
 mod ldap;
+mod low_space;
 mod managed_by;
 mod managers;
 mod permission_matrix;

@@ -23,20 +23,47 @@ async fn a_full_mirror_passes_blobs_through_and_keeps_what_was_pulled_today() {
     assert_eq!((downloads, usage(&registry).await.bytes as usize / MIB), ([1, 2], 2));
 }
 
+async fn set_quota(team: &Team, mut quota: serde_json::Value) {
+    quota["repositories"] = json!("docker.io/**");
+    api(&team.root, "PUT", "quotas/hub", &quota).await.expect(200);
+    let count = Command::Expire(roadstead_protocol::command::Expire { limit: 100 });
+    eventually("the quota is in force", async || {
+        team.registry.index.submit(None, count.clone()).await.unwrap();
+        api(&team.root, "GET", "quotas", &json!(null)).await.json()["quotas"][0]["counted"] == true
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_tag_whose_move_cannot_be_recorded_does_not_go_back() {
+    for (stale, is_held) in [("forever", true), ("0", false)] {
+        let (team, upstream) = (Team::with(allow_loopback).await, FakeUpstream::start().await);
+        define(&team.registry, "docker.io", &format!("from: {}\nfresh: 0\nstale: {stale}", upstream.url())).await;
+        let path = manifest_path(APP, "v1");
+        let old = upstream.add_image("library/app", "v1", small("old"));
+        pull(&team.root, APP, "v1", &old).await;
+        set_quota(&team, json!({ "bytes": 1 })).await;
+        let new = upstream.add_image("library/app", "v1", small("new"));
+
+        let answer = team.root.get(&path).await;
+        assert_eq!(answer.header("warning").contains("a quota or the disk of the index is full"), is_held);
+        assert_eq!(digest_in(answer), if is_held { old.digest } else { new.digest });
+        upstream.answer([FixedAnswer::new("manifests", 500)]);
+        team.root.get(&path).await.expect(if is_held { 200 } else { 503 });
+
+        upstream.answer([]);
+        api(&team.root, "DELETE", "quotas/hub", &json!(null)).await.expect(204);
+        let has_moved = async || team.root.get(&path).await.header("docker-content-digest") == new.digest.to_string();
+        eventually("the tag follows the upstream", has_moved).await;
+    }
+}
+
 #[tokio::test]
 async fn a_quota_limits_what_is_stored_and_never_refuses_a_pull() {
     for limit in [json!({ "bytes": 1 }), json!({ "bytes": 10_000 }), json!({ "tags": 1 })] {
         let (team, upstream) = (Team::with(allow_loopback).await, FakeUpstream::start().await);
         define(&team.registry, "docker.io", &format!("from: {}", upstream.url())).await;
-        let mut quota = limit.clone();
-        quota["repositories"] = json!("docker.io/**");
-        api(&team.root, "PUT", "quotas/hub", &quota).await.expect(200);
-        let count = Command::Expire(roadstead_protocol::command::Expire { limit: 100 });
-        eventually("the quota is in force", async || {
-            team.registry.index.submit(None, count.clone()).await.unwrap();
-            api(&team.root, "GET", "quotas", &json!(null)).await.json()["quotas"][0]["counted"] == true
-        })
-        .await;
+        set_quota(&team, limit.clone()).await;
         let image = upstream.add_image("library/app", "v1", content(1, 100_000));
         upstream.add_manifest("library/app", "v2", &image.manifest);
         for tag in ["v1", "v2", "v1"] {

@@ -72,6 +72,15 @@ impl Server {
         server
     }
 
+    /// Starts a server that wants so many times the space that is free.
+    pub async fn wanting_space(times: u64, data: &Path) -> Self {
+        let volume = rustix::fs::statvfs(data).unwrap();
+        let setting = format!("server.min_free_bytes={}", times * volume.f_bavail * volume.f_frsize);
+        let server = Self::unready(Options { data: Some(data.into()), ..Options::set(&[&setting]) });
+        within(WAIT_TIMEOUT, "it answers", async || server.client().get("/v2/").await.status != 503).await;
+        server
+    }
+
     /// Starts a server without waiting until it is ready.
     pub fn unready(options: Options) -> Self {
         let directory = options.data.is_none().then(|| tempfile::tempdir().unwrap());

@@ -24,7 +24,7 @@ async fn start(more: &[&str]) -> Server {
 }
 
 /// Runs a command as an administrator of the host. `Err` has the output of one that failed.
-fn cli(server: &Server, command: &str, stdin: &str) -> Result<String, String> {
+pub fn cli(server: &Server, command: &str, stdin: &str) -> Result<String, String> {
     let output = admin(server, &command.split(' ').collect::<Vec<_>>(), stdin.as_bytes());
     if output.code == Some(0) { Ok(output.text) } else { Err(output.text) }
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{assert_has, cli, push, start};
 use crate::support::digest_of;
-use crate::support::server::{Options, Server};
+use crate::support::server::Server;
 use crate::support::wait::eventually;
 
 async fn uses(server: &Server, tag: &str) -> Value {
@@ -21,15 +21,6 @@ async fn report(server: &Server) -> u16 {
 
 fn create_reporter(server: &Server) {
     cli(server, "user create reporter", "the password of the reporter").unwrap();
-}
-
-/// Starts a server that wants so many times the space that is free.
-async fn wanting(times: u64, data: &std::path::Path) -> Server {
-    let volume = rustix::fs::statvfs(data).unwrap();
-    let setting = format!("server.min_free_bytes={}", times * volume.f_bavail * volume.f_frsize);
-    let server = Server::unready(Options { data: Some(data.into()), ..Options::set(&[&setting]) });
-    eventually("it answers", async || server.client().get("/v2/").await.status != 503).await;
-    server
 }
 
 #[tokio::test]
@@ -50,11 +41,11 @@ async fn head_by_tag_and_a_conditional_get_are_uses_and_head_by_digest_is_none()
 #[tokio::test]
 async fn pulls_and_reports_are_recorded_on_a_disk_that_takes_no_pushes() {
     let data = tempfile::tempdir().unwrap();
-    let mut server = wanting(0, data.path()).await;
+    let mut server = Server::wanting_space(0, data.path()).await;
     push(&server, "team/app:stable").await;
     create_reporter(&server);
     server.terminate().await;
-    let server = wanting(2, data.path()).await;
+    let server = Server::wanting_space(2, data.path()).await;
     server.client().get("/v2/team/app/manifests/stable").await.expect(200);
     assert_eq!(report(&server).await, 204);
     eventually("the pull is recorded", async || uses(&server, "stable").await["pulled"].is_string()).await;
@@ -68,17 +59,17 @@ async fn a_pull_that_a_full_disk_could_not_record_begins_the_idle_time_again_aft
         let report: Value = serde_json::from_str(&cli(server, "retention try - --json", rules).unwrap()).unwrap();
         report["items"][0]["goes"].as_str().unwrap().to_owned()
     };
-    let mut server = wanting(0, data.path()).await;
+    let mut server = Server::wanting_space(0, data.path()).await;
     push(&server, "team/app:stable").await;
     let before = goes(&server);
     server.terminate().await;
 
-    let mut server = wanting(100, data.path()).await;
+    let mut server = Server::wanting_space(100, data.path()).await;
     server.client().get("/v2/team/app/manifests/stable").await.expect(200);
     eventually("the pull is refused", async || server.log().contains("could not record the use of images")).await;
     server.kill();
 
-    let server = wanting(0, data.path()).await;
+    let server = Server::wanting_space(0, data.path()).await;
     push(&server, "unrelated:1").await;
     assert!(before < goes(&server) && uses(&server, "stable").await["pulled"].is_null());
 }
