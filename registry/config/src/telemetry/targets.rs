@@ -70,6 +70,7 @@ pub fn translate(filter: &str) -> String {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 

@@ -157,7 +157,7 @@ mod tests {
         async fn finish(self) -> Result<StoredVote, Fault> {
             let _ = self.resume.send(());
             let received = tokio::time::timeout(Duration::from_mins(1), self.receiving).await;
-            received.expect("the transfer waits for another one").unwrap()
+            received.unwrap().unwrap()
         }
     }
 
