@@ -186,9 +186,12 @@ mod tests {
         let (current, has_stalled) = Transfer::begin(&node, FIRST_LEADER, at(1, 3)).await;
         has_stalled.await.unwrap();
         let (deposed, _) = Transfer::begin(&node, StoredVote { term: 0, ..FIRST_LEADER }, at(1, 2)).await;
-        while node.snapshot_lock().transfers() < 2 {
-            tokio::task::yield_now().await;
-        }
+        let waits = async {
+            while node.snapshot_lock().transfers() < 2 {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(30), waits).await.unwrap();
         assert_eq!(current.finish().await.unwrap(), FIRST_LEADER);
         assert_eq!(deposed.finish().await.unwrap(), FIRST_LEADER);
     }

@@ -230,7 +230,7 @@ impl Node {
                 "another node is the leader",
             )
             .await
-            .map_err(|_| NodeError::NoTakeOver { node: to })?;
+            .map_err(|_| NodeError::TransferTimedOut { node: to })?;
         Ok(self.health().leader)
     }
 

@@ -111,7 +111,7 @@ pub enum NodeError {
     #[error("node {node} is not a voter and cannot become the leader; promote it with `roadstead index promote`")]
     NoVoter { node: NodeId },
     #[error("node {node} did not take over the leadership in time; it may be down, behind or out of space")]
-    NoTakeOver { node: NodeId },
+    TransferTimedOut { node: NodeId },
     /// The entry was in this node's log when another node became the leader. It may be in the new leader's log, too.
     #[error("another node became the leader before the command was committed: {0}")]
     Discarded(String),

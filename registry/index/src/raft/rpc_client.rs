@@ -329,7 +329,7 @@ impl RaftNetworkV2<Types> for MemberClient {
             member = self.target,
             position,
             seconds = began.elapsed().as_secs(),
-            "sent a snapshot to a member that was behind the log"
+            "sent a snapshot to a member that needed compacted entries"
         );
         Ok(SnapshotResponse::new(vote.into()))
     }

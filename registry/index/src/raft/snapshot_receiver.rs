@@ -29,8 +29,11 @@ pub struct SnapshotLock {
 }
 
 impl SnapshotLock {
-    /// Waits for the lock. The receiver changes when the caller is interrupted.
-    async fn acquire(&self) -> (OwnedMutexGuard<()>, watch::Receiver<()>) {
+    /// Waits for the lock, after interrupting the earlier transfers if `interrupts`. The receiver changes when the caller is interrupted.
+    async fn acquire(&self, interrupts: bool) -> (OwnedMutexGuard<()>, watch::Receiver<()>) {
+        if interrupts {
+            self.interrupt.send_replace(());
+        }
         let interrupted = self.interrupt.subscribe();
         (Arc::clone(&self.lock).lock_owned().await, interrupted)
     }
@@ -53,10 +56,7 @@ pub async fn receive(
     let check_space = || if has_reserve() { Ok(()) } else { Err(Fault::Full) };
     check_space()?;
     // A deposed leader must not interrupt its successor.
-    if header.vote.term >= node.vote().term {
-        node.snapshot_lock().interrupt.send_replace(());
-    }
-    let (guard, mut interrupted) = node.snapshot_lock().acquire().await;
+    let (guard, mut interrupted) = node.snapshot_lock().acquire(header.vote.term >= node.vote().term).await;
     let (sender, channel) = mpsc::channel(CHANNEL_CHUNKS);
     let (states, cluster) = (node.states(), node.cluster().unwrap_or_default());
     // The reader holds the lock, since it outlives this call if the leader hangs up.

@@ -118,7 +118,7 @@ async fn manifest(
             builder = warn_if_outdated(builder, Some(&error));
             Served::Stale
         }
-        Resolved::Fetched(Fetched::Passed(downloaded)) => {
+        Resolved::Fetched(Fetched::Passed(downloaded, _)) => {
             let (media_type, size) = (downloaded.parsed.media_type.to_owned(), downloaded.bytes.len() as u64);
             let (digest, bytes, time) =
                 (downloaded.digest, Some(downloaded.bytes.clone()), call.context.app.index.time());
@@ -136,7 +136,7 @@ async fn manifest(
         }
         Resolved::Fetched(fetched) => {
             let reference =
-                if let Fetched::Untagged(digest) = fetched { Reference::Digest(digest) } else { reference.clone() };
+                if let Fetched::Untagged(digest, _) = fetched { Reference::Digest(digest) } else { reference.clone() };
             found = Box::pin(find(reference)).await?.answer.into_option();
             if matches!(fetched, Fetched::Stored) { Served::Fetched } else { Served::Cached }
         }

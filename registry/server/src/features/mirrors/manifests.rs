@@ -75,20 +75,45 @@ pub enum Fetched {
     /// The index has the answer now, and no manifest was downloaded for it.
     Checked,
     Stored,
-    /// The index has this manifest, but no space for its tag.
-    Untagged(Digest),
-    /// The index has no space for this manifest.
-    Passed(Arc<DownloadedManifest>),
+    /// The index has this manifest, but has refused its tag.
+    Untagged(Digest, NotStored),
+    /// The index has refused this manifest.
+    Passed(Arc<DownloadedManifest>, NotStored),
+}
+
+/// Why the index has not stored what was fetched. Anonymous callers see this text.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub enum NotStored {
+    #[error("a quota is full")]
+    Quota,
+    #[error("the disk of the index is full")]
+    Disk,
+    #[error("the index has refused the new manifest")]
+    Refused,
+}
+
+impl TryFrom<IndexError> for NotStored {
+    type Error = IndexError;
+
+    fn try_from(error: IndexError) -> Result<Self, IndexError> {
+        match error {
+            IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } => Ok(Self::Quota),
+            IndexError::Refused { .. } => Ok(Self::Refused),
+            IndexError::Full { .. } => Ok(Self::Disk),
+            error => Err(error),
+        }
+    }
 }
 
 impl Fetched {
-    fn is_unrecorded_move(&self, cached: Option<&Manifest>) -> bool {
-        let digest = match self {
-            Self::Checked | Self::Stored => return false,
-            Self::Untagged(digest) => *digest,
-            Self::Passed(downloaded) => downloaded.digest,
+    /// Why the index has not recorded a move of the tag away from `cached`, if there was one.
+    fn unrecorded_move(&self, cached: Option<&Manifest>) -> Option<NotStored> {
+        let (digest, cause) = match self {
+            Self::Checked | Self::Stored => return None,
+            Self::Untagged(digest, cause) => (*digest, *cause),
+            Self::Passed(downloaded, cause) => (downloaded.digest, *cause),
         };
-        cached.is_some_and(|cached| cached.digest != digest)
+        (cached?.digest != digest).then_some(cause)
     }
 }
 
@@ -151,12 +176,12 @@ impl MirroredRepository {
         let name = (self.name.clone(), reference.clone());
         was_missing &= !state.existing.contains_key(&name);
         match result {
-            // Without a record of its move, the tag would go back as soon as a check fails.
-            Ok(fetched) if freshness == Freshness::Stale && fetched.is_unrecorded_move(cached) => {
-                let reason = "the tag has moved at the upstream, but a quota or the disk of the index is full";
-                Ok(Resolved::Stale(MirrorError::Unavailable(reason.into())))
-            }
             Ok(fetched) => {
+                // Without a record of its move, the tag would go back as soon as a check fails.
+                if let Some(cause) = fetched.unrecorded_move(cached).filter(|_| freshness == Freshness::Stale) {
+                    let reason = format!("the tag has moved at the upstream, but {cause}");
+                    return Ok(Resolved::Stale(MirrorError::Unavailable(reason)));
+                }
                 state.missing.invalidate(&key);
                 Ok(Resolved::Fetched(fetched))
             }
@@ -239,8 +264,11 @@ impl MirroredRepository {
         match self.submit(MirrorCommand::CheckTag(CheckTag { repository: self.name.clone(), tag, digest })).await {
             Ok(_) => Ok(Some(Fetched::Checked)),
             Err(IndexError::Refused { refusal: Refusal::Outdated | Refusal::ManifestUnknown, .. }) => Ok(None),
-            Err(IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } | IndexError::Full { .. }) => {
-                Ok(Some(digest.map_or(Fetched::Checked, Fetched::Untagged)))
+            Err(
+                error @ (IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } | IndexError::Full { .. }),
+            ) => {
+                let cause = error.try_into()?;
+                Ok(Some(digest.map_or(Fetched::Checked, |digest| Fetched::Untagged(digest, cause))))
             }
             Err(error) => Err(error.into()),
         }
@@ -265,8 +293,7 @@ impl MirroredRepository {
             Ok(_) => Ok(Some(Fetched::Stored)),
             // Without its tag, so that the next attempt does not download it again.
             Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Ok(put(None).await.map(|_| None)?),
-            Err(IndexError::Refused { .. } | IndexError::Full { .. }) => Ok(Some(Fetched::Passed(downloaded))),
-            Err(error) => Err(error.into()),
+            Err(error) => Ok(Some(Fetched::Passed(downloaded, error.try_into()?))),
         }
     }
 

@@ -169,7 +169,7 @@ impl MirroredRepository {
                     new += usize::from(matches!(fetched, Fetched::Stored));
                     left.extend(self.fetch_blobs(reference).await?.into_iter().map(Reference::Digest));
                 }
-                Ok(Fetched::Untagged(_) | Fetched::Passed(_)) => return Err(not_stored()),
+                Ok(Fetched::Untagged(..) | Fetched::Passed(..)) => return Err(not_stored()),
                 Err(error) => return Err(error),
             }
         }

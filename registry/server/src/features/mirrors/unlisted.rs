@@ -67,7 +67,7 @@ impl MirroredRepository {
                     break;
                 }
                 fetched += 1;
-                if let Fetched::Passed(_) = self.join_fetch(&reference).wait(None).await? {
+                if let Fetched::Passed(..) = self.join_fetch(&reference).wait(None).await? {
                     break;
                 }
                 if self.fill_state(blob).await? != FillState::Unlisted {

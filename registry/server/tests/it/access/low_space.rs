@@ -1,7 +1,7 @@
 //! Accounts on a disk that takes no new data.
 
+use crate::support::cli::cli;
 use crate::support::server::Server;
-use crate::upkeep::cli;
 
 #[tokio::test]
 async fn access_can_be_taken_away_on_a_disk_that_takes_no_new_accounts() {

@@ -46,7 +46,7 @@ async fn a_tag_whose_move_cannot_be_recorded_does_not_go_back() {
         let new = upstream.add_image("library/app", "v1", small("new"));
 
         let answer = team.root.get(&path).await;
-        assert_eq!(answer.header("warning").contains("a quota or the disk of the index is full"), is_held);
+        assert_eq!(answer.header("warning").contains("but a quota is full"), is_held);
         assert_eq!(digest_in(answer), if is_held { old.digest } else { new.digest });
         upstream.answer([FixedAnswer::new("manifests", 500)]);
         team.root.get(&path).await.expect(if is_held { 200 } else { 503 });

@@ -16,6 +16,12 @@ pub fn admin(server: &Server, arguments: &[&str], stdin: &[u8]) -> CommandOutput
     run(&[arguments, &["--data", server.data().to_str().unwrap()]].concat(), stdin, &[])
 }
 
+/// Like [`admin`], for a command whose arguments have no spaces. `Err` has the output of one that failed.
+pub fn cli(server: &Server, command: &str, stdin: &str) -> Result<String, String> {
+    let output = admin(server, &command.split(' ').collect::<Vec<_>>(), stdin.as_bytes());
+    if output.code == Some(0) { Ok(output.text) } else { Err(output.text) }
+}
+
 pub fn run(arguments: &[&str], stdin: &[u8], environment: &[(&str, &str)]) -> CommandOutput {
     let mut command = roadstead();
     command.args(arguments).envs(environment.iter().copied());

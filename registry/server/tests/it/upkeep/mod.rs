@@ -13,7 +13,7 @@ mod uses;
 
 use serde_json::Value;
 
-use crate::support::cli::admin;
+use crate::support::cli::cli;
 use crate::support::receiver::Receiver;
 use crate::support::server::{Options, Server};
 
@@ -21,12 +21,6 @@ async fn start(more: &[&str]) -> Server {
     let settings =
         ["webhooks.private=127.0.0.1", "retention.in_kubernetes=false", "server.public_url=https://registry.test"];
     Server::with(Options::set(&[&settings, more].concat())).await
-}
-
-/// Runs a command as an administrator of the host. `Err` has the output of one that failed.
-pub fn cli(server: &Server, command: &str, stdin: &str) -> Result<String, String> {
-    let output = admin(server, &command.split(' ').collect::<Vec<_>>(), stdin.as_bytes());
-    if output.code == Some(0) { Ok(output.text) } else { Err(output.text) }
 }
 
 fn json(server: &Server, command: &str) -> Value {
