@@ -280,6 +280,22 @@ func (c *Cluster) leader() (string, error) {
 	return name, err
 }
 
+// voterID returns the node id of a voter. The table of members is empty while no node answers in time.
+func (c *Cluster) voterID(name string) (string, error) {
+	id := ""
+	err := until(20*time.Second, name+" is listed as a voter", func() error {
+		members, err := c.members()
+		for _, member := range members {
+			if member.node() == name && member.Role == "voter" {
+				id = fmt.Sprint(member.ID)
+				return nil
+			}
+		}
+		return errors.Join(fmt.Errorf("the members are %v", members), err)
+	})
+	return id, err
+}
+
 // wrongVolumes returns the log lines in which nodes report a fault in their own volume, either when they stop or when
 // they start.
 func (c *Cluster) wrongVolumes() []string {

@@ -150,15 +150,9 @@ func replaceNode(f *Field) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	members, err := f.members()
+	id, err := f.voterID(name)
 	if err != nil {
 		return "", err
-	}
-	id := ""
-	for _, member := range members {
-		if member.node() == name && member.Role == "voter" {
-			id = fmt.Sprint(member.ID)
-		}
 	}
 	if err := errors.Join(f.kill(name), f.wipe(name), f.start(name)); err != nil {
 		return "", err
