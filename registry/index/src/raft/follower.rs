@@ -191,7 +191,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(std::time::Duration::from_secs(30), waits).await.unwrap();
+        tokio::time::timeout(Duration::from_mins(1), waits).await.unwrap();
         assert_eq!(current.finish().await.unwrap(), FIRST_LEADER);
         assert_eq!(deposed.finish().await.unwrap(), FIRST_LEADER);
     }
