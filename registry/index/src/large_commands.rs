@@ -1,13 +1,17 @@
 //! Throttles large commands, so that they do not starve small ones. All commands are applied one after the other, so
 //! those behind a manifest of thousands of layers wait for it. Only one large command is in flight at a time, and it is
-//! followed by a pause as long as it took.
+//! followed by a pause as long as it took, up to a second.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use roadstead_protocol::command::LARGE_COMMAND_BYTES;
+
+/// A command may have waited for a quorum. Without a limit, large commands would fail for as long again after an outage.
+const MAX_LARGE_COMMAND_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct LargeCommands {
@@ -42,7 +46,7 @@ impl LargeCommandPermit {
     /// Releases the permit after the pause.
     pub fn release(self) {
         let Self { began, permit } = self;
-        let pause = began.elapsed();
+        let pause = began.elapsed().min(MAX_LARGE_COMMAND_PAUSE);
         tokio::spawn(async move {
             tokio::time::sleep(pause).await;
             drop(permit);
@@ -52,8 +56,6 @@ impl LargeCommandPermit {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -66,5 +68,16 @@ mod tests {
         let began = Instant::now();
         assert!(commands.wait(usize::MAX).await.is_some());
         assert_eq!(began.elapsed().as_millis(), 100);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outage_during_a_large_command_delays_the_next_one_by_a_second() {
+        let commands = LargeCommands::default();
+        let Some(first) = commands.wait(LARGE_COMMAND_BYTES).await else { panic!("no permit") };
+        tokio::time::sleep(Duration::from_mins(1)).await;
+        first.release();
+        let began = Instant::now();
+        assert!(commands.wait(LARGE_COMMAND_BYTES).await.is_some());
+        assert_eq!(began.elapsed().as_millis(), 1000);
     }
 }
