@@ -266,34 +266,34 @@ func (c *Cluster) leader() (string, error) {
 	if c.single {
 		return c.Index[0], nil
 	}
-	name := ""
-	err := until(20*time.Second, "there is a leader", func() error {
-		members, err := c.members()
-		for _, member := range members {
-			if member.Leads {
-				name = member.node()
-				return nil
-			}
-		}
-		return errors.Join(errors.New("there is no leader"), err)
-	})
-	return name, err
+	member, err := c.waitForMember("there is a leader", func(member Member) bool { return member.Leads })
+	if err != nil {
+		return "", err
+	}
+	return member.node(), nil
 }
 
-// voterID returns the node id of a voter. The table of members is empty while no node answers in time.
+// voterID returns the node id of a voter.
 func (c *Cluster) voterID(name string) (string, error) {
-	id := ""
-	err := until(20*time.Second, name+" is listed as a voter", func() error {
-		members, err := c.members()
-		for _, member := range members {
-			if member.node() == name && member.Role == "voter" {
-				id = fmt.Sprint(member.ID)
-				return nil
-			}
-		}
-		return errors.Join(fmt.Errorf("the members are %v", members), err)
+	member, err := c.waitForMember(name+" is listed as a voter", func(member Member) bool {
+		return member.node() == name && member.Role == "voter"
 	})
-	return id, err
+	return fmt.Sprint(member.ID), err
+}
+
+// waitForMember waits until a member matches. The table of members is empty while no node answers in time.
+func (c *Cluster) waitForMember(condition string, matches func(Member) bool) (Member, error) {
+	var found Member
+	err := until(20*time.Second, condition, func() error {
+		members, err := c.members()
+		index := slices.IndexFunc(members, matches)
+		if index < 0 {
+			return errors.Join(fmt.Errorf("the members are %v", members), err)
+		}
+		found = members[index]
+		return nil
+	})
+	return found, err
 }
 
 // wrongVolumes returns the log lines in which nodes report a fault in their own volume, either when they stop or when

@@ -10,8 +10,13 @@ use tokio::time::Instant;
 
 use roadstead_protocol::command::LARGE_COMMAND_BYTES;
 
-/// A command may have waited for a quorum. Without a limit, large commands would fail for as long again after an outage.
+/// A command may have waited for a quorum. Without a limit, the pause would be as long as the outage had lasted.
 const MAX_LARGE_COMMAND_PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause after a large command that has just ended, so that pushes have half of the time.
+pub fn pause_after_large_command(began: Instant) -> Duration {
+    began.elapsed().min(MAX_LARGE_COMMAND_PAUSE)
+}
 
 #[derive(Debug)]
 pub struct LargeCommands {
@@ -46,7 +51,7 @@ impl LargeCommandPermit {
     /// Releases the permit after the pause.
     pub fn release(self) {
         let Self { began, permit } = self;
-        let pause = began.elapsed().min(MAX_LARGE_COMMAND_PAUSE);
+        let pause = pause_after_large_command(began);
         tokio::spawn(async move {
             tokio::time::sleep(pause).await;
             drop(permit);
@@ -59,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_command_waits_for_the_one_before_it_and_as_long_again() {
+    async fn a_large_command_is_followed_by_a_pause_as_long_as_it_took() {
         let commands = LargeCommands::default();
         let Some(first) = commands.wait(LARGE_COMMAND_BYTES).await else { panic!("no permit") };
         assert!(commands.wait(LARGE_COMMAND_BYTES - 1).await.is_none(), "a small command needs no permit");

@@ -37,3 +37,4 @@ mod use_gap;
 pub use client::{Index, IndexOptions, OpenError, QueryAnswer};
 pub use error::IndexError;
 use error::unavailable;
+pub use large_commands::pause_after_large_command;

@@ -3,6 +3,7 @@
 use tokio::time::Instant;
 
 use super::{ReclaimError, Reclaimer};
+use roadstead_index::pause_after_large_command;
 use roadstead_protocol::command::{Command, Outcome};
 use roadstead_protocol::mirror::{ListMirrors, MirrorCommand};
 
@@ -19,7 +20,7 @@ pub async fn run(reclaimer: &Reclaimer) -> Result<(), ReclaimError> {
             ) {
                 break;
             }
-            tokio::time::sleep(began.elapsed()).await; // so that pushes have half of the time
+            tokio::time::sleep(pause_after_large_command(began)).await;
         }
     }
     Ok(())

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{ReclaimError, Reclaimer};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::archive::{Archived, owner};
+use roadstead_index::pause_after_large_command;
 use roadstead_protocol::command::{Command, Expire, ForgetObjects, Outcome};
 use roadstead_protocol::query::{Cluster, DueObjects, GetStatus};
 use roadstead_types::object_key::{ObjectKey, epoch_prefix};
@@ -72,7 +73,7 @@ pub(super) async fn run(reclaimer: &Reclaimer, rests: bool) -> Result<Option<Dur
         if !more {
             break;
         }
-        tokio::time::sleep(began.elapsed()).await; // so that pushes have half of the time
+        tokio::time::sleep(pause_after_large_command(began)).await;
     }
     if rests {
         return Ok(None);

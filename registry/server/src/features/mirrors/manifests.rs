@@ -92,15 +92,14 @@ pub enum NotStored {
     Refused,
 }
 
-impl TryFrom<IndexError> for NotStored {
-    type Error = IndexError;
-
-    fn try_from(error: IndexError) -> Result<Self, IndexError> {
+impl NotStored {
+    /// `None` for an error that is not a refusal of the index.
+    fn cause_of(error: &IndexError) -> Option<Self> {
         match error {
-            IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } => Ok(Self::Quota),
-            IndexError::Refused { .. } => Ok(Self::Refused),
-            IndexError::Full { .. } => Ok(Self::Disk),
-            error => Err(error),
+            IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } => Some(Self::Quota),
+            IndexError::Refused { .. } => Some(Self::Refused),
+            IndexError::Full { .. } => Some(Self::Disk),
+            _ => None,
         }
     }
 }
@@ -264,13 +263,10 @@ impl MirroredRepository {
         match self.submit(MirrorCommand::CheckTag(CheckTag { repository: self.name.clone(), tag, digest })).await {
             Ok(_) => Ok(Some(Fetched::Checked)),
             Err(IndexError::Refused { refusal: Refusal::Outdated | Refusal::ManifestUnknown, .. }) => Ok(None),
-            Err(
-                error @ (IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } | IndexError::Full { .. }),
-            ) => {
-                let cause = error.try_into()?;
-                Ok(Some(digest.map_or(Fetched::Checked, |digest| Fetched::Untagged(digest, cause))))
-            }
-            Err(error) => Err(error.into()),
+            Err(error) => match NotStored::cause_of(&error) {
+                None | Some(NotStored::Refused) => Err(error.into()),
+                Some(cause) => Ok(Some(digest.map_or(Fetched::Checked, |digest| Fetched::Untagged(digest, cause)))),
+            },
         }
     }
 
@@ -293,7 +289,7 @@ impl MirroredRepository {
             Ok(_) => Ok(Some(Fetched::Stored)),
             // Without its tag, so that the next attempt does not download it again.
             Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Ok(put(None).await.map(|_| None)?),
-            Err(error) => Ok(Some(Fetched::Passed(downloaded, error.try_into()?))),
+            Err(error) => Ok(Some(Fetched::Passed(downloaded, NotStored::cause_of(&error).ok_or(error)?))),
         }
     }
 
