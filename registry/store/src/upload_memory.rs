@@ -1,10 +1,13 @@
 //! The memory budget: limits how much of all uploads together may be in memory on the way to the store.
 //!
 //! A writer fills a [`PartBuffer`], which reserves memory for each buffer before it keeps it. The memory is free again
-//! when the part is stored. Two rules prevent a deadlock:
+//! when the part is stored. A part that has to wait reserves all of its rest at once, and parts that have begun go before new ones.
+//! Otherwise many uploads would keep the budget occupied with half-full parts, which cannot be sent.
+//!
+//! Two rules prevent a deadlock:
 //! - If half-full parts occupy the whole budget, one part at a time may exceed it.
-//! - If parts of very slow clients occupy it, a writer that has waited for long takes the memory of a part that has received nothing for as
-//!   long. That upload fails.
+//! - If parts of very slow clients occupy it, a writer that has waited for long takes the memory of the parts that have received nothing for
+//!   as long. Those uploads fail.
 //!
 //! So the memory is limited to the budget and one part.
 
@@ -36,6 +39,8 @@ pub struct UploadMemory {
 struct BudgetState {
     room: Arc<Semaphore>,
     over_budget: Arc<Semaphore>,
+    /// New parts wait here, so that at most one of them is ahead of those that have begun.
+    new_parts: Semaphore,
     /// The whole budget in units.
     total_units: u32,
     idle_limit: Duration,
@@ -47,8 +52,38 @@ struct BudgetState {
 /// Reserved memory. Dropping it frees the reservation.
 #[derive(Debug, Default)]
 pub struct MemoryReservation {
-    permits: Vec<OwnedSemaphorePermit>,
-    over_budget: bool,
+    room: Option<OwnedSemaphorePermit>,
+    over_budget: Option<OwnedSemaphorePermit>,
+}
+
+impl MemoryReservation {
+    fn units(&self) -> usize {
+        self.room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    }
+
+    /// How many of `bytes` are not reserved.
+    fn missing(&self, bytes: u64) -> u64 {
+        if self.over_budget.is_some() { 0 } else { bytes.saturating_sub(self.units() as u64 * BUDGET_UNIT_BYTES) }
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.room.is_none() && self.over_budget.is_none()
+    }
+
+    fn extend(&mut self, more: Self) {
+        self.over_budget = self.over_budget.take().or(more.over_budget);
+        match (&mut self.room, more.room) {
+            (Some(room), Some(more)) => room.merge(more),
+            (None, more) => self.room = more,
+            (Some(_), None) => {}
+        }
+    }
+
+    /// Frees what exceeds `bytes`.
+    fn shrink_to(&mut self, bytes: u64) {
+        let excess = self.units().saturating_sub(bytes.div_ceil(BUDGET_UNIT_BYTES) as usize);
+        drop(self.room.as_mut().and_then(|room| room.split(excess)));
+    }
 }
 
 impl UploadMemory {
@@ -61,6 +96,7 @@ impl UploadMemory {
         let shared = BudgetState {
             room: Arc::new(Semaphore::new(total_units as usize)),
             over_budget: Arc::new(Semaphore::new(1)),
+            new_parts: Semaphore::new(1),
             total_units,
             idle_limit,
             parts: Mutex::default(),
@@ -69,12 +105,12 @@ impl UploadMemory {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Creates an empty part.
-    pub fn new_part(&self) -> PartBuffer {
+    /// Creates an empty part that may grow to `capacity` bytes.
+    pub fn new_part(&self, capacity: u64) -> PartBuffer {
         let number = self.shared.numbers.fetch_add(1, Ordering::Relaxed);
         let buffers = Arc::<Mutex<Buffers>>::default();
         self.parts().insert(number, buffers.clone());
-        PartBuffer::new(self.clone(), number, buffers)
+        PartBuffer::new(self.clone(), number, capacity, buffers)
     }
 
     /// The whole budget in bytes.
@@ -87,20 +123,23 @@ impl UploadMemory {
         self.shared.room.available_permits() as u64 * BUDGET_UNIT_BYTES
     }
 
-    /// Waits until `bytes` are available, or until this part is the one that may exceed the budget.
-    async fn reserve(&self, bytes: u64) -> MemoryReservation {
+    /// Reserves `bytes` if they are free. Otherwise waits until `rest` are, or until this part is the one that may exceed the budget.
+    async fn reserve(&self, bytes: u64, rest: u64, is_new: bool) -> MemoryReservation {
         let shared = &self.shared;
-        let units =
-            u32::try_from(bytes.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(shared.total_units).min(shared.total_units);
-        let room = shared.room.clone();
-        let over_budget = shared.over_budget.clone();
+        let units = |bytes: u64| u32::try_from(bytes.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
+        if let Ok(room) = shared.room.clone().try_acquire_many_owned(units(bytes).min(shared.total_units)) {
+            return MemoryReservation { room: Some(room), over_budget: None };
+        }
+        let _turn = if is_new { shared.new_parts.acquire().await.ok() } else { None };
+        let room = shared.room.clone().acquire_many_owned(units(rest).min(shared.total_units));
+        let over_budget = shared.over_budget.clone().acquire_owned();
+        // The semaphores are never closed.
         let wait = async {
-            let (permit, over_budget) = tokio::select! {
+            tokio::select! {
                 biased;
-                permit = room.acquire_many_owned(units) => (permit, false),
-                permit = over_budget.acquire_owned() => (permit, true),
-            };
-            MemoryReservation { permits: permit.into_iter().collect(), over_budget } // the semaphores are never closed
+                room = room => MemoryReservation { room: room.ok(), over_budget: None },
+                over_budget = over_budget => MemoryReservation { room: None, over_budget: over_budget.ok() },
+            }
         };
         // The future is reused, so the writer keeps its position in the queue.
         tokio::pin!(wait);
@@ -112,18 +151,14 @@ impl UploadMemory {
         }
     }
 
-    /// Takes the memory of the part that has received nothing for the longest time, if that exceeds the limit.
+    /// Takes the memory of the parts that have received nothing for longer than the limit.
     fn evict(&self) {
-        let longest = self
-            .parts()
-            .values()
-            .filter_map(|part| Some((part::lock(part).idle()?, part.clone())))
-            .max_by_key(|(idle, _)| *idle);
-        if let Some((idle, part)) = longest
-            && idle >= self.shared.idle_limit
-        {
-            tracing::debug!(?idle, "stopped an upload that is too slow while others wait for memory");
-            part::lock(&part).evict();
+        for part in self.parts().values() {
+            let mut part = part::lock(part);
+            if let Some(idle) = part.idle().filter(|idle| *idle >= self.shared.idle_limit) {
+                tracing::debug!(?idle, "stopped an upload that is too slow while others wait for memory");
+                part.evict();
+            }
         }
     }
 

@@ -52,7 +52,7 @@ struct Multipart {
 
 impl Writer {
     pub(super) fn new(shared: Arc<S3Bucket>, key: ObjectKey) -> Self {
-        let part = shared.budget.new_part();
+        let part = shared.budget.new_part(shared.part_bytes);
         Self { shared, key, part, length: 0, multipart: None, failed: false }
     }
 
@@ -76,7 +76,7 @@ impl Writer {
 
     /// Returns the content of the part and begins an empty one.
     fn filled(&mut self) -> Result<(Vec<Bytes>, MemoryReservation), StoreError> {
-        let part = std::mem::replace(&mut self.part, self.shared.budget.new_part());
+        let part = std::mem::replace(&mut self.part, self.shared.budget.new_part(self.shared.part_bytes));
         part.take().map_err(|error| self.too_slow(error))
     }
 

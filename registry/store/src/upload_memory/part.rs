@@ -20,6 +20,7 @@ pub struct PartBuffer {
     budget: UploadMemory,
     number: u64,
     length: u64,
+    capacity: u64,
     buffers: Arc<Mutex<Buffers>>,
 }
 
@@ -35,7 +36,7 @@ pub(super) struct Buffers {
 impl Buffers {
     /// How long the part has received nothing. `None` means that it has no memory, or waits for more.
     pub(super) fn idle(&self) -> Option<Duration> {
-        (!self.reservation.permits.is_empty()).then_some(self.idle_since?.elapsed())
+        (!self.reservation.is_empty()).then_some(self.idle_since?.elapsed())
     }
 
     pub(super) fn evict(&mut self) {
@@ -48,8 +49,8 @@ pub(super) fn lock(buffers: &Mutex<Buffers>) -> MutexGuard<'_, Buffers> {
 }
 
 impl PartBuffer {
-    pub(super) const fn new(budget: UploadMemory, number: u64, buffers: Arc<Mutex<Buffers>>) -> Self {
-        Self { budget, number, length: 0, buffers }
+    pub(super) const fn new(budget: UploadMemory, number: u64, capacity: u64, buffers: Arc<Mutex<Buffers>>) -> Self {
+        Self { budget, number, length: 0, capacity, buffers }
     }
 
     /// The number of bytes in the part.
@@ -63,26 +64,29 @@ impl PartBuffer {
 
     /// Adds bytes. Waits until there is memory for them.
     pub async fn push(&mut self, bytes: Bytes) -> Result<(), PartEvicted> {
-        let length = bytes.len() as u64;
-        let over_budget = {
+        let length = self.length + bytes.len() as u64;
+        let (missing, rest) = {
             let mut buffers = lock(&self.buffers);
             if buffers.evicted {
                 return Err(PartEvicted);
             }
             buffers.idle_since = None;
-            buffers.reservation.over_budget
+            (buffers.reservation.missing(length), buffers.reservation.missing(self.capacity.max(length)))
         };
-        let more = if over_budget { MemoryReservation::default() } else { self.budget.reserve(length).await };
+        let more = if missing == 0 {
+            MemoryReservation::default()
+        } else {
+            self.budget.reserve(missing, rest, self.is_empty()).await
+        };
         let mut buffers = lock(&self.buffers);
         if buffers.evicted {
             return Err(PartEvicted);
         }
-        buffers.reservation.permits.extend(more.permits);
-        buffers.reservation.over_budget |= more.over_budget;
+        buffers.reservation.extend(more);
         // A short piece may keep a whole buffer alive, which the budget does not count.
         buffers.pieces.push(if bytes.len() < CHUNK_BYTES { Bytes::copy_from_slice(&bytes) } else { bytes });
         buffers.idle_since = Some(Instant::now());
-        self.length += length;
+        self.length = length;
         Ok(())
     }
 
@@ -93,6 +97,7 @@ impl PartBuffer {
             return Err(PartEvicted);
         }
         buffers.idle_since = None;
+        buffers.reservation.shrink_to(self.length);
         Ok((std::mem::take(&mut buffers.pieces), std::mem::take(&mut buffers.reservation)))
     }
 }
