@@ -9,7 +9,7 @@ import (
 )
 
 // Writes must succeed again within the election timeout plus one second after the leader was killed. The killed node is
-// started again only afterwards.
+// started again only afterwards, and has caught up before the next kill, which would otherwise leave no majority.
 const (
 	election   = 600 * time.Millisecond // cluster.election_milliseconds, which this mode sets
 	allowedGap = election + time.Second
@@ -38,10 +38,10 @@ func runLeaderKill(r *Run) error {
 		}()
 	}
 
-	var gaps []time.Duration
+	var gaps, restarts []time.Duration
 	var slow []string
 	for range r.form.kills {
-		time.Sleep(1500 * time.Millisecond) // the killed node restarts and catches up
+		time.Sleep(election) // so that the leader dies in steady operation
 		leader, err := cluster.leader()
 		if err != nil {
 			return err
@@ -64,19 +64,37 @@ func runLeaderKill(r *Run) error {
 		if gap > allowedGap {
 			slow = append(slow, fmt.Sprintf("%v after %s was killed at %s", gap.Round(time.Millisecond), leader, killed.Format("15:04:05.000")))
 		}
-		if err := cluster.start(leader); err != nil {
+		started := time.Now()
+		if err := cluster.rejoin(leader); err != nil {
 			return err
 		}
+		restarts = append(restarts, time.Since(started))
 	}
 	cancel()
 	writers.Wait()
 	fmt.Fprintf(r.out, "leader killed, first write acknowledged after: %s (allowed: %v)\n", distribution(gaps), allowedGap)
+	fmt.Fprintf(r.out, "killed node started and caught up after: %s\n", distribution(restarts))
 	r.result.check("writes succeed again soon after the leader was killed", slow)
 	r.result.check("no acknowledged write is lost with the leader", trickle.lost(cluster.Clients))
 	if len(gaps) < r.form.kills && len(slow) == 0 {
 		r.result.valid([]string{"too few kills"})
 	}
 	return nil
+}
+
+// rejoin starts a stopped node, and waits until it has applied what the leader had applied by then.
+func (c *Cluster) rejoin(name string) error {
+	if err := c.start(name); err != nil {
+		return err
+	}
+	leader, err := c.waitForMember("there is a leader", func(member Member) bool { return member.Leads && member.Applied != nil })
+	if err != nil {
+		return err
+	}
+	_, err = c.waitForMember(name+" has caught up", func(member Member) bool {
+		return member.node() == name && member.Answers && member.Applied != nil && *member.Applied >= *leader.Applied
+	})
+	return err
 }
 
 // Trickle is a few clients, each of which writes tags of its own, with the acknowledged writes.
