@@ -298,8 +298,14 @@ impl Store for S3 {
                 }
                 Err(error) => return Err(store_error(Operation::List, &key, error)),
             };
+            // An upload of unknown age may still be running: <https://github.com/seaweedfs/seaweedfs/issues/11301>.
+            if page.uploads().iter().any(|upload| upload.initiated().is_none()) {
+                tracing::info!(
+                    "the object storage does not report the age of unfinished uploads; use its own cleanup for them"
+                );
+            }
             for upload in page.uploads() {
-                let old = upload.initiated().is_none_or(|began| began.secs() <= oldest);
+                let old = upload.initiated().is_some_and(|began| began.secs() <= oldest);
                 if let (true, Some(name), Some(id)) = (old, upload.key(), upload.upload_id()) {
                     let abort = shared.client.abort_multipart_upload().bucket(&shared.bucket).key(name).upload_id(id);
                     match abort.send().await.map_err(|error| store_error(Operation::Abort, &key, error)) {

@@ -15,6 +15,7 @@ use super::object::Object;
 const ETAG: &str = "<ETag>\"0\"</ETag>";
 /// So late that no registry takes an object for abandoned.
 const MODIFIED: &str = "<LastModified>2099-01-01T00:00:00.000Z</LastModified>";
+const INITIATED: &str = "<Initiated>2099-01-01T00:00:00.000Z</Initiated>";
 const MODIFIED_HEADER: &str = "Thu, 01 Jan 2099 00:00:00 GMT";
 const WHOLE_LIST: &str = "<IsTruncated>false</IsTruncated>";
 
@@ -68,7 +69,7 @@ impl Objects {
             Method::GET if parameter("uploads").is_some() => {
                 let uploads = self.uploads.iter().filter(|(_, (key, _))| key.starts_with(prefix));
                 let list = uploads.fold(WHOLE_LIST.to_owned(), |list, (id, (key, _))| {
-                    format!("{list}<Upload><Key>{key}</Key><UploadId>{id}</UploadId></Upload>")
+                    format!("{list}<Upload><Key>{key}</Key><UploadId>{id}</UploadId>{INITIATED}</Upload>")
                 });
                 xml("ListMultipartUploadsResult", &list)
             }

@@ -260,7 +260,8 @@ fn execute(
                 .iter()
                 .filter(|(_, (key, _))| key.starts_with(prefix))
                 .map(|(id, (key, _))| {
-                    let began = "<Initiated>2020-01-01T00:00:00.000Z</Initiated>";
+                    let has_time = bucket.service != Service::SeaweedFs;
+                    let began = if has_time { "<Initiated>2020-01-01T00:00:00.000Z</Initiated>" } else { "" };
                     format!("<Upload><Key>{key}</Key><UploadId>{id}</UploadId>{began}</Upload>")
                 })
                 .collect::<Vec<_>>()

@@ -66,6 +66,17 @@ async fn a_missing_permission_to_list_unfinished_uploads_is_tolerated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_upload_of_unknown_age_is_not_aborted() {
+    for (service, aborted) in [(Service::Aws, 1), (Service::SeaweedFs, 0)] {
+        let (_server, store) = store_of(service).await;
+        let mut writer = store.create(&key("running")).await.unwrap();
+        writer.write(content(7 * MIB)).await.unwrap();
+        assert_eq!(store.abort_stale(DAY_PREFIX, Duration::ZERO).await.unwrap(), aborted, "{service:?}");
+        assert_eq!(writer.finish().await.is_ok(), aborted == 0, "{service:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_region_is_read_from_the_environment_with_a_custom_endpoint() {
     let store = FakeS3::of(Service::Garage, None).await;
     let set = store.settings().into_iter().filter(|setting| !setting.starts_with("storage.s3.region")).collect();

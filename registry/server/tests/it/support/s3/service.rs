@@ -21,6 +21,8 @@ pub enum Service {
     /// (<https://github.com/aws/aws-sdk-go-v2/issues/1816>). Bodies with trailing checksums, which the SDK sends by
     /// default, are rejected.
     GoogleCloud,
+    /// Lists unfinished uploads without the time when they began (<https://github.com/seaweedfs/seaweedfs/issues/11301>).
+    SeaweedFs,
     /// Does not implement `ListMultipartUploads`.
     WithoutUploadList,
     /// The credentials do not allow `ListMultipartUploads`.
