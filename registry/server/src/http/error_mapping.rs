@@ -15,6 +15,7 @@ use roadstead_api::parameters::ParameterError;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Refusal;
 use roadstead_store::StoreError;
+use roadstead_store::upload_memory::PartEvicted;
 
 /// The value of `Retry-After` for temporary failures, in seconds.
 const RETRY_AFTER_SECONDS: &str = "2";
@@ -95,6 +96,9 @@ impl From<StoreError> for ApiError {
         match error {
             StoreError::Full => out_of_space(error),
             StoreError::NotFound { .. } | StoreError::Truncated { .. } => internal_error().cause(error),
+            StoreError::Unavailable { ref source, .. } if source.is::<PartEvicted>() => {
+                temporary_failure(&format!("{PartEvicted}; try again"), error)
+            }
             error @ StoreError::Unavailable { .. } => {
                 temporary_failure("the storage of the registry is temporarily unavailable; try again", error)
             }
@@ -228,6 +232,14 @@ mod tests {
             let later = error.headers.iter().any(|(name, _)| *name == RETRY_AFTER);
             assert_eq!(later, status == 503, "{text}");
         }
+    }
+
+    #[test]
+    fn a_stalled_upload_is_not_blamed_on_the_storage() {
+        let key = roadstead_types::object_key::ObjectKey("blobs/a".to_owned());
+        let error = ApiError::from(StoreError::Unavailable { operation: "write", key, source: PartEvicted.into() });
+        assert_eq!(error.status, StatusCode::SERVICE_UNAVAILABLE);
+        assert!(error.message.starts_with("the upload sent no data"), "{}", error.message);
     }
 
     #[test]
