@@ -66,7 +66,7 @@ async fn parts_that_receive_nothing_are_discarded_if_others_wait() {
     for mut part in slow {
         evicted += usize::from(part.push(buffer(1)).await.is_err());
     }
-    assert!(evicted > 0);
+    assert_eq!(evicted, 5);
     assert_eq!(budget.free(), 4096);
 }
 
