@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
+use super::free_space::Shortage;
 use super::local::LocalIndex;
 use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection::{self, RollbackCheck};
@@ -48,6 +49,7 @@ pub async fn monitor_cluster(local: LocalIndex) {
             // An answer may be older than what this node sees while the answer is in transit.
             let seen = local.node().observed_progress().seen();
             let others = member_statuses(&local, &members).await;
+            local.space().record_majority(shortage_of_majority(&members, &others));
             if doubtful {
                 confirm_clock(&local, &members, &others);
             }
@@ -93,6 +95,12 @@ async fn member_statuses(local: &LocalIndex, members: &[Member]) -> Vec<NodeStat
 
 fn is_voter(members: &[Member], id: u64) -> bool {
     members.iter().any(|member| member.id == id && member.voter)
+}
+
+fn shortage_of_majority(members: &[Member], others: &[NodeStatus]) -> Shortage {
+    let voters = others.iter().filter(|status| is_voter(members, status.id));
+    let reported = voters.map(|status| Shortage::new(status.has_space, !status.lacks_reserve)).collect();
+    Shortage::of_majority(reported, members.iter().filter(|member| member.voter).count())
 }
 
 /// Hands over the leadership to a voter with free space, so that the full volume or the disk of one node does not block

@@ -13,6 +13,33 @@ const FREE_SPACE_MAX_AGE: Duration = Duration::from_millis(50);
 /// The reserve is the floor divided by this. Below the reserve nothing is written, since the databases need the rest
 /// for themselves.
 const RESERVE_DIVISOR: u64 = 4;
+/// Down to the floor divided by this, a follower takes the entries without which a new leader cannot answer reads.
+const ELECTION_DIVISOR: u64 = 16;
+
+/// The lowest limit that a volume is below.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shortage {
+    None,
+    BelowFloor,
+    BelowReserve,
+}
+
+impl Shortage {
+    pub fn new(is_above_floor: bool, has_reserve: bool) -> Self {
+        match (is_above_floor, has_reserve) {
+            (_, false) => Self::BelowReserve,
+            (false, true) => Self::BelowFloor,
+            (true, true) => Self::None,
+        }
+    }
+
+    /// The shortage that no majority of so many voters can avoid, if some of them have `reported` theirs. The others
+    /// count as having space.
+    pub fn of_majority(mut reported: Vec<Self>, voters: usize) -> Self {
+        reported.sort_unstable();
+        reported.into_iter().rev().nth(voters.saturating_sub(1) / 2).unwrap_or(Self::None)
+    }
+}
 
 /// The free space of a volume, measured regularly. There are two limits. Below the floor nothing is added. Below the
 /// reserve even commands that free space are refused, since they too are written to the log first.
@@ -23,12 +50,16 @@ pub struct FreeSpace {
     floor: u64,
     /// When the free space was measured last, and how many bytes it was.
     measured: Mutex<Option<(Instant, u64)>>,
+    /// What the other members reported last. A command that no majority takes would wait in the log, and take effect
+    /// long after its sender was told that it failed.
+    majority: Mutex<Shortage>,
     log: LogDedup,
 }
 
 impl FreeSpace {
     pub fn new(directory: &Path, floor: u64) -> Self {
-        Self { directory: directory.to_owned(), floor, measured: Mutex::new(None), log: LogDedup::new() }
+        let (measured, majority) = (Mutex::new(None), Mutex::new(Shortage::None));
+        Self { directory: directory.to_owned(), floor, measured, majority, log: LogDedup::new() }
     }
 
     pub fn directory(&self) -> &Path {
@@ -43,6 +74,25 @@ impl FreeSpace {
     /// Whether there is space for commands that must be written so that space becomes free.
     pub fn has_reserve(&self) -> bool {
         self.free() >= self.floor / RESERVE_DIVISOR
+    }
+
+    /// Whether there is space for the entries up to the first one of a new leader.
+    pub fn suffices_for_election(&self) -> bool {
+        self.free() >= self.floor / ELECTION_DIVISOR
+    }
+
+    pub fn record_majority(&self, shortage: Shortage) {
+        *self.majority.lock().unwrap_or_else(PoisonError::into_inner) = shortage;
+    }
+
+    /// Whether this volume and those of a majority have space for a command.
+    pub fn admits(&self, adds_data: bool) -> bool {
+        let majority = *self.majority.lock().unwrap_or_else(PoisonError::into_inner);
+        match Shortage::new(self.is_above_floor(), self.has_reserve()).max(majority) {
+            Shortage::None => true,
+            Shortage::BelowFloor => !adds_data,
+            Shortage::BelowReserve => false,
+        }
     }
 
     fn free(&self) -> u64 {
@@ -60,5 +110,28 @@ impl FreeSpace {
         });
         *measured = Some((Instant::now(), free));
         free
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Shortage;
+
+    #[test]
+    fn a_cluster_is_short_of_space_only_if_every_majority_has_a_member_that_is() {
+        let (none, floor, reserve) = (Shortage::None, Shortage::BelowFloor, Shortage::BelowReserve);
+        for (reported, voters, expected) in [
+            (vec![], 1, none),
+            (vec![reserve], 2, reserve),
+            (vec![reserve], 3, none),
+            (vec![reserve, none], 3, none),
+            (vec![reserve, floor], 3, floor),
+            (vec![reserve, reserve], 3, reserve),
+            (vec![floor, none, floor], 4, floor),
+            (vec![reserve, none, reserve, none], 5, none),
+            (vec![reserve, floor, reserve], 5, floor),
+        ] {
+            assert_eq!(Shortage::of_majority(reported.clone(), voters), expected, "{reported:?} of {voters}");
+        }
     }
 }

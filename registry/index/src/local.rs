@@ -129,6 +129,7 @@ impl LocalIndex {
             seen: node.observed_progress().seen(),
             time_paused: self.clock().is_unconfirmed(),
             has_space: self.has_space(),
+            lacks_reserve: !self.space().has_reserve(),
             matched,
         }
     }
@@ -158,9 +159,13 @@ impl LocalIndex {
         self.inner.space.is_above_floor()
     }
 
-    /// Whether the log may grow at all.
+    /// Whether the log may grow at all, here and on a majority.
     pub fn has_reserve(&self) -> bool {
-        self.inner.space.has_reserve()
+        self.inner.space.admits(false)
+    }
+
+    pub(super) fn space(&self) -> &FreeSpace {
+        &self.inner.space
     }
 
     /// The current index time: on the leader that of its clock, on other nodes the last one that they know of.
@@ -196,7 +201,7 @@ impl LocalIndex {
     ) -> Result<Result<Reply, NodeError>, IndexError> {
         let inner = &self.inner;
         let Traits { name, bytes, adds_data, .. } = command.traits();
-        if (adds_data && !inner.space.is_above_floor()) || !inner.space.has_reserve() {
+        if !inner.space.admits(adds_data) {
             if is_use(&command) {
                 self.extend_use_gap();
             }

@@ -299,7 +299,7 @@ impl CallHandler for NodeRpcServer {
             REPLACE_PATH => write(&self.replace(caller, &read(&read_message(body).await?)?).await?),
             _ if path.starts_with("/raft/") => {
                 let local = &self.local;
-                handle_raft_call(local.node(), path, body, || local.time(), || local.has_reserve()).await
+                handle_raft_call(local.node(), path, body, || local.time(), local.space()).await
             }
             _ => self.admin(caller, path, body).await,
         }

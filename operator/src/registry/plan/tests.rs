@@ -69,6 +69,7 @@ pub(crate) fn empty_node(id: u64, ordinal: u32) -> NodeStatus {
         seen: Vec::new(),
         time_paused: false,
         has_space: true,
+        lacks_reserve: false,
         matched: Vec::new(),
     }
 }

@@ -18,26 +18,30 @@ use super::messages::{
 use super::node::Node;
 use super::snapshot_receiver;
 use super::types::{AnyEntry, StoredEntry};
+use crate::free_space::FreeSpace;
 use roadstead_protocol::rpc::messages::{Fault, decode, encode};
 use roadstead_protocol::rpc::server::read_message;
 
-/// Answers the message to `path`. `time` is called only for reads, `has_reserve` only for writes.
+/// Answers the message to `path`. `time` is called only for reads.
 pub async fn handle_raft_call(
     node: &Node,
     path: &str,
     body: Incoming,
     time: impl Fn() -> roadstead_types::time::Time,
-    has_reserve: impl Fn() -> bool,
+    space: &FreeSpace,
 ) -> Result<Bytes, Fault> {
     if path == messages::SNAPSHOT_PATH {
         let body = body.into_data_stream().map_err(io::Error::other);
-        return encode_answer(&snapshot_receiver::receive(node, body, has_reserve).await?);
+        return encode_answer(&snapshot_receiver::receive(node, body, || space.has_reserve()).await?);
     }
     let bytes = read_message(body).await?;
     match path {
         messages::APPEND_PATH => {
             let append = append(node, &bytes)?;
-            if !append.entries.is_empty() && !has_reserve() {
+            // A leader answers no read before it has committed an entry of its own term (Raft thesis §6.4).
+            let is_new_leader = append.committed_by_sender().is_none();
+            let has_space = || if is_new_leader { space.suffices_for_election() } else { space.has_reserve() };
+            if !append.entries.is_empty() && !has_space() {
                 return Err(Fault::Full);
             }
             encode_answer(&node.append(append).await?)

@@ -149,8 +149,12 @@ pub struct NodeStatus {
     /// Expiry and the closing of days are paused, because the clocks of the members disagree.
     #[serde(default)]
     pub time_paused: bool,
+    /// It has `server.min_free_bytes`.
     #[serde(default)]
     pub has_space: bool,
+    /// It has less than a quarter of that, and takes no commands from its leader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_reserve: bool,
     /// The replication progress of each member, if this node is the leader.
     #[serde(default)]
     pub matched: Vec<(u64, u64)>,

@@ -44,7 +44,7 @@ fn out_of_space(error: impl Into<anyhow::Error>) -> ApiError {
     ApiError::new(
         StatusCode::INSUFFICIENT_STORAGE,
         Code::Denied,
-        "the registry is out of storage space; delete images, or ask a registry administrator for more space",
+        "the registry is out of storage space; delete images or, if that is refused too, ask an administrator for space",
     )
     .cause(error)
 }

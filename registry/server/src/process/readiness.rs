@@ -244,8 +244,8 @@ impl Dependencies {
         let Some((data, min_free_bytes)) = &self.volume else { return DependencyState::good() };
         match free_bytes(data) {
             Ok(free) if free < *min_free_bytes => DependencyState(format!(
-                "{free} bytes are free on the volume of the index, but {min_free_bytes} are needed: writes are refused until \
-                 there is more space, deleting works"
+                "{free} bytes are free on the volume of the index, but {min_free_bytes} are needed: pushes are refused until \
+                 there is more space, and below a quarter of that, deletes too"
             )),
             Ok(_) => DependencyState::good(),
             Err(error) => DependencyState(format!("could not determine the free space: {error}")),

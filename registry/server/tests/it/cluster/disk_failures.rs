@@ -79,6 +79,52 @@ async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn a_full_majority_refuses_writes_for_good_and_serves_pulls_under_a_new_leader() {
+    let cluster = Cluster::up(3, 1, &[]);
+    let client = cluster.client(0);
+    let manifest = client.image("a", "one").await;
+    for tag in ["kept", "deleted"] {
+        client.put_manifest("a", tag, &manifest).await.expect(201);
+    }
+    let leader = cluster.leader().await;
+    let followers: Vec<_> = cluster.index.iter().filter(|name| **name != leader).collect();
+    let volume = rustix::fs::statvfs(cluster.path()).unwrap();
+    let restart_followers_wanting = |times: u64| {
+        let floor = (times * volume.f_bavail * volume.f_frsize).to_string();
+        for name in &followers {
+            cluster.stop(name);
+            cluster.start_with(name, &[("ROADSTEAD_SERVER_MIN_FREE_BYTES", &floor)]);
+        }
+    };
+    let put = async |tag| client.put_manifest("a", tag, &manifest).await.status;
+
+    restart_followers_wanting(2);
+    eventually("pushes are refused below the floor", async || put("probe").await == 507).await;
+    eventually("deletes work", async || matches!(client.delete("/v2/a/manifests/deleted").await.status, 202 | 404))
+        .await;
+
+    restart_followers_wanting(8);
+    eventually("deletes are refused below the reserve", async || {
+        client.delete("/v2/a/manifests/probe").await.status == 507
+    })
+    .await;
+    assert_eq!(put("refused").await, 507);
+    client.delete("/v2/a/manifests/kept").await.expect(507);
+
+    cluster.kill(&leader);
+    eventually("the full nodes serve pulls", async || client.get("/v2/a/manifests/kept").await.status == 200).await;
+
+    cluster.start(&leader);
+    restart_followers_wanting(0);
+    eventually("pushes succeed with space", async || put("later").await == 201).await;
+    client.get("/v2/a/manifests/kept").await.expect(200);
+    for tag in ["refused", "deleted"] {
+        client.get(&format!("/v2/a/manifests/{tag}")).await.expect(404);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     let faulty = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
