@@ -33,9 +33,12 @@ impl Shortage {
         }
     }
 
-    /// The shortage that no majority of so many voters can avoid, if some of them have `reported` theirs. The others
-    /// count as having space.
+    /// The shortage that no majority of so many voters can avoid, given what the other voters have `reported`.
     pub fn of_majority(mut reported: Vec<Self>, voters: usize) -> Self {
+        // A silent voter takes no commands either, so it cannot stand in for a full one.
+        if reported.contains(&Self::BelowReserve) {
+            reported.resize(voters.saturating_sub(1), Self::BelowReserve);
+        }
         reported.sort_unstable();
         reported.into_iter().rev().nth(voters.saturating_sub(1) / 2).unwrap_or(Self::None)
     }
@@ -118,18 +121,21 @@ mod tests {
     use super::Shortage;
 
     #[test]
-    fn a_cluster_is_short_of_space_only_if_every_majority_has_a_member_that_is() {
+    fn a_cluster_is_short_of_space_only_if_no_majority_can_do_without_a_node_that_is() {
         let (none, floor, reserve) = (Shortage::None, Shortage::BelowFloor, Shortage::BelowReserve);
         for (reported, voters, expected) in [
             (vec![], 1, none),
             (vec![reserve], 2, reserve),
-            (vec![reserve], 3, none),
+            (vec![], 3, none),
+            (vec![floor], 3, none),
+            (vec![reserve], 3, reserve),
             (vec![reserve, none], 3, none),
             (vec![reserve, floor], 3, floor),
             (vec![reserve, reserve], 3, reserve),
             (vec![floor, none, floor], 4, floor),
             (vec![reserve, none, reserve, none], 5, none),
-            (vec![reserve, floor, reserve], 5, floor),
+            (vec![reserve, none, none], 5, none),
+            (vec![reserve, floor, none], 5, floor),
         ] {
             assert_eq!(Shortage::of_majority(reported.clone(), voters), expected, "{reported:?} of {voters}");
         }
