@@ -83,7 +83,7 @@ async fn a_full_majority_refuses_writes_for_good_and_serves_pulls_under_a_new_le
     let cluster = Cluster::up(3, 1, &[]);
     let client = cluster.client(0);
     let manifest = client.image("a", "one").await;
-    for tag in ["kept", "deleted"] {
+    for tag in ["kept", "deleted", "probe"] {
         client.put_manifest("a", tag, &manifest).await.expect(201);
     }
     let leader = cluster.leader().await;
@@ -100,8 +100,7 @@ async fn a_full_majority_refuses_writes_for_good_and_serves_pulls_under_a_new_le
 
     restart_followers_wanting(2);
     eventually("pushes are refused below the floor", async || put("probe").await == 507).await;
-    eventually("deletes work", async || matches!(client.delete("/v2/a/manifests/deleted").await.status, 202 | 404))
-        .await;
+    client.delete("/v2/a/manifests/deleted").await.expect(202);
 
     restart_followers_wanting(8);
     eventually("deletes are refused below the reserve", async || {
