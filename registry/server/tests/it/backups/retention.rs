@@ -19,6 +19,11 @@ fn object_count(bucket: &FakeS3) -> usize {
     bucket.keys().iter().filter(|key| key.contains("blobs/")).count()
 }
 
+/// A push that had to be repeated leaves a copy of its layer for a moment.
+async fn wait_for_objects(bucket: &FakeS3, count: usize) {
+    eventually("each layer is stored once", async || object_count(bucket) == count).await;
+}
+
 async fn delete(server: &Server, tag: &str) {
     let manifest = server.client().get(&format!("/v2/a/manifests/{tag}")).await.expect(200);
     server.client().delete(&format!("/v2/a/manifests/{}", Digest::of(&manifest.body))).await.expect(202);
@@ -31,14 +36,14 @@ async fn objects_of_a_backup_are_kept_while_others_are_reclaimed() {
     let server = Server::with(options(set.clone())).await;
     let data = server.data().to_owned();
     server.client().push_image_without_grace("a", "kept", LARGE).await;
-    assert_eq!(object_count(&bucket), 1);
+    wait_for_objects(&bucket, 1).await;
     let output = succeed(&["backup", "now", "--name", "nightly"], &set, &data).await;
     assert!(output.contains("made nightly"), "{output}");
     assert!(fail(&["backup", "now", "--name", "nightly"], &set, &data).await.contains("already"));
     assert!(fail(&["backup", "now", "--name", "../x"], &set, &data).await.contains("invalid backup name"));
 
     server.client().push_image_without_grace("a", "later", LATER_LAYER).await;
-    assert_eq!(object_count(&bucket), 2);
+    wait_for_objects(&bucket, 2).await;
     delete(&server, "kept").await;
     delete(&server, "later").await;
     eventually("the objects of the later image are deleted", async || object_count(&bucket) == 1).await;
@@ -87,6 +92,7 @@ async fn verify_finds_damaged_backups_and_missing_objects() {
     let server = Server::with(options(set.clone())).await;
     let data = server.data().to_owned();
     server.client().push_image_without_grace("a", "kept", LARGE).await;
+    wait_for_objects(&bucket, 1).await;
     succeed(&["backup", "now", "--name", "one"], &set, &data).await;
     let blob = bucket.keys().into_iter().find(|key| key.contains("blobs/")).unwrap();
     let content = bucket.edit(|objects| objects.remove(&blob)).unwrap();
