@@ -10,10 +10,10 @@ use roadstead_store::disk_space::free_bytes;
 /// How long a measurement of the free space is used. Little can be written in that time, compared with the floor.
 const FREE_SPACE_MAX_AGE: Duration = Duration::from_millis(50);
 
-/// The reserve is the floor divided by this. Below the reserve nothing is written, since the databases need the rest
-/// for themselves.
+/// The reserve is the floor divided by this. Below the reserve no new command is accepted, since the databases need
+/// the rest for themselves.
 const RESERVE_DIVISOR: u64 = 4;
-/// Down to the floor divided by this, a follower takes the entries without which a new leader cannot answer reads.
+/// A follower accepts the first entries of a new leader down to the floor divided by this. Reads need them committed.
 const ELECTION_DIVISOR: u64 = 16;
 
 /// The lowest limit that a volume is below.
@@ -33,9 +33,9 @@ impl Shortage {
         }
     }
 
-    /// The shortage that no majority of so many voters can avoid, given what the other voters have `reported`.
+    /// The shortage of the best quorum that includes this node, from what the other voters have `reported`.
     pub fn of_majority(mut reported: Vec<Self>, voters: usize) -> Self {
-        // A silent voter takes no commands either, so it cannot stand in for a full one.
+        // An unreachable voter accepts no entries either, so it cannot replace a full one in the quorum.
         if reported.contains(&Self::BelowReserve) {
             reported.resize(voters.saturating_sub(1), Self::BelowReserve);
         }
@@ -44,7 +44,7 @@ impl Shortage {
     }
 }
 
-/// The free space of a volume, measured regularly. There are two limits. Below the floor nothing is added. Below the
+/// The free space of a volume, measured regularly. Commands have two limits. Below the floor nothing is added. Below the
 /// reserve even commands that free space are refused, since they too are written to the log first.
 #[derive(Debug)]
 pub struct FreeSpace {
