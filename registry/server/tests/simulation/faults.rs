@@ -10,7 +10,7 @@ use turmoil::Sim;
 use super::store::SimulatedStore;
 
 /// The number of faults of each kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FaultCounts {
     pub crashes: u64,
     pub partitions: u64,

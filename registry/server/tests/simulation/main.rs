@@ -1,7 +1,7 @@
 //! Deterministic simulation of whole clusters in one thread: index nodes, registry processes and clients on simulated
 //! hosts, with a simulated network, store and time, and with faults. The same seed gives the same run.
 //!
-//! `SEED=7 cargo test -p roadstead --features simulation --test simulation a_seed` repeats the run of a seed.
+//! `tests/simulate` runs it. `SIMULATION_LOG=debug` shows the logs of the hosts.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -12,61 +12,25 @@ mod faults;
 mod hosts;
 mod mirrors;
 mod network;
+mod seeds;
 mod store;
 mod undo;
 mod upkeep;
 mod upstream;
 mod world;
 
-use world::{Report, run};
-
-/// Seeds that once found a bug, and some with many different events. All of them must pass.
-const REGRESSION_SEEDS: &str = include_str!("seeds.txt");
+use world::Report;
 
 /// 1 has many late writers. 1001 finds a process that serves before it has read the mirror that it has defined.
 const MIRROR_SEEDS: [u64; 2] = [1, 1001];
 
-fn seeds() -> Vec<u64> {
-    if let Ok(filter) = std::env::var("SIMULATION_LOG") {
-        let _ =
-            tracing_subscriber::fmt().without_time().with_env_filter(filter).with_writer(std::io::stderr).try_init();
-    }
-    if let Ok(seed) = std::env::var("SEED") {
-        return vec![seed.parse().unwrap()];
-    }
-    let mut seeds: Vec<u64> = REGRESSION_SEEDS
-        .lines()
-        .filter(|line| !line.starts_with('#'))
-        .filter_map(|line| line.split_whitespace().next()?.parse().ok())
-        .collect();
-    if std::env::var_os("TORTURE").is_some() {
-        let count = std::env::var("SEEDS").ok().and_then(|count| count.parse().ok()).unwrap_or(300);
-        seeds.extend(1000..1000 + count);
-    }
-    seeds
-}
-
-/// Each run has a process of its own, as when a seed is run again.
 #[test]
 fn a_seed_repeats_a_run_to_the_last_message() {
-    let seed = seeds()[0];
-    if let Ok(file) = std::env::var("TRACE_TO") {
-        std::fs::write(file, run(seed).trace.join("\n")).unwrap();
-        return;
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let traces = ["one", "other"].map(|name| {
-        let file = directory.path().join(name);
-        let mut again = std::process::Command::new(std::env::current_exe().unwrap());
-        let again = again.args(["--exact", "a_seed_repeats_a_run_to_the_last_message"]);
-        let again = again.env("TRACE_TO", &file).env("SEED", seed.to_string());
-        let status = again.stdout(std::process::Stdio::null()).status().unwrap();
-        assert!(status.success(), "seed {seed}");
-        std::fs::read_to_string(file).unwrap()
-    });
-    let [one, other] = traces.each_ref().map(|trace| trace.lines().collect::<Vec<_>>());
+    let seed = seeds::chosen(&seeds::regressions())[0];
+    let traces = seeds::run_each(&[seed, seed], |seed| world::run(seed).trace);
+    let (one, other) = (&traces[0], &traces[1]);
     assert!(one.len() > 100, "INVALID: too few events");
-    for (at, (one, other)) in one.iter().zip(&other).enumerate() {
+    for (at, (one, other)) in one.iter().zip(other).enumerate() {
         assert_eq!(one, other, "seed {seed} differs at {at}");
     }
     assert_eq!(one.len(), other.len(), "seed {seed}");
@@ -74,49 +38,57 @@ fn a_seed_repeats_a_run_to_the_last_message() {
 
 #[test]
 fn tags_are_linearizable_and_acknowledged_writes_survive_all_faults() {
+    let reports = seeds::run_each(&seeds::chosen(&seeds::regressions()), |seed| {
+        let report = world::run(seed);
+        eprintln!("seed {seed}: {}", report.summary());
+        report
+    });
     let mut all = Report::default();
-    for seed in seeds() {
-        let report = run(seed);
-        println!("seed {seed}: {}", report.summary());
-        all.add(&report);
+    for report in &reports {
+        all.add(report);
     }
-    println!("all: {}", all.summary());
-    all.assert_coverage();
+    eprintln!("all: {}", all.summary());
+    if seeds::single().is_none() {
+        all.assert_coverage();
+    }
 }
 
 #[test]
 fn writes_resume_within_seconds_while_the_leader_sends_but_receives_nothing() {
-    for seed in seeds() {
+    seeds::run_each(&seeds::chosen(&seeds::regressions()), |seed| {
         let gap = deaf_leader::run(seed);
-        println!("deaf leader, seed {seed}: writes again after {gap:?}");
+        eprintln!("deaf leader, seed {seed}: writes again after {gap:?}");
         assert!(gap < std::time::Duration::from_secs(8), "seed {seed}");
-    }
+    });
 }
 
 #[test]
 fn a_mirror_stores_and_serves_only_right_blobs_when_leases_run_out() {
-    let (mut resumed, mut late) = (0, 0);
-    let is_chosen = ["SEED", "TORTURE"].iter().any(|name| std::env::var_os(name).is_some());
-    for seed in if is_chosen { seeds() } else { MIRROR_SEEDS.into() } {
+    let counts = seeds::run_each(&seeds::chosen(&MIRROR_SEEDS), |seed| {
         let counts = mirrors::run(seed);
-        println!("mirror, seed {seed}: {counts:?}");
-        (resumed, late) = (resumed + counts.resumed, late + counts.late);
-    }
-    assert!(resumed > 1 && late > 0, "INVALID: {resumed} downloads were taken over, {late} from a late writer");
+        eprintln!("mirror, seed {seed}: {counts:?}");
+        counts
+    });
+    let resumed: u64 = counts.iter().map(|counts| counts.resumed).sum();
+    let late: u64 = counts.iter().map(|counts| counts.late).sum();
+    assert!(
+        seeds::single().is_some() || (resumed > 1 && late > 0),
+        "INVALID: {resumed} downloads were taken over, {late} from a late writer"
+    );
 }
 
 #[test]
 fn retention_spares_what_is_pushed_or_used_meanwhile_and_webhooks_miss_nothing_under_faults() {
-    let (mut deleted, mut spared, mut repeated) = (0, 0, 0);
-    let is_chosen = ["SEED", "TORTURE"].iter().any(|name| std::env::var_os(name).is_some());
-    for seed in if is_chosen { seeds() } else { vec![1, 2] } {
+    let counts = seeds::run_each(&seeds::chosen(&[1, 2]), |seed| {
         let counts = upkeep::run(seed);
-        println!("upkeep, seed {seed}: {counts:?}");
-        (deleted, spared, repeated) =
-            (deleted + counts.deleted_tags, spared + counts.spared, repeated + counts.repeated);
-    }
+        eprintln!("upkeep, seed {seed}: {counts:?}");
+        counts
+    });
+    let deleted: usize = counts.iter().map(|counts| counts.deleted_tags).sum();
+    let spared: usize = counts.iter().map(|counts| counts.spared).sum();
+    let repeated: usize = counts.iter().map(|counts| counts.repeated).sum();
     assert!(
-        deleted > 10 && spared > 3 && repeated > 0,
+        seeds::single().is_some() || (deleted > 10 && spared > 3 && repeated > 0),
         "INVALID: {deleted} deleted, {spared} spared, {repeated} repeated"
     );
 }

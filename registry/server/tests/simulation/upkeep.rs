@@ -35,7 +35,7 @@ const PUSHERS: u64 = 6;
 const FAULTS_END: Duration = Duration::from_secs(35);
 const SETTLING_TIME: Duration = Duration::from_secs(15);
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Counts {
     pub deleted_tags: usize,
     /// Images that were reported in time.

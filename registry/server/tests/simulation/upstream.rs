@@ -19,7 +19,7 @@ const CHUNK_BYTES: usize = 8 << 10;
 /// A layer takes 7 to 11 s, so it has two or three segments.
 const CHUNK_INTERVAL: Duration = Duration::from_millis(250);
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Counts {
     pub downloads: u64,
     /// Downloads that began at a recorded offset.

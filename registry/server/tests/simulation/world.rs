@@ -30,7 +30,7 @@ const MAX_SIMULATED_TIME: Duration = Duration::from_secs(100);
 const YEAR_MS: i64 = 365 * 24 * 3_600_000;
 
 /// The statistics of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Report {
     pub trace: Vec<String>,
     operations: u64,
