@@ -44,9 +44,14 @@ impl ObjectKey {
     }
 }
 
+/// The common prefix of all keys of a cluster.
+pub fn blobs_prefix(cluster: &str) -> String {
+    format!("blobs/{cluster}/")
+}
+
 /// The common prefix of all keys of an epoch.
 pub fn epoch_prefix(cluster: &str, epoch: u64) -> String {
-    format!("blobs/{cluster}/{epoch}/")
+    format!("{}{epoch}/", blobs_prefix(cluster))
 }
 
 /// The common prefix of all keys of a day.

@@ -24,7 +24,7 @@ use crate::raft::types::StoredEntry;
 use crate::raft::{Node, NodeError};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::query::Cluster;
-use roadstead_store::{ABANDONED_WRITE_AGE, Store};
+use roadstead_store::{ABANDONED_WRITE_AGE, Store, StoreError};
 use roadstead_types::time::Time;
 
 /// How often the archiver polls for new entries. The interval is short, so that it reads them before the log is compacted.
@@ -126,6 +126,7 @@ impl Archiver {
             };
             drop(work);
             self.measure();
+            self.archived.set_lacks_space(matches!(result, Err(ArchiveError::Store(StoreError::Full))));
             if let Err(error) = result {
                 self.set_behind(true);
                 self.metrics.failures.inc();
@@ -287,6 +288,7 @@ impl Archiver {
         let Cluster { id, epoch, .. } = self.cluster();
         let Some((name, bytes)) = progress.builder.finish(id, *epoch) else { return Ok(()) };
         object_io::put(self.store.as_ref(), &name.key(id, *epoch), bytes.into()).await?;
+        self.archived.set_lacks_space(false);
         self.metrics.segments.inc();
         self.metrics.bytes.inc_by(name.length);
         progress.builder = SegmentBuilder::new(name.last + 1, name.sum);
@@ -316,6 +318,7 @@ impl Archiver {
             let complete = done.map_err(|_| ArchiveError::Ended)??;
             progress.snapshot = None;
             progress.has_base = true;
+            self.archived.set_lacks_space(false);
             self.metrics.snapshots.inc();
             self.metrics.bytes.inc_by(complete.length);
             self.archived.reached(progress.position.max(complete.name.position));

@@ -23,7 +23,7 @@ mod tests;
 pub mod verify;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::IndexError;
 use super::raft::NodeError;
@@ -84,16 +84,30 @@ pub enum ArchiveError {
     Ended,
 }
 
-/// The log position up to which the archive is complete; 0 while it is unknown. Clones share the value.
+/// The progress of the archive. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Archived(Arc<AtomicU64>);
+pub struct Archived {
+    position: Arc<AtomicU64>,
+    lacks_space: Arc<AtomicBool>,
+}
 
 impl Archived {
+    /// The log position up to which the archive is complete; 0 while it is unknown.
     pub fn position(&self) -> u64 {
-        self.0.load(Ordering::Acquire)
+        self.position.load(Ordering::Acquire)
+    }
+
+    /// Objects that were condemned after this position must stay. None have to while the store is too full for the archive, which
+    /// would else wait for the deletions that wait for it.
+    pub fn holds_after(&self) -> Option<u64> {
+        (!self.lacks_space.load(Ordering::Acquire)).then(|| self.position())
     }
 
     fn reached(&self, position: u64) {
-        self.0.fetch_max(position, Ordering::AcqRel);
+        self.position.fetch_max(position, Ordering::AcqRel);
+    }
+
+    fn set_lacks_space(&self, lacks_space: bool) {
+        self.lacks_space.store(lacks_space, Ordering::Release);
     }
 }

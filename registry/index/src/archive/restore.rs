@@ -4,6 +4,8 @@
 //! The restored cluster keeps the id of the original and gets a new epoch, under which it writes and deletes objects. It only reads the
 //! objects of the original, unless `take_over` confirms that the original no longer exists.
 
+mod lost;
+
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,8 +23,7 @@ use crate::raft::restore::{VolumeError, VolumeRestore, index_files, remove_inter
 use crate::state::query::Query;
 use crate::{fail_points, state};
 use roadstead_protocol::query::{Cluster, GetStatus};
-use roadstead_store::{Store, StoreError};
-use roadstead_types::digest::Digest;
+use roadstead_store::Store;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::time::Time;
 
@@ -187,12 +188,10 @@ impl Restore {
                 .await;
         }
         let adopted: Vec<_> = found_backups.into_iter().map(FoundBackup::into_adopted).collect();
-        let unpinned = state::mirrors::restore::unpinned_blobs(&volume.view()).map_err(VolumeError::from)?;
-        let lost = lost_blobs(self.store.as_ref(), unpinned).await.map_err(ArchiveError::from)?;
-        let damaged = self.reclaimed_blobs(&volume).await?;
+        let lost = lost::find(self.store.as_ref(), &old.id, &volume).await?;
         let change = |transaction: &mut Transaction<'_>| {
-            state::blobs::mark_lost(transaction, &damaged)?;
-            state::mirrors::restore::remove_lost(transaction, &lost)?;
+            state::blobs::mark_lost(transaction, &lost.pushed)?;
+            state::mirrors::restore::remove_lost(transaction, &lost.mirrored)?;
             state::begin_restored_epoch(transaction, &new, &adopted)
         };
         let volume = volume.finish_state(&self.member, change)?;
@@ -218,18 +217,8 @@ impl Restore {
             entries,
             bytes,
             node,
-            damaged: damaged.len(),
+            damaged: lost.pushed.len(),
         })
-    }
-
-    /// The pushed blobs of an earlier position whose objects were deleted since. A backup pins its objects, and the archive has
-    /// everything before a deletion.
-    async fn reclaimed_blobs(&self, volume: &VolumeRestore) -> Result<BTreeSet<Digest>, RestoreError> {
-        if !matches!(self.wanted, RestoreTarget::Position(_)) {
-            return Ok(BTreeSet::new());
-        }
-        let pushed = state::blobs::with_objects(&volume.view(), |blob| !blob.is_mirrored).map_err(VolumeError::from)?;
-        Ok(lost_blobs(self.store.as_ref(), pushed).await?)
     }
 
     /// Chooses the epoch and the objects to read.
@@ -413,18 +402,6 @@ pub fn find_backups(keys: &[ObjectKey], cluster: &str) -> Vec<FoundBackup> {
         listing.newest().cloned().map(|snapshot| FoundBackup { name, epoch, snapshot, keep_until: None })
     });
     found.collect()
-}
-
-/// The blobs of which an object is not in the store.
-async fn lost_blobs(store: &dyn Store, blobs: Vec<(Digest, Vec<ObjectKey>)>) -> Result<BTreeSet<Digest>, StoreError> {
-    let keys = blobs.iter().flat_map(|(_, keys)| keys);
-    let days: BTreeSet<&str> = keys.filter_map(|key| Some(&key.0[..=key.0.rfind('/')?])).collect();
-    let mut present = BTreeSet::new();
-    for day in days {
-        present.extend(object_io::list(store, day).await?);
-    }
-    let is_lost = |keys: &[ObjectKey]| keys.iter().any(|key| !present.contains(key));
-    Ok(blobs.iter().filter(|(_, keys)| is_lost(keys)).map(|(digest, _)| *digest).collect())
 }
 
 #[cfg(test)]

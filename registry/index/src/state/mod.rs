@@ -23,7 +23,7 @@ mod latest;
 mod links;
 mod manifests;
 pub mod mirrors;
-mod objects;
+pub(crate) mod objects;
 mod promotion;
 mod pulls;
 pub mod queries;

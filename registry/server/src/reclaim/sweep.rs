@@ -79,7 +79,7 @@ pub(super) async fn run(reclaimer: &Reclaimer, rests: bool) -> Result<Option<Dur
         return Ok(None);
     }
     loop {
-        let archived = reclaimer.archived.as_ref().map(Archived::position);
+        let archived = reclaimer.archived.as_ref().and_then(Archived::holds_after);
         let began = Instant::now();
         let keys = index.query(DueObjects { limit: MAX_DUE_OBJECTS, archived }).await?;
         if keys.is_empty() {

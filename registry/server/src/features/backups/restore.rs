@@ -154,6 +154,10 @@ fn print_result(restored: &RestoreSummary, take_over: bool, seconds: f64) {
             "blobs that were deleted since that position: {damaged}. Their images cannot be pulled until they are pushed again"
         );
     }
+    println!(
+        "users, robots, tokens and policies are as at that position: what was revoked since works again. Repeat such changes before \
+         clients can reach the registry"
+    );
     if take_over {
         println!("it is epoch {epoch} now, and owns the store");
     } else {

@@ -1,0 +1,39 @@
+//! Finds the blobs of a restored state whose objects the store no longer has.
+//!
+//! Backups and the archive do not keep the blobs of mirrors. The archive keeps pushed blobs only for its newest position, and not
+//! while the store is full.
+
+use std::collections::{BTreeSet, HashSet};
+use std::hash::{BuildHasher, RandomState};
+
+use futures::TryStreamExt;
+
+use super::RestoreError;
+use crate::raft::restore::{VolumeError, VolumeRestore};
+use crate::state::blobs::{self, Blob};
+use crate::state::{mirrors, objects};
+use roadstead_store::Store;
+use roadstead_types::digest::Digest;
+use roadstead_types::object_key::{ObjectKey, blobs_prefix};
+
+pub(super) struct LostBlobs {
+    pub pushed: BTreeSet<Digest>,
+    /// The next pull fetches these again.
+    pub mirrored: BTreeSet<Digest>,
+}
+
+pub(super) async fn find(store: &dyn Store, cluster: &str, volume: &VolumeRestore) -> Result<LostBlobs, RestoreError> {
+    // Millions of keys would not fit into the memory of a Pod, but their hashes do.
+    let hasher = RandomState::new();
+    let keys = store.list(&blobs_prefix(cluster)).await?;
+    let present: HashSet<u64> = keys.map_ok(|key| hasher.hash_one(&key)).try_collect().await?;
+    let is_gone = |key: &ObjectKey| !present.contains(&hasher.hash_one(key));
+
+    let view = volume.view();
+    let is_lost = |blob: &Blob| !blob.is_mirrored && objects::keys(&blob.segments).any(is_gone);
+    let pushed = blobs::with_objects(&view, is_lost).map_err(VolumeError::from)?;
+    let mut mirrored = mirrors::restore::unpinned_blobs(&view).map_err(VolumeError::from)?;
+    mirrored.retain(|(_, keys)| keys.iter().any(is_gone));
+    let [pushed, mirrored] = [pushed, mirrored].map(|blobs| blobs.into_iter().map(|(digest, _)| digest).collect());
+    Ok(LostBlobs { pushed, mirrored })
+}

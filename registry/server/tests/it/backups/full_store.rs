@@ -1,0 +1,78 @@
+//! A full bucket, which has no space for the archive either.
+
+use http::Method;
+use roadstead_types::digest::Digest;
+
+use crate::support::archive::{LARGE, options, serve, settings, succeed, wait_until_archived};
+use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
+use crate::support::server::Server;
+use crate::support::wait::eventually;
+
+const KEPT: &str = "a layer of an image that nobody deletes, and large enough for an object";
+const DELETE_NOW: &str = "/api/v1/images?repository=a&tag=old&now=true";
+
+/// A registry with the images `a:old` and `a:kept` in its archive, and its settings.
+async fn start(bucket: &FakeS3) -> (Server, Vec<String>) {
+    let mut set = settings(bucket);
+    set.extend(short_store_timeouts());
+    set.push("reclaim.reader_pause_seconds=1".to_owned());
+    let server = Server::with(options(set.clone())).await;
+    server.client().push_image("a", "old", LARGE).await;
+    server.client().push_image("a", "kept", KEPT).await;
+    wait_until_archived(&server).await;
+    (server, set)
+}
+
+fn refuse_writes(bucket: &FakeS3, status: u16) {
+    bucket.inject_faults(move |method, _| (method == Method::PUT).then_some(Fault::Status(status)));
+}
+
+fn has(bucket: &FakeS3, layer: &str) -> bool {
+    bucket.edit(|objects| objects.values().any(|content| *content == layer.as_bytes()))
+}
+
+fn path(layer: &str) -> String {
+    format!("/v2/a/blobs/{}", Digest::of(layer.as_bytes()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deletions_wait_for_a_failing_archive_unless_the_store_is_full() {
+    let bucket = FakeS3::start().await;
+    let (server, _) = start(&bucket).await;
+    refuse_writes(&bucket, 403);
+    server.client().delete(DELETE_NOW).await.expect(200);
+    eventually("the deletion is overdue", async || {
+        server.metric("roadstead_archive_lag_seconds").await.unwrap() > 5.0
+            && server.metric("roadstead_reclaim_condemned_objects").await.unwrap() > 0.0
+    })
+    .await;
+    assert!(has(&bucket, LARGE));
+
+    refuse_writes(&bucket, 507);
+    eventually("the space is free", async || !has(&bucket, LARGE)).await;
+    assert!(has(&bucket, KEPT));
+    bucket.stop_faults();
+    wait_until_archived(&server).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_asks_again_for_what_a_full_store_has_lost_since_the_archive_ended() {
+    let bucket = FakeS3::start().await;
+    let (mut server, set) = start(&bucket).await;
+    refuse_writes(&bucket, 507);
+    server.client().delete(DELETE_NOW).await.expect(200);
+    eventually("the space is free", async || !has(&bucket, LARGE)).await;
+    server.kill();
+    bucket.stop_faults();
+
+    let directory = tempfile::tempdir().unwrap();
+    let output = succeed(&["restore", "--take-over"], &set, directory.path()).await;
+    assert!(output.contains("deleted since that position: 1."), "{output}");
+    assert!(output.contains("what was revoked since works again"), "{output}");
+    let server = serve(set, directory.path()).await;
+    let client = server.client();
+    client.request("HEAD", &path(KEPT)).send().await.expect(200);
+    client.request("HEAD", &path(LARGE)).send().await.expect(404);
+    client.push_image("a", "old", LARGE).await;
+    client.get(&path(LARGE)).await.expect(200);
+}
