@@ -392,14 +392,16 @@ impl Handler for api::DeleteImages {
         context.check_deletion()?;
         context.precheck(Verb::Delete, &image.repository).await?;
         let digest = if image.reference().is_some() { Some(context.resolve(&image).await?) } else { None };
-        let is_final = now || context.has_only_copies(&image.repository).await?;
+        // Undo may be turned on or off during the deletion, so both ends are checked.
+        let is_undo_off = || async { context.index.query(GetStatus).await.map(|status| status.policy.undo == 0) };
+        let is_final = now || context.has_only_copies(&image.repository).await? || is_undo_off().await?;
         let (began, mut changes) = (Instant::now(), Changes::default());
         loop {
             let delete = DeleteImages { repository: image.repository.clone(), digest, now };
             let changed = context.submit_change(Command::DeleteImages(delete)).await;
             changes.add(changed.map_err(|error| with_steps_done(error, "deleted", &changes))?);
             if !changes.more || began.elapsed() > DELETION_TIMEOUT {
-                if is_final || context.index.query(GetStatus).await?.policy.undo == 0 {
+                if is_final || is_undo_off().await? {
                     changes.positions.clear(); // it cannot be undone
                 }
                 return Ok(changes);
