@@ -209,7 +209,7 @@ pub struct BlobRepositories {
 pub struct DueObjects {
     pub limit: usize,
     /// The log position up to which the archive is complete. Objects that were condemned later stay, so that a restore finds all its
-    /// objects. `None` means that the archive holds none back.
+    /// objects. `None` means that the archive delays no deletion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<u64>,
 }

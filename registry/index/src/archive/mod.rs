@@ -97,8 +97,8 @@ impl Archived {
         self.position.load(Ordering::Acquire)
     }
 
-    /// Objects that were condemned after this position must stay. None have to while the store is too full for the archive, which
-    /// would else wait for the deletions that wait for it.
+    /// Objects that were condemned after this position must stay. `None` while the store is too full for the archive: deletions
+    /// and the archive would otherwise deadlock.
     pub fn holds_after(&self) -> Option<u64> {
         (!self.lacks_space.load(Ordering::Acquire)).then(|| self.position())
     }

@@ -105,7 +105,7 @@ pub struct ObjectHolds {
     archived: Option<u64>,
 }
 
-/// Reads the current holds. `archived` is the log position up to which the archive is complete; `None` means that it holds nothing.
+/// Reads the current holds. `archived` is the log position up to which the archive is complete; `None` means that it delays no deletion.
 pub fn current_holds(records: &dyn Records, archived: Option<u64>) -> Result<ObjectHolds, RecordsError> {
     let pins = scan_prefix_decoded(records, Table::Backups, &[], usize::MAX)?;
     Ok(ObjectHolds { pins: pins.into_iter().map(|(_, pin)| pin).collect(), archived })

@@ -155,7 +155,7 @@ fn print_result(restored: &RestoreSummary, take_over: bool, seconds: f64) {
         );
     }
     println!(
-        "users, robots, tokens and policies are as at that position: what was revoked since works again. Repeat such changes before \
+        "users, robots, tokens and policies are as of that position: what was revoked since works again. Repeat such changes before \
          clients can reach the registry"
     );
     if take_over {
