@@ -182,7 +182,13 @@ impl Archiver {
             if last {
                 return Ok(());
             }
-            self.snapshot(&node, &mut progress)?;
+            if let Err(error) = self.snapshot(&node, &mut progress) {
+                // A snapshot may fail again and again, each time before the segment is old enough.
+                if progress.has_base {
+                    self.flush(&mut progress).await?;
+                }
+                return Err(error);
+            }
             if !more {
                 let _ = stop.run_until_cancelled(tokio::time::sleep(ENTRY_POLL_INTERVAL)).await;
             }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod failing_snapshots;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
