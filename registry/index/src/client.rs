@@ -19,7 +19,7 @@ use super::remote::RemoteIndex;
 use super::snapshot::SnapshotTotals;
 use super::state::query::Query;
 use roadstead_protocol::command::{Bootstrap, Command, Outcome, RequestId, RetentionSettings};
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, INITIAL_LEVEL, MAX_SUPPORTED_LEVEL};
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_types::time::Time;
@@ -325,15 +325,12 @@ pub async fn bootstrap_cluster(local: &LocalIndex, id: String) -> Result<Cluster
     let mut key = [0; 32];
     roadstead_types::random::fill(&mut key).map_err(OpenError::Random)?;
     let upload_key = bytes::Bytes::copy_from_slice(&key);
-    let bootstrap = Bootstrap { cluster: id, epoch: 1, upload_key };
+    let level = super::feature_level::of_new_cluster(local).await;
+    let bootstrap = Bootstrap { cluster: id, epoch: 1, upload_key, level };
     let request = new_request_id(local.time()).map_err(OpenError::Prepare)?;
     let reply = local.submit(request, None, Command::Bootstrap(bootstrap)).await.map_err(OpenError::Prepare)?;
     if let Err(refusal) = reply {
         return Err(OpenError::Prepare(IndexError::Refused { command: "bootstrap", refusal }));
-    }
-    // No member of an older version has to follow yet.
-    if let Err(fault) = super::feature_level::enable(local, Some(INITIAL_LEVEL)).await {
-        tracing::warn!(%fault, "the new cluster stays at feature level 1; raise it with `roadstead index raise`");
     }
     let (status, _) = local.query(GetStatus).await.map_err(OpenError::Prepare)?;
     status.cluster.ok_or_else(|| OpenError::Prepare(unavailable("the cluster was not bootstrapped")))

@@ -1,4 +1,4 @@
-//! Raises the feature level on request of an administrator. The leader does so only when every member supports the level.
+//! Chooses the feature level of a new cluster, and raises it on request of an administrator. The leader asks the members which they support.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use futures::future::join_all;
 
 use super::local::{LocalIndex, new_request_id};
 use roadstead_protocol::command::{Command, RaiseLevel};
-use roadstead_protocol::feature_level::MAX_SUPPORTED_LEVEL;
+use roadstead_protocol::feature_level::{INITIAL_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::rpc::messages::{Fault, Member, NodeStatus};
 use roadstead_protocol::rpc::paths::STATUS_PATH;
 
@@ -21,16 +21,34 @@ pub async fn enable(local: &LocalIndex, wanted: Option<u32>) -> Result<u32, Faul
         return Err(Fault::NotLeader { leader: leader() });
     }
     let unavailable = |error: &dyn std::fmt::Display| Fault::Unavailable { reason: error.to_string() };
-    let members = node.members();
-    let others = members.iter().filter(|member| member.id != node.id());
-    let known = join_all(others.map(|member| async move { (member, known(local, member).await) })).await;
-    let level = decide(wanted, &known).map_err(|reason| Fault::Refused { reason })?;
+    let level =
+        decide(wanted, &levels_of_others(local, &node.members()).await).map_err(|reason| Fault::Refused { reason })?;
     let request = new_request_id(local.time()).map_err(|error| unavailable(&error))?;
     let reply = local.submit(request, None, Command::RaiseLevel(RaiseLevel { level })).await;
     match reply.map_err(|error| unavailable(&error))? {
         Ok(_) => node.level().map_err(|error| unavailable(&error)),
         Err(refusal) => Err(Fault::Refused { reason: refusal.to_string() }),
     }
+}
+
+/// The level for the first entry of a cluster; `None` if a member has an older version.
+///
+/// A member that does not answer holds nothing back. It has no data yet, and stops with an error if it does not support the level.
+pub async fn of_new_cluster(local: &LocalIndex) -> Option<u32> {
+    let members = local.node().members();
+    let mut answered = levels_of_others(local, &members).await;
+    answered.retain(|(_, level)| level.is_some());
+    let level = decide(Some(INITIAL_LEVEL), &answered);
+    level
+        .inspect_err(|reason| {
+            tracing::warn!(reason, "the new cluster begins at feature level 1; `roadstead index raise` raises it");
+        })
+        .ok()
+}
+
+async fn levels_of_others<'a>(local: &LocalIndex, members: &'a [Member]) -> Vec<(&'a Member, Option<u32>)> {
+    let others = members.iter().filter(|member| member.id != local.node().id());
+    join_all(others.map(|member| async move { (member, known(local, member).await) })).await
 }
 
 /// The highest level that a member supports; `None` when it does not answer.

@@ -211,13 +211,22 @@ pub struct Bootstrap {
     pub epoch: u64,
     /// The key of the MAC in upload ids; 32 random bytes.
     pub upload_key: Bytes,
+    /// The feature level at which the cluster begins; `None` is the first. Only [`DRAFT_LEVEL`] and later levels know this field.
+    ///
+    /// [`DRAFT_LEVEL`]: crate::feature_level::DRAFT_LEVEL
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level: Option<u32>,
 }
 
 /// Omits the upload key, which is a secret.
 impl fmt::Debug for Bootstrap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, epoch, upload_key: _ } = self;
-        f.debug_struct("Bootstrap").field("cluster", cluster).field("epoch", epoch).finish_non_exhaustive()
+        let Self { cluster, epoch, level, upload_key: _ } = self;
+        f.debug_struct("Bootstrap")
+            .field("cluster", cluster)
+            .field("epoch", epoch)
+            .field("level", level)
+            .finish_non_exhaustive()
     }
 }
 

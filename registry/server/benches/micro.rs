@@ -46,6 +46,7 @@ impl IndexState {
             cluster: "here".into(),
             epoch: 1,
             upload_key: Bytes::from_static(&[7; 32]),
+            level: None,
         }));
         world.apply(Command::SetPolicy(RetentionSettings::default()));
         for first in (0..tags).step_by(50) {

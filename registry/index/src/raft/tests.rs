@@ -81,7 +81,8 @@ async fn entries_with_many_changes_are_written_in_parts_with_the_same_result() {
         let proposal = Proposal { time: Time(index), request, who: None, command };
         EntryOf::<Types> { log_id: log_id::<Types>(1, 1, index), payload: EntryPayload::Normal(proposal) }
     };
-    let bootstrap = Bootstrap { cluster: "here".into(), epoch: 1, upload_key: Bytes::from_static(&[7; 32]) };
+    let bootstrap =
+        Bootstrap { cluster: "here".into(), epoch: 1, upload_key: Bytes::from_static(&[7; 32]), level: None };
     let raised = |index: u64| {
         entry(index, Command::SetPolicy(RetentionSettings { history_count: index, ..RetentionSettings::default() }))
     };

@@ -144,7 +144,7 @@ pub fn begin_restored_epoch(
 fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Command) -> Result<Reply, RecordsError> {
     let now = entry.time;
     if let Command::Bootstrap(bootstrap) = command {
-        return settings::bootstrap(transaction, bootstrap);
+        return settings::bootstrap(transaction, entry, bootstrap);
     }
     if !settings::is_bootstrapped(transaction)? {
         return Ok(Err(Refusal::NotBootstrapped));
@@ -157,7 +157,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         return Ok(Err(refusal));
     }
     match command {
-        Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, bootstrap),
+        Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, entry, bootstrap),
         Command::SetPolicy(policy) => settings::set_policy(transaction, now, policy),
         Command::RecordUpload(record) => uploads::record(transaction, now, record),
         Command::CancelUpload(cancel) => uploads::cancel(transaction, now, cancel),

@@ -113,7 +113,11 @@ pub fn add_to_counter(transaction: &mut Transaction<'_>, key: &[u8], delta: i64)
     Ok(after)
 }
 
-pub fn bootstrap(transaction: &mut Transaction<'_>, bootstrap: &Bootstrap) -> Result<Reply, RecordsError> {
+pub fn bootstrap(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    bootstrap: &Bootstrap,
+) -> Result<Reply, RecordsError> {
     if let Some(known) = cluster(transaction)? {
         let same = known.id == bootstrap.cluster && known.epoch == bootstrap.epoch;
         return Ok(if same {
@@ -130,7 +134,7 @@ pub fn bootstrap(transaction: &mut Transaction<'_>, bootstrap: &Bootstrap) -> Re
         claim: None,
     };
     transaction.save(Table::Settings, CLUSTER_KEY, &new);
-    Ok(Ok(Outcome::Done))
+    bootstrap.level.map_or(Ok(Ok(Outcome::Done)), |level| raise_level(transaction, entry, &RaiseLevel { level }))
 }
 
 /// Starts a new epoch of the cluster, after a restore.

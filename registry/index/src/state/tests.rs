@@ -206,7 +206,12 @@ impl World {
 }
 
 fn bootstrap(cluster: &str) -> Command {
-    Command::Bootstrap(Bootstrap { cluster: cluster.into(), epoch: 1, upload_key: Bytes::from_static(&[7; 32]) })
+    Command::Bootstrap(Bootstrap {
+        cluster: cluster.into(),
+        epoch: 1,
+        upload_key: Bytes::from_static(&[7; 32]),
+        level: None,
+    })
 }
 
 fn name(text: &str) -> RepositoryName {

@@ -11,15 +11,28 @@ use crate::db::records::{OldestTimes, Table};
 use crate::db::store::StateStore;
 use crate::metrics::IndexMetrics;
 use crate::raft::frame::{self, FrameError};
+use crate::raft::log_reader::LogTail;
 use crate::raft::state_dirs::StateDirs;
 use crate::raft::types::{EntryContent, StoredEntry};
 use crate::snapshot::{self, SnapshotEncoder, SnapshotError, SnapshotHeader};
 use crate::{Index, IndexError, IndexOptions};
 use roadstead_protocol::command::{Command, RaiseLevel, Refusal, RequestId};
-use roadstead_protocol::feature_level::{DRAFT, DRAFT_LEVEL, MAX_SUPPORTED_LEVEL, UnsupportedLevel};
+use roadstead_protocol::feature_level::{DRAFT, DRAFT_LEVEL, INITIAL_LEVEL, MAX_SUPPORTED_LEVEL, UnsupportedLevel};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::volume_progress::Position;
 use roadstead_types::time::Time;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_index_has_its_level_from_its_first_command() {
+    let directory = tempfile::tempdir().unwrap();
+    let index = open(directory.path()).await;
+    let LogTail::Entries(entries) = index.local().unwrap().node().entries_after(0, usize::MAX).unwrap() else {
+        panic!("the log is cut");
+    };
+    let commands = entries.iter().filter(|entry| matches!(entry.content, EntryContent::Command(_)));
+    assert_eq!(commands.map(|entry| entry.level).collect::<Vec<_>>(), [INITIAL_LEVEL]);
+    assert_eq!(index.level().await.unwrap(), INITIAL_LEVEL);
+}
 
 /// An entry in a form that a later version may write.
 #[derive(Serialize)]

@@ -146,7 +146,12 @@ fn commands() -> Vec<Command> {
         ..put.clone()
     };
     vec![
-        Command::Bootstrap(Bootstrap { cluster: "c".into(), epoch: 1, upload_key: Bytes::from_static(&[7; 32]) }),
+        Command::Bootstrap(Bootstrap {
+            cluster: "c".into(),
+            epoch: 1,
+            upload_key: Bytes::from_static(&[7; 32]),
+            level: None,
+        }),
         Command::SetPolicy(RetentionSettings { untagged: Some(3_600_000), ..RetentionSettings::default() }),
         Command::CommitBlob(CommitBlob {
             repository: repository(),
@@ -280,6 +285,12 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(kind: &s
     for (name, bytes) in samples_of(&format!("{kind}-v")) {
         rmp_serde::from_slice::<T>(&bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
     }
+}
+
+#[test]
+fn bootstraps_with_a_level_of_all_released_versions_can_be_read() {
+    let Command::Bootstrap(plain) = commands().remove(0) else { panic!("the first command is the bootstrap") };
+    check("command-bootstrap", &Command::Bootstrap(Bootstrap { level: Some(11), ..plain }));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use self::Sender::{Caller, Index, Registry};
-use super::{Command, PutManifest};
+use super::{Bootstrap, Command, PutManifest};
 use crate::access::messages::{AccessChange, OnBehalf};
 use crate::access::policy::Policy;
 use crate::feature_level::{
@@ -139,6 +139,9 @@ impl Command {
     /// The level that a member must support to apply this command. To raise the level, it must support the new one, which the following
     /// entries may need.
     pub fn reader_level(&self) -> u32 {
+        if let Self::Bootstrap(Bootstrap { level: Some(level), .. }) = self {
+            return DRAFT_LEVEL.max(*level);
+        }
         if let Self::RaiseLevel(raise) = self { raise.level.max(FIRST_LEVEL) } else { self.traits().level }
     }
 }

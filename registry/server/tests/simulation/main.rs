@@ -39,7 +39,8 @@ fn a_seed_repeats_a_run_to_the_last_message() {
 #[test]
 fn tags_are_linearizable_and_acknowledged_writes_survive_all_faults() {
     let reports = seeds::run_each(&seeds::chosen(&seeds::regressions()), |seed| {
-        let report = world::run(seed);
+        let mut report = world::run(seed);
+        report.trace.clear();
         eprintln!("seed {seed}: {}", report.summary());
         report
     });

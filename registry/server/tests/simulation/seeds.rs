@@ -1,5 +1,6 @@
 //! Which seeds run, and a process for each.
 
+use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, thread};
@@ -31,7 +32,8 @@ pub fn chosen(usual: &[u64]) -> Vec<u64> {
         return usual.to_vec();
     }
     let count: u64 = env::var("SEEDS").map_or(300, |count| count.parse().expect("SEEDS is a number"));
-    regressions().into_iter().chain(1000..1000 + count).collect()
+    let all: BTreeSet<u64> = regressions().into_iter().chain(1000..1000 + count).collect();
+    all.into_iter().collect()
 }
 
 /// Returns what `run` returns for each seed, in no certain order. Fails, when all have run, if any of them failed.

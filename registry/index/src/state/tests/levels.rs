@@ -2,7 +2,7 @@
 
 use super::*;
 use roadstead_protocol::command::RaiseLevel;
-use roadstead_protocol::feature_level::MAX_SUPPORTED_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, MAX_SUPPORTED_LEVEL};
 
 fn raise(level: u32) -> Command {
     Command::RaiseLevel(RaiseLevel { level })
@@ -16,6 +16,20 @@ fn a_level_is_raised_once_and_never_goes_back() {
         assert_eq!(world.ok(raise(level)), Outcome::Done);
         assert_eq!(world.status().level, in_force);
     }
+}
+
+#[test]
+fn the_first_entry_puts_the_level_of_a_new_cluster_in_force() {
+    let Command::Bootstrap(plain) = bootstrap("here") else { unreachable!() };
+    let first = Command::Bootstrap(Bootstrap { level: Some(DRAFT_LEVEL), ..plain });
+    assert_eq!(first.reader_level(), DRAFT_LEVEL, "an older member would ignore the field");
+    let mut world = World::empty();
+    world.ok(first.clone());
+    assert_eq!(world.status().level, DRAFT_LEVEL);
+
+    let mut existing = World::new();
+    existing.ok(first);
+    assert_eq!(existing.status().level, 1, "a second bootstrap raises nothing");
 }
 
 #[test]
