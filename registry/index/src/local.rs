@@ -3,7 +3,7 @@
 //! Used by [`super::Index`] in processes that have a node, and by [`super::rpc_server`], which serves it to other
 //! processes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -60,6 +60,7 @@ struct Inner {
     barrier: mpsc::UnboundedSender<oneshot::Sender<Result<(), String>>>,
     space: FreeSpace,
     gap: UseGap,
+    archive_error: Mutex<Option<String>>,
     /// Whether this node is permanently the only voter.
     alone: bool,
     wall: WallClock,
@@ -91,6 +92,7 @@ impl LocalIndex {
             scans: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, std::num::NonZero::get))),
             barrier,
             gap: UseGap::open(space.directory()),
+            archive_error: Mutex::default(),
             space,
             alone,
             wall,
@@ -130,8 +132,14 @@ impl LocalIndex {
             time_paused: self.clock().is_unconfirmed(),
             has_space: self.has_space(),
             lacks_reserve: !self.space().has_reserve(),
+            archive_error: self.inner.archive_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             matched,
         }
+    }
+
+    /// Sets what the status says about the archive.
+    pub(crate) fn set_archive_error(&self, error: Option<String>) {
+        *self.inner.archive_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
     }
 
     /// The status of a member of the cluster, or why it does not answer.

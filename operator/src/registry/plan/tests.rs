@@ -70,6 +70,7 @@ pub(crate) fn empty_node(id: u64, ordinal: u32) -> NodeStatus {
         time_paused: false,
         has_space: true,
         lacks_reserve: false,
+        archive_error: None,
         matched: Vec::new(),
     }
 }

@@ -126,7 +126,7 @@ impl Archiver {
             };
             drop(work);
             self.measure();
-            self.archived.set_lacks_space(matches!(result, Err(ArchiveError::Store(StoreError::Full))));
+            self.report(result.as_ref().err());
             if let Err(error) = result {
                 self.set_behind(true);
                 self.metrics.failures.inc();
@@ -136,6 +136,14 @@ impl Archiver {
                 }
                 let _ = stop.run_until_cancelled(tokio::time::sleep(ARCHIVE_RETRY_DELAY)).await;
             }
+        }
+    }
+
+    /// Tells the garbage collector and the status of the node whether archiving fails.
+    fn report(&self, error: Option<&ArchiveError>) {
+        self.archived.set_lacks_space(matches!(error, Some(ArchiveError::Store(StoreError::Full))));
+        if let Some(local) = self.index.local() {
+            local.set_archive_error(error.map(ToString::to_string));
         }
     }
 
@@ -188,6 +196,9 @@ impl Archiver {
                     self.flush(&mut progress).await?;
                 }
                 return Err(error);
+            }
+            if progress.builder.is_empty() && progress.snapshot.is_none() {
+                self.report(None); // an error may have ended without a write
             }
             if !more {
                 let _ = stop.run_until_cancelled(tokio::time::sleep(ENTRY_POLL_INTERVAL)).await;
@@ -294,7 +305,7 @@ impl Archiver {
         let Cluster { id, epoch, .. } = self.cluster();
         let Some((name, bytes)) = progress.builder.finish(id, *epoch) else { return Ok(()) };
         object_io::put(self.store.as_ref(), &name.key(id, *epoch), bytes.into()).await?;
-        self.archived.set_lacks_space(false);
+        self.report(None);
         self.metrics.segments.inc();
         self.metrics.bytes.inc_by(name.length);
         progress.builder = SegmentBuilder::new(name.last + 1, name.sum);
@@ -324,7 +335,7 @@ impl Archiver {
             let complete = done.map_err(|_| ArchiveError::Ended)??;
             progress.snapshot = None;
             progress.has_base = true;
-            self.archived.set_lacks_space(false);
+            self.report(None);
             self.metrics.snapshots.inc();
             self.metrics.bytes.inc_by(complete.length);
             self.archived.reached(progress.position.max(complete.name.position));

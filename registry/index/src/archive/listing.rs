@@ -40,8 +40,8 @@ pub enum PlanError {
     #[error("the archive has no complete snapshot")]
     Empty,
     #[error(
-        "the archive has no snapshot at or before position {wanted}: the oldest is at {oldest}; try an earlier epoch \
-         with --from-epoch"
+        "the archive has no snapshot at or before position {wanted}: the oldest is at {oldest}. If the cluster was restored \
+         before, try an earlier epoch with --from-epoch"
     )]
     TooOld { wanted: u64, oldest: u64 },
     #[error("the archive ends at position {end}, before position {wanted}")]

@@ -53,6 +53,12 @@ fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
     Some(CacheBody { sent_bytes: sent, fetched_bytes: fetched, hit_percent })
 }
 
+fn problem_of(status: &NodeStatus) -> Option<String> {
+    let space = (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned());
+    let archive = status.archive_error.as_ref().map(|error| format!("it cannot archive the index: {error}"));
+    space.into_iter().chain(archive).reduce(|all, next| format!("{all}; {next}"))
+}
+
 /// The nodes with their distance from the end of the log.
 fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> {
     let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
@@ -66,7 +72,7 @@ fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> 
             leader: leader == Some(status.id),
             behind: Some(end.saturating_sub(status.applied)),
             version: Some(status.version.clone()),
-            problem: (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned()),
+            problem: problem_of(status),
         },
         Err(reason) => NodeBody {
             name: name.clone(),

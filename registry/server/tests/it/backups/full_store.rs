@@ -4,6 +4,7 @@ use http::Method;
 use roadstead_types::digest::Digest;
 
 use crate::support::archive::{LARGE, options, serve, settings, succeed, wait_until_archived};
+use crate::support::cli::admin;
 use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
 use crate::support::server::Server;
 use crate::support::wait::eventually;
@@ -53,6 +54,26 @@ async fn deletions_wait_for_a_failing_archive_unless_the_store_is_full() {
     assert!(has(&bucket, KEPT));
     bucket.stop_faults();
     wait_until_archived(&server).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_says_why_the_archive_fails_until_it_works_again() {
+    let bucket = FakeS3::start().await;
+    let (server, _) = start(&bucket).await;
+    let status = || admin(&server, &["status"], b"").text;
+    assert!(!status().contains("cannot archive"), "{}", status());
+    refuse_writes(&bucket, 507);
+    server.client().delete(DELETE_NOW).await.expect(200);
+    eventually("the status names the cause", async || {
+        status().contains("it cannot archive the index: the store is full")
+    })
+    .await;
+    bucket.stop_faults();
+    eventually("the problem is gone", async || {
+        let status = status();
+        status.contains("leader") && !status.contains("cannot archive")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
