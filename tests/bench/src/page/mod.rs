@@ -38,7 +38,7 @@ const SECTIONS: [Section; 4] = [
     Section {
         title: "A rollout",
         plot: "rollout",
-        text: "40 nodes pull an image of 101 MiB at once from two processes with empty disks. Then one more node pulls it.",
+        text: "40 nodes pull an image of 101 MiB at once from two processes with empty disks. Then five more nodes pull it one after the other, and their median counts.",
         figures: &[
             (rollout::ROLLOUT, "time until all 40 nodes have the image, s"),
             (rollout::ROLLOUT_READ, "copies of the image that the bucket sends"),

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use futures::future::try_join_all;
 
 use super::{Deployment, MEBIBYTE, PROCESSES, REPOSITORY, Run, megabytes_per_second};
 use crate::bucket::Bucket;
 use crate::cases::{Case, Needs, Work, figures, images};
 use crate::content::Content;
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Baseline, Better, Figures, Spread, Target};
 use crate::http::Connection;
 use crate::load::{Until, run as run_clients};
 use crate::oci_client::{Blob, Manifest};
@@ -18,6 +18,7 @@ use crate::server::Product;
 const LAYER_BYTES: u64 = 512 * MEBIBYTE;
 const IMAGE_MEBIBYTES: [u64; 5] = [60, 25, 10, 5, 1];
 const NODES: usize = 40;
+const NEXT_NODES: usize = 5;
 /// `max_concurrent_downloads` of containerd, by default.
 const DOWNLOADS_OF_A_NODE: usize = 3;
 const RANGE_BYTES: u64 = 8 * MEBIBYTE;
@@ -106,7 +107,7 @@ async fn measure(run: Run<'_>) -> Result<Figures> {
         (ROLLOUT, took.as_secs_f64()),
         (ROLLOUT_READ, times_read),
         (ROLLOUT_MEMORY, deployment.peak_memory(0)?.max(deployment.peak_memory(1)?)),
-        (NEXT_NODE, image.pull(&deployment, 0).await?.as_secs_f64()),
+        (NEXT_NODE, image.next_node(&deployment).await?),
     ]));
     let (mut connections, until) = (deployment.connect_many(0..CLIENTS).await?, Until::Elapsed(run.plan.time));
     let manifests = run_clients(&mut connections, until, async |it, _| image.get_manifest(it).await).await?;
@@ -134,7 +135,7 @@ async fn from_a_directory(run: Run<'_>) -> Result<Figures> {
     let began = Instant::now();
     connection.get_blob(REPOSITORY, &digest, content).await?;
     let rate = megabytes_per_second(content.size, began.elapsed());
-    Ok(figures([(LOCAL_LAYER, rate), (LOCAL_NODE, image.pull(&deployment, 0).await?.as_secs_f64())]))
+    Ok(figures([(LOCAL_LAYER, rate), (LOCAL_NODE, image.next_node(&deployment).await?)]))
 }
 
 /// Pushes a layer through one process, and pulls it in several ways, each time through a new process.
@@ -208,6 +209,15 @@ impl Image {
         };
         run_clients(&mut connections, Until::Started(self.layers.len()), get).await?;
         Ok(began.elapsed())
+    }
+
+    /// The median seconds of some nodes that pull one after the other. A single pull is too short to be steady.
+    async fn next_node(&self, deployment: &Deployment<'_>) -> Result<f64> {
+        let mut seconds = Vec::new();
+        for _ in 0..NEXT_NODES {
+            seconds.push(self.pull(deployment, 0).await?.as_secs_f64());
+        }
+        Ok(Spread::of(&seconds).context("no node has pulled")?.median)
     }
 
     /// All nodes pull at once from new processes. Returns the time, and how many times the bucket has sent the image.
