@@ -1,4 +1,5 @@
-//! Chooses the feature level of a new cluster, and raises it on request of an administrator. The leader asks the members which they support.
+//! Chooses the feature level of a new cluster, and raises it on request of an administrator.
+//! The leader first asks the members which levels they support.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ pub async fn enable(local: &LocalIndex, wanted: Option<u32>) -> Result<u32, Faul
 
 /// The level for the first entry of a cluster; `None` if a member has an older version.
 ///
-/// A member that does not answer holds nothing back. It has no data yet, and stops with an error if it does not support the level.
+/// A member that does not answer is ignored. It has no data yet, and stops with an error if it does not support the level.
 pub async fn of_new_cluster(local: &LocalIndex) -> Option<u32> {
     let members = local.node().members();
     let mut answered = levels_of_others(local, &members).await;

@@ -40,7 +40,7 @@ pub enum PlanError {
     #[error("the archive has no complete snapshot")]
     Empty,
     #[error(
-        "the archive has no snapshot at or before position {wanted}: the oldest is at {oldest}. If the cluster was restored \
+        "the archive has no snapshot at or before position {wanted}: the oldest is at {oldest}; if the cluster was restored \
          before, try an earlier epoch with --from-epoch"
     )]
     TooOld { wanted: u64, oldest: u64 },

@@ -155,7 +155,7 @@ pub struct NodeStatus {
     /// It has less than a quarter of that, and takes no commands from its leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_reserve: bool,
-    /// Why it cannot archive the index, if it is the leader and cannot.
+    /// The current error of its archiver, which runs only on the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_error: Option<String>,
     /// The replication progress of each member, if this node is the leader.

@@ -115,9 +115,7 @@ async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_j
     loop {
         let pins: Vec<PinnedBackup> = admin.call_leader(BACKUP_LIST_PATH, &()).await?;
         let Some(pin) = pins.into_iter().find(|pin| pin.name == name) else {
-            bail!(
-                "could not create the backup {name}; check that the store has space. The log of the leader has the cause"
-            );
+            bail!("could not create the backup {name}; check that the store has space, and read the leader's log");
         };
         if let Some(snapshot) = pin.snapshot {
             if as_json {
