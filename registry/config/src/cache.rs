@@ -42,10 +42,16 @@ impl Default for Cache {
 }
 
 impl Cache {
+    /// How much of a limit of the kubelet the cache fills.
+    pub const fn usable_bytes(limit: u64) -> u64 {
+        limit / 5 * 4
+    }
+
     /// The directory and its size. The kubelet evicts a Pod that exceeds a limit which the process does not know, so there it needs both.
     pub fn disk(&self, data: &Path, is_in_pod: bool) -> Option<(PathBuf, u64)> {
         let directory = self.directory.clone().or_else(|| (!is_in_pod).then(|| data.join("cache")));
-        let limit = self.pod_limit_bytes.map_or(u64::MAX, |limit| limit.saturating_sub(OTHER_POD_BYTES) / 5 * 4);
+        let limit =
+            self.pod_limit_bytes.map_or(u64::MAX, |limit| Self::usable_bytes(limit.saturating_sub(OTHER_POD_BYTES)));
         let bytes = self.disk_bytes.or((!is_in_pod).then_some(DEFAULT_DISK_BYTES))?.min(limit);
         directory.filter(|_| bytes > 0).map(|directory| (directory, bytes))
     }

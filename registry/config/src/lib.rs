@@ -335,7 +335,7 @@ pub struct Uploads {
 
 impl Default for Uploads {
     fn default() -> Self {
-        Self { ttl_seconds: 24 * 3600, budget_bytes: 96 << 20, chunk_min_bytes: 0 }
+        Self { ttl_seconds: 24 * 3600, budget_bytes: 128 << 20, chunk_min_bytes: 0 }
     }
 }
 

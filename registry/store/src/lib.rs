@@ -104,7 +104,8 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
 /// An object being written.
 #[async_trait]
 pub trait ObjectWriter: Send {
-    /// Adds bytes to the object. It may return before they are stored, and it waits if too many are in transit.
+    /// Adds bytes to the object. It may return before they are stored, and it waits if too many are in transit. Empty bytes
+    /// show that the source is not idle.
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError>;
 
     /// Makes the object complete and durable.

@@ -29,7 +29,7 @@ impl CacheDisk {
     pub fn variables(&self) -> Vec<Value> {
         let mut variables = vec![
             json!({ "name": variable_name("cache.directory"), "value": DIRECTORY }),
-            json!({ "name": variable_name("cache.disk_bytes"), "value": (self.bytes / 5 * 4).to_string() }),
+            json!({ "name": variable_name("cache.disk_bytes"), "value": roadstead_config::Cache::usable_bytes(self.bytes).to_string() }),
         ];
         if self.spec.volume.is_none() {
             // Only the pod knows the limit that a LimitRange gives it. Without a limit, this is what its node can allocate.

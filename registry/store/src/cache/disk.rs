@@ -2,6 +2,7 @@
 //!
 //! Files are neither synced nor renamed into place. One that is torn or changed fails the checksum of the index, and is removed.
 
+mod direct;
 mod directory;
 mod writer;
 

@@ -40,7 +40,7 @@ pub(super) fn start(
         layout,
         range,
         pieces: Arc::new(Semaphore::new(MAX_PIECES)),
-        is_started: false,
+        is_sequential: None,
     };
     let next = |download: Option<Download>| async move {
         let Some(mut download) = download else { return Ok(None) };
@@ -59,7 +59,8 @@ struct Download {
     end_chunk: usize,
     held: Arc<Mutex<Held>>,
     pieces: Arc<Semaphore>,
-    is_started: bool,
+    /// See [`Self::follows_a_read`]. `None` before the first chunk.
+    is_sequential: Option<bool>,
 }
 
 /// Bytes that a connection has, with the permits for them.
@@ -93,6 +94,11 @@ impl Download {
             let ready = held.claims.iter().take_while(|claim| claim.slot.result().is_some()).count();
             let all = held.claims.len();
             held.window.advance(ready, all);
+            drop(held);
+            // The memory of the chunks that are sent fetches those of the next requests.
+            if (self.end_chunk - number - 1).is_multiple_of(REQUEST_CHUNKS) {
+                self.prefetch(self.end_chunk, number + 1, REQUEST_CHUNKS);
+            }
         }
         Ok(Bytes::from_owner(Piece { bytes, _permits: [turn, loan] }))
     }
@@ -107,8 +113,9 @@ impl Download {
                 held.idle_since = None;
                 is_failure_current |= held.claims.is_empty();
                 self.claim_ahead(&mut held, number);
-                if !std::mem::replace(&mut self.is_started, true) {
-                    self.prefetch(number);
+                if self.is_sequential.is_none() {
+                    self.is_sequential = Some(self.follows_a_read(number));
+                    self.prefetch(self.end_chunk.min(number + INITIAL_CHUNKS), number, self.share());
                 }
                 let slot = Arc::clone(&held.claims[0].slot);
                 match slot.result() {
@@ -149,20 +156,20 @@ impl Download {
     }
 
     /// A large range that follows a chunk which was just read belongs to a client that reads the whole blob in parts, as containerd does
-    /// with `concurrent_layer_fetch_buffer`. Each part is too short for a window to grow, so the cache is filled for the next ones.
-    fn prefetch(&self, first: usize) {
-        let is_large = self.end_chunk - first >= REQUEST_CHUNKS;
-        let Some(Place::Object(before)) =
-            first.checked_sub(1).filter(|_| is_large).map(|number| self.layout.place(number))
-        else {
-            return;
-        };
-        let is_sequential = self.shared.has(&before.id) || self.shared.buffer.slots().get(&before.id).is_some();
-        if is_sequential {
-            let start = self.end_chunk.min(first + INITIAL_CHUNKS);
-            let ahead = PREFETCH_CHUNKS.min((self.shared.capacity() / CHUNK / 4) as usize);
-            let chunks = start..self.layout.chunks.min(start + ahead);
-            planner::claim(&self.shared, &self.layout, chunks, Need::Later, self.share());
+    /// with `concurrent_layer_fetch_buffer`.
+    fn follows_a_read(&self, first: usize) -> bool {
+        let before = first.checked_sub(1).filter(|_| self.end_chunk - first >= REQUEST_CHUNKS);
+        let Some(Place::Object(before)) = before.map(|number| self.layout.place(number)) else { return false };
+        self.shared.has(&before.id) || self.shared.buffer.slots().get(&before.id).is_some()
+    }
+
+    /// The parts of such a client are too short for a window to grow, so the cache is filled for the next ones: with at most `allowance`
+    /// chunks from `start` on, not too far ahead of the chunk `current`.
+    fn prefetch(&self, start: usize, current: usize, allowance: usize) {
+        let ahead = PREFETCH_CHUNKS.min((self.shared.capacity() / CHUNK / 4) as usize);
+        let chunks = start..self.layout.chunks.min(start.min(current + INITIAL_CHUNKS) + ahead);
+        if self.is_sequential == Some(true) && !chunks.is_empty() {
+            planner::claim(&self.shared, &self.layout, chunks, Need::Later, allowance);
         }
     }
 }

@@ -33,25 +33,48 @@ pub(super) fn wrap(shared: &Arc<Shared>, key: &ObjectKey, writer: Box<dyn Object
         return writer;
     }
     writes.insert(Arc::clone(&key));
-    let copy = Copy { shared: Arc::clone(shared), next: ChunkId { key, number: 0 }, chunk: BytesMut::new() };
-    Box::new(CachingWriter { writer, copy })
+    let write = Write { shared: Arc::clone(shared), next: ChunkId { key, number: 0 } };
+    Box::new(CachingWriter { writer, write, chunk: BytesMut::new() })
 }
 
+/// Passes whole chunks to the store, so that its parts and the cache share their memory.
 struct CachingWriter {
     writer: Box<dyn ObjectWriter>,
-    copy: Copy,
-}
-
-struct Copy {
-    shared: Arc<Shared>,
-    next: ChunkId,
+    write: Write,
     chunk: BytesMut,
 }
 
-impl Copy {
-    fn append(&mut self, mut bytes: Bytes) {
+/// An entry of [`Writes`].
+struct Write {
+    shared: Arc<Shared>,
+    next: ChunkId,
+}
+
+impl Drop for Write {
+    fn drop(&mut self) {
+        lock(&self.shared.writes.0).remove(&self.next.key);
+    }
+}
+
+impl CachingWriter {
+    async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
+        self.writer.write(chunk.clone()).await?;
+        let Write { shared, next } = &mut self.write;
+        // The size of the blob is unknown. It does not matter for a chunk that the tiers have never seen.
+        if let Some(disk) = &shared.disk {
+            disk.try_insert(next, &chunk, 0);
+        }
+        shared.keep_in_memory(next.clone(), chunk, 0);
+        next.number += 1;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl ObjectWriter for CachingWriter {
+    async fn write(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
         if self.chunk.is_empty() && bytes.len() == CHUNK_BYTES {
-            return self.keep(bytes);
+            return self.write_chunk(bytes).await;
         }
         while !bytes.is_empty() {
             let missing = CHUNK_BYTES - self.chunk.len();
@@ -59,43 +82,23 @@ impl Copy {
             self.chunk.extend_from_slice(&bytes.split_to(bytes.len().min(missing)));
             if self.chunk.len() == CHUNK_BYTES {
                 let chunk = std::mem::take(&mut self.chunk).freeze();
-                self.keep(chunk);
+                self.write_chunk(chunk).await?;
             }
         }
+        // The client still sends.
+        self.writer.write(Bytes::new()).await
     }
 
-    fn keep(&mut self, chunk: Bytes) {
-        // The size of the blob is unknown. It does not matter for a chunk that the tiers have never seen.
-        if let Some(disk) = &self.shared.disk {
-            disk.try_insert(&self.next, &chunk, 0);
+    async fn finish(mut self: Box<Self>) -> Result<(), StoreError> {
+        // Without the unused capacity.
+        let last = Bytes::copy_from_slice(&std::mem::take(&mut self.chunk));
+        if !last.is_empty()
+            && let Err(error) = self.write_chunk(last).await
+        {
+            self.abort().await;
+            return Err(error);
         }
-        self.shared.keep_in_memory(self.next.clone(), chunk, 0);
-        self.next.number += 1;
-    }
-}
-
-impl Drop for Copy {
-    fn drop(&mut self) {
-        lock(&self.shared.writes.0).remove(&self.next.key);
-    }
-}
-
-#[async_trait]
-impl ObjectWriter for CachingWriter {
-    async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.writer.write(bytes.clone()).await?;
-        self.copy.append(bytes);
-        Ok(())
-    }
-
-    async fn finish(self: Box<Self>) -> Result<(), StoreError> {
-        let Self { writer, mut copy } = *self;
-        writer.finish().await?;
-        if !copy.chunk.is_empty() {
-            // Without the unused capacity.
-            copy.keep(Bytes::copy_from_slice(&copy.chunk));
-        }
-        Ok(())
+        self.writer.finish().await
     }
 
     async fn abort(self: Box<Self>) {

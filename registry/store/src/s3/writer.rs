@@ -57,7 +57,7 @@ impl Writer {
     }
 
     async fn append(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
-        while !bytes.is_empty() {
+        loop {
             let room = self.shared.part_bytes - self.part.len();
             let piece = bytes.split_to(bytes.len().min(room as usize));
             self.length += piece.len() as u64;
@@ -66,8 +66,10 @@ impl Writer {
             if self.part.len() == self.shared.part_bytes {
                 self.send_part().await?;
             }
+            if bytes.is_empty() {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     fn too_slow(&self, error: PartEvicted) -> StoreError {

@@ -83,8 +83,12 @@ impl PartBuffer {
             return Err(PartEvicted);
         }
         buffers.reservation.extend(more);
-        // A short piece may keep a whole buffer alive, which the budget does not count.
-        buffers.pieces.push(if bytes.len() < CHUNK_BYTES { Bytes::copy_from_slice(&bytes) } else { bytes });
+        match bytes.len() {
+            0 => {}
+            // A short piece may keep a whole buffer alive, which the budget does not count.
+            1..CHUNK_BYTES => buffers.pieces.push(Bytes::copy_from_slice(&bytes)),
+            _ => buffers.pieces.push(bytes),
+        }
         buffers.idle_since = Some(Instant::now());
         self.length = length;
         Ok(())

@@ -71,6 +71,14 @@ async fn parts_that_receive_nothing_are_discarded_if_others_wait() {
 }
 
 #[tokio::test]
+async fn empty_bytes_add_nothing_to_a_part() {
+    let budget = UploadMemory::new(8192);
+    let mut part = budget.new_part(PART_BYTES);
+    part.push(buffer(0)).await.unwrap();
+    assert_eq!((budget.free(), part.take().unwrap().0.len()), (8192, 0));
+}
+
+#[tokio::test]
 async fn a_slow_part_stays_while_there_is_enough_memory() {
     let budget = UploadMemory::with_idle_limit(8192, Duration::from_millis(5));
     let mut slow = budget.new_part(PART_BYTES);

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 
 use super::{Case, Needs, Plan, Work, Workload, figures, fill};
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Baseline, Better, Figures, Spread, Target};
 use crate::http::{Connection, RequestSpec};
 use crate::load::{Until, run};
 use crate::server::{Product, Server};
@@ -61,11 +61,6 @@ pub const RETENTION: Case = Case {
 
 struct Retention {
     tags: usize,
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
 }
 
 impl Retention {
@@ -134,8 +129,8 @@ impl Workload for Retention {
         let (pass, cpu) = (began.elapsed(), server.process.cpu_time()?.saturating_sub(cpu_before));
         wait_for_pass(server, plan, async || set_rules(server, None).await).await?;
         Ok(figures([
-            ("pulls/s without", median(without)),
-            ("pulls/s during a pass", median(during)),
+            ("pulls/s without", Spread::of(&without).context("nothing was pulled")?.median),
+            ("pulls/s during a pass", Spread::of(&during).context("nothing was pulled")?.median),
             ("pass, s", pass.as_secs_f64()),
             ("processor time of a pass, s", cpu.as_secs_f64()),
             ("5 % of an hour, s", 180.0),

@@ -1,10 +1,10 @@
 //! Splits a body into buffers.
 //!
-//! A body that is faster than its hash or the store gets buffers of a MiB, as long as their total is below a limit. They are the chunks of
-//! the object, so the store and the cache keep them without a copy. A slow body gets small buffers, so that thousands of slow uploads use
-//! little memory.
+//! A fast body gets buffers of a MiB, as long as their total is below a limit. They are the chunks of the object, so the store and the
+//! cache keep them without a copy. A slow body gets small buffers, so that thousands of slow uploads use little memory.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
@@ -18,6 +18,8 @@ use roadstead_types::checksum::CHUNK_BYTES;
 
 /// The size of a buffer when no large one is available.
 const SMALL_BUFFER_BYTES: usize = 64 << 10;
+/// How long a buffer is filled, although the hash and the store wait for it. That is enough for a whole chunk from 50 MB/s on.
+const FILL_TIME: Duration = Duration::from_millis(20);
 /// Limits the buffers of a MiB of all bodies together. A body that gets none continues with smaller ones, so it never waits.
 static LARGE_BUFFERS: Semaphore = Semaphore::const_new(64);
 
@@ -63,7 +65,7 @@ impl BodyReader {
     }
 
     /// Fills a buffer, at most to the end of a chunk, the object or the body. Stops earlier if the buffer has `enough` bytes, no more are
-    /// available right now, and `is_wanted` is cancelled.
+    /// available right now, `is_wanted` is cancelled, and [`FILL_TIME`] is over.
     pub(super) async fn fill(&mut self, enough: usize, is_wanted: &CancellationToken) -> FilledBuffer {
         let most = self.room.min(CHUNK_BYTES as u64 - self.length % CHUNK_BYTES as u64) as usize;
         let filled = self.fill_within(enough, most, is_wanted).await;
@@ -78,7 +80,12 @@ impl BodyReader {
             return FilledBuffer { buffer: Buffer { bytes: Bytes::new(), _permit: None }, ending: Some(BodyEnd::Full) };
         }
         let (size, mut small) = (SMALL_BUFFER_BYTES.max(enough).min(most), BytesMut::new());
-        let ending = self.take(size, enough, is_wanted, |piece| small.extend_from_slice(piece)).await;
+        let due = Instant::now() + FILL_TIME;
+        let is_due = || async move {
+            is_wanted.cancelled().await;
+            tokio::time::sleep_until(due).await;
+        };
+        let ending = self.take(size, enough, is_due(), |piece| small.extend_from_slice(piece)).await;
         let may_grow = ending.is_none() && small.len() == size && size < most;
         let Some(permit) = may_grow.then(|| LARGE_BUFFERS.try_acquire().ok()).flatten() else {
             return FilledBuffer { buffer: Buffer { bytes: small.freeze(), _permit: None }, ending };
@@ -89,8 +96,14 @@ impl BodyReader {
             filled += piece.len();
         };
         append(&small);
-        let ending = self.take(most - size, 0, is_wanted, append).await;
-        FilledBuffer { buffer: Buffer { bytes: large.share(filled), _permit: Some(Arc::new(permit)) }, ending }
+        let ending = self.take(most - size, 0, is_due(), append).await;
+        // A buffer that is mostly empty returns to the pool at once.
+        let bytes = if filled > CHUNK_BYTES / 2 {
+            large.share(filled)
+        } else {
+            Bytes::copy_from_slice(&large.as_mut()[..filled])
+        };
+        FilledBuffer { buffer: Buffer { bytes, _permit: Some(Arc::new(permit)) }, ending }
     }
 
     /// Passes at most `most` bytes to `to`. It stops earlier as [`Self::fill`] does.
@@ -98,10 +111,10 @@ impl BodyReader {
         &mut self,
         most: usize,
         enough: usize,
-        is_wanted: &CancellationToken,
+        is_due: impl Future<Output = ()>,
         mut to: impl FnMut(&[u8]),
     ) -> Option<BodyEnd> {
-        let mut taken = 0;
+        let (mut taken, mut is_due) = (0, std::pin::pin!(is_due));
         loop {
             let piece = self.rest.split_to(self.rest.len().min(most - taken));
             to(&piece);
@@ -112,7 +125,7 @@ impl BodyReader {
             let next = tokio::select! {
                 biased;
                 next = self.body.frame() => next,
-                () = is_wanted.cancelled(), if taken >= enough => return None,
+                () = &mut is_due, if taken >= enough => return None,
             };
             match next {
                 Some(Ok(frame)) => self.rest = frame.into_data().unwrap_or_default(),

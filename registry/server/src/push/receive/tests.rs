@@ -199,10 +199,10 @@ async fn a_hash_continues_from_the_previous_bodies() {
     assert_eq!(received.hashes.upload.digest().unwrap(), Digest::with_algorithm(Algorithm::Sha512, &content));
 }
 
-/// A body of `parts` frames. None is available when it is first polled.
+/// A body of `parts` frames, one every 3 ms.
 fn slow(parts: usize, length: usize) -> RequestBody {
     let frames = stream::iter(0..parts).then(move |_| async move {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(std::time::Duration::from_millis(3)).await;
         Ok(Frame::data(Bytes::from(vec![1; length])))
     });
     RequestBody::new(StreamBody::new(frames))
@@ -225,7 +225,7 @@ async fn buffers(body: RequestBody, wanted: usize) -> Vec<usize> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_body_uses_little_memory_and_a_fast_one_fills_its_buffers() {
     let lengths = buffers(slow(3000, 1000), usize::MAX).await;
     assert_eq!((lengths.iter().max(), lengths.iter().sum()), (Some(&17_000), 3_000_000_usize));
@@ -233,15 +233,17 @@ async fn a_slow_body_uses_little_memory_and_a_fast_one_fills_its_buffers() {
         let lengths = buffers(body(&content(2 * CHUNK_BYTES + 5), frame, false), usize::MAX).await;
         assert_eq!(lengths, [CHUNK_BYTES, CHUNK_BYTES, 5]);
     }
+    let with_gaps = buffers(slow(9, CHUNK_BYTES / 4), usize::MAX).await;
+    assert_eq!(with_gaps, [CHUNK_BYTES, CHUNK_BYTES, CHUNK_BYTES / 4]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn while_the_hash_is_busy_a_buffer_grows_to_the_end_of_its_chunk() {
     let lengths = buffers(slow(3000, 1000), 1).await;
     assert_eq!(lengths, [17_000, CHUNK_BYTES - 17_000, CHUNK_BYTES, 3_000_000 - 2 * CHUNK_BYTES]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_body_is_stored_whole() {
     let store = MemoryStore::default();
     let received = receive_into(&store, slow(300, 999)).await.unwrap();

@@ -1,8 +1,8 @@
 //! The files of the disk tier. They are in a subdirectory, and files with other names are left alone. All calls block.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Read};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,6 +10,9 @@ use bytes::Bytes;
 
 use crate::cache::layout::ChunkId;
 use roadstead_types::object_key::ObjectKey;
+
+/// The size of a block of the file system, to which `O_DIRECT` needs its buffer aligned: <https://man7.org/linux/man-pages/man2/open.2.html>.
+pub const BLOCK_BYTES: usize = 4096;
 
 #[derive(Debug)]
 pub struct Directory(PathBuf);
@@ -69,6 +72,22 @@ impl Directory {
 
     pub fn write(&self, id: &ChunkId, bytes: &[u8]) -> io::Result<()> {
         fs::write(self.file(id)?, bytes)
+    }
+
+    /// Writes whole blocks past the page cache, by way of `buffer`. Not all file systems support that.
+    pub fn write_directly(&self, id: &ChunkId, bytes: &[u8], buffer: &mut Vec<u8>) -> io::Result<()> {
+        buffer.resize(bytes.len() + BLOCK_BYTES, 0);
+        let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+        let aligned = &mut buffer[start..start + bytes.len()];
+        aligned.copy_from_slice(bytes);
+        let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+        File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .custom_flags(direct)
+            .open(self.file(id)?)?
+            .write_all(aligned)
     }
 
     pub fn remove(&self, id: &ChunkId) -> io::Result<()> {

@@ -3,18 +3,19 @@
 use std::fs::File;
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::{DiskOptions, Files};
+use super::direct::DirectWrites;
+use super::directory::BLOCK_BYTES;
+use super::{DiskOptions, Files, MAX_QUEUED_CHUNKS};
 use crate::cache::layout::{CHUNK, ChunkId};
 use crate::cache::lock;
 use crate::cache::tier::MIN_CAPACITY;
 
 /// How often the free space is checked while nothing is written. Others may fill the volume.
 const SPACE_INTERVAL: Duration = Duration::from_secs(5);
-const BLOCK_BYTES: u64 = 4096;
 
 #[derive(Debug)]
 pub enum Job {
@@ -26,7 +27,7 @@ pub enum Job {
 
 /// What a file takes on the disk, with its entry in the directory.
 const fn weight(length: u64) -> u64 {
-    length.next_multiple_of(BLOCK_BYTES) + BLOCK_BYTES
+    (length.div_ceil(BLOCK_BYTES as u64) + 1) * BLOCK_BYTES as u64
 }
 
 /// What must stay free on a volume of `size` bytes. Pure.
@@ -46,11 +47,14 @@ struct Writer<'a> {
     claim: Option<File>,
     /// The reserve of an index on the volume of the claimed directory.
     index_bytes: u64,
+    direct: DirectWrites,
+    direct_buffer: Vec<u8>,
 }
 
 /// Works until the sender of the jobs is dropped.
 pub(super) fn run(files: &Files, options: &DiskOptions, jobs: &Receiver<Job>, opened: oneshot::Sender<()>) {
-    let mut writer = Writer { files, options, claim: None, index_bytes: 0 };
+    let (direct, direct_buffer) = (DirectWrites::default(), Vec::new());
+    let mut writer = Writer { files, options, claim: None, index_bytes: 0, direct, direct_buffer };
     writer.work(&Job::Clean);
     drop(opened);
     loop {
@@ -107,10 +111,24 @@ impl Writer<'_> {
         let bytes = lock(queued).get(id).map(|(bytes, _)| bytes.clone());
         let Some(bytes) = bytes.filter(|_| !tier.contains(id)) else { return self.clean() };
         tier.insert(id.clone(), (), weight(bytes.len() as u64), *blob_bytes);
-        self.clean().and_then(|()| directory.write(id, &bytes)).inspect_err(|_| {
+        self.clean().and_then(|()| self.write(id, &bytes, *blob_bytes)).inspect_err(|_| {
             tier.remove(id);
             drop(self.clean());
         })
+    }
+
+    fn write(&mut self, id: &ChunkId, bytes: &[u8], blob_bytes: u64) -> io::Result<()> {
+        let (directory, began) = (&self.files.directory, Instant::now());
+        // Downloads wait for a full queue, and the page cache takes a chunk sooner.
+        let has_time = lock(&self.files.queued).len() < MAX_QUEUED_CHUNKS;
+        if has_time && bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob_bytes, began) {
+            if directory.write_directly(id, bytes, &mut self.direct_buffer).is_ok() {
+                self.direct.record(began, Instant::now());
+                return Ok(());
+            }
+            self.direct.pause(began);
+        }
+        directory.write(id, bytes)
     }
 
     /// Tries all files, and returns the last failure.

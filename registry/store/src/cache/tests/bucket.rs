@@ -19,6 +19,8 @@ pub struct Bucket {
     /// One request in this many sends 2 MB/s. 0 means none.
     pub slow_one_in: AtomicU64,
     pub requests: AtomicU64,
+    /// What writers have got.
+    pub written: Arc<Mutex<Vec<Bytes>>>,
     sent: Arc<AtomicU64>,
     keys: AtomicU64,
 }
@@ -64,7 +66,7 @@ impl Bucket {
 #[async_trait]
 impl Store for Bucket {
     async fn create(&self, key: &ObjectKey) -> Result<Box<dyn ObjectWriter>, StoreError> {
-        Ok(Box::new(Writer(Arc::clone(&self.objects), key.clone(), Vec::new())))
+        Ok(Box::new(Writer(Arc::clone(&self.objects), key.clone(), Vec::new(), Arc::clone(&self.written))))
     }
 
     async fn read(
@@ -97,12 +99,13 @@ impl Store for Bucket {
     }
 }
 
-struct Writer(Arc<Mutex<HashMap<ObjectKey, Bytes>>>, ObjectKey, Vec<u8>);
+struct Writer(Arc<Mutex<HashMap<ObjectKey, Bytes>>>, ObjectKey, Vec<u8>, Arc<Mutex<Vec<Bytes>>>);
 
 #[async_trait]
 impl ObjectWriter for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         self.2.extend_from_slice(&bytes);
+        lock(&self.3).push(bytes);
         Ok(())
     }
 

@@ -55,6 +55,22 @@ async fn the_disk_is_used_again_after_a_restart_and_torn_or_changed_files_are_re
 }
 
 #[tokio::test]
+async fn the_chunks_of_a_large_blob_are_intact_on_the_disk() {
+    // They are written past the page cache, except the short one at the end.
+    let directory = tempfile::tempdir().unwrap();
+    let world = World::new(on_disk(directory.path(), 64)).await;
+    let blob = world.bucket.add(131 * MIB + 77);
+    let end = 128 * CHUNK..blob.len();
+    world.try_read(&blob, end.clone()).await.unwrap();
+    until("the chunks are on the disk", || bytes(directory.path()) == 3 * CHUNK + 77).await;
+
+    let world = World::on(close(world, directory.path()).await, on_disk(directory.path(), 64)).await;
+    until("the files are listed", || world.metrics.disk_bytes.get() > 0).await;
+    world.try_read(&blob, end).await.unwrap();
+    assert_eq!((world.metrics.damaged.get(), world.metrics.fetched.get()), (0, 0));
+}
+
+#[tokio::test]
 async fn a_directory_that_vanishes_is_filled_again() {
     let directory = tempfile::tempdir().unwrap();
     let cache = directory.path().join("cache");

@@ -135,6 +135,12 @@ async fn what_is_written_is_cached_and_listed_only_when_it_is_complete() {
     assert_eq!(world.cache.objects(), HashSet::from([key.clone()]));
     let blob = Blob { segments: vec![segment(SegmentLocation::Object(key), &content)], content };
     assert_eq!(world.cost(&blob).await, 0);
+
+    let written = lock(&world.bucket.written).clone();
+    let lengths: Vec<_> = written.iter().map(Bytes::len).collect();
+    assert_eq!(lengths, [0, MIB, 0, MIB, 0, 0, MIB, 0, 9], "the store sees that the source is not idle");
+    let cached = world.cache.read(blob.segments, 0..CHUNK).next().await.unwrap().unwrap();
+    assert_eq!(cached.as_ptr(), written[1].as_ptr(), "the store and the cache share the memory");
 }
 
 #[tokio::test(start_paused = true)]
