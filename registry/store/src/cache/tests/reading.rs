@@ -98,6 +98,18 @@ async fn a_client_that_asks_in_parallel_ranges_is_not_slower_and_the_store_is_re
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_next_ranges_are_fetched_while_the_current_ones_are_sent() {
+    // All requests end at the same time, and together they need nearly all memory.
+    let world = World::new(options(256)).await;
+    let (blob, pause) = (&world.bucket.add(512 * MIB), Duration::from_millis(12));
+    let range = |part: u64| world.try_read_with_pauses(blob, part * 8 * CHUNK..(part + 1) * 8 * CHUNK, pause);
+    let took = timed(stream::iter(0..64).map(range).buffer_unordered(8).for_each(async |result| result.unwrap())).await;
+    // Otherwise each of the eight rounds would wait 42 ms for its first chunk.
+    assert!(took < 64 * pause + Duration::from_millis(5 * 42), "{took:?}");
+    assert_eq!(world.bucket.sent(), blob.len());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_damaged_chunk_is_neither_sent_nor_kept_and_its_neighbors_are_served() {
     let world = World::new(options(64)).await;
     let blob = world.bucket.add(4 * MIB);
