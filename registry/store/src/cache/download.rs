@@ -95,7 +95,7 @@ impl Download {
             let all = held.claims.len();
             held.window.advance(ready, all);
             drop(held);
-            // The memory of the chunks that are sent fetches those of the next requests.
+            // The sent chunks have freed memory for a prefetch.
             if (self.end_chunk - number - 1).is_multiple_of(REQUEST_CHUNKS) {
                 self.prefetch(self.end_chunk, number + 1, REQUEST_CHUNKS);
             }

@@ -85,7 +85,7 @@ impl ObjectWriter for CachingWriter {
                 self.write_chunk(chunk).await?;
             }
         }
-        // The client still sends.
+        // A keepalive, so that the store does not evict the part as idle.
         self.writer.write(Bytes::new()).await
     }
 

@@ -1,4 +1,4 @@
-//! Which chunks are written past the kernel's page cache. Pure.
+//! Which chunks bypass the kernel's page cache. Pure.
 //!
 //! Filling the page cache takes processor time from the download, and a large blob would displace the base images there. But a slow disk
 //! needs the page cache, to take a burst and to serve the next node.

@@ -74,7 +74,7 @@ impl Directory {
         fs::write(self.file(id)?, bytes)
     }
 
-    /// Writes whole blocks past the page cache, by way of `buffer`. Not all file systems support that.
+    /// Writes whole blocks with `O_DIRECT`, from an aligned copy in `buffer`. Not all file systems support that.
     pub fn write_directly(&self, id: &ChunkId, bytes: &[u8], buffer: &mut Vec<u8>) -> io::Result<()> {
         buffer.resize(bytes.len() + BLOCK_BYTES, 0);
         let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;

@@ -56,7 +56,7 @@ async fn the_disk_is_used_again_after_a_restart_and_torn_or_changed_files_are_re
 
 #[tokio::test]
 async fn the_chunks_of_a_large_blob_are_intact_on_the_disk() {
-    // They are written past the page cache, except the short one at the end.
+    // They bypass the page cache, except the short one at the end.
     let directory = tempfile::tempdir().unwrap();
     let world = World::new(on_disk(directory.path(), 64)).await;
     let blob = world.bucket.add(131 * MIB + 77);
