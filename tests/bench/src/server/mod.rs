@@ -6,16 +6,19 @@ mod process;
 mod roadstead;
 mod zot;
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::collections::VecDeque;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpSocket;
 
 use crate::http::Endpoint;
 use crate::s3::Store;
@@ -256,7 +259,30 @@ impl StartOptions {
     }
 }
 
-/// A port that is free at the moment.
+/// A port for a server that starts soon. The kernel gives it to nobody else while a socket is bound to it, and with `SO_REUSEADDR` the
+/// server can still listen there: <https://man7.org/linux/man-pages/man7/socket.7.html>.
 pub fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+    const MAX_RESERVED: usize = 64;
+    static RESERVED: Mutex<VecDeque<TcpSocket>> = Mutex::new(VecDeque::new());
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    let port = socket.local_addr()?.port();
+    let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
+    reserved.push_front(socket);
+    reserved.truncate(MAX_RESERVED);
+    Ok(port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_free_port_is_kept_for_its_server() -> Result<()> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
+        assert!(TcpSocket::new_v4()?.bind(address).is_err());
+        std::net::TcpListener::bind(address)?;
+        Ok(())
+    }
 }

@@ -430,7 +430,11 @@ impl Versitygw {
         let (data, meta) = (directory.path().join("data"), directory.path().join("meta"));
         std::fs::create_dir_all(data.join("registry")).unwrap();
         std::fs::create_dir_all(&meta).unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        // No other test gets the port while this socket is bound to it, but versitygw can listen there.
+        let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+        reserved.set_reuseaddr(true).unwrap();
+        reserved.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let port = reserved.local_addr().unwrap().port();
         let child = Command::new(program)
             .args(["--port", &format!("127.0.0.1:{port}"), "posix", "--sidecar"])
             .args([&meta, &data])
