@@ -1,6 +1,6 @@
 //! The tier on a local disk: a file for each chunk. Whatever goes wrong with the disk is a miss.
 //!
-//! Files are neither synced nor renamed into place. One that is torn or changed fails the checksum of the index, and is removed.
+//! Files are written in place, and need not outlast a crash. One that is torn or changed fails the checksum of the index, and is removed.
 
 mod direct;
 mod directory;
@@ -25,6 +25,10 @@ use writer::Job;
 
 /// The chunks that wait to be written.
 const MAX_QUEUED_CHUNKS: usize = 32;
+/// How long a fetched chunk waits for a place among them. It keeps its memory meanwhile, so downloads slow down to the speed of the disk.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// After a chunk has waited in vain, none waits for this long.
+const IMPATIENCE: Duration = Duration::from_secs(30);
 /// Threads that read at once. A disk that hangs blocks no more than these.
 const MAX_READERS: usize = 16;
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,6 +56,7 @@ pub struct Disk {
     files: Arc<Files>,
     jobs: Sender<Job>,
     queue: Arc<Semaphore>,
+    impatient_until: Mutex<Instant>,
     readers: Arc<Semaphore>,
 }
 
@@ -97,7 +102,7 @@ impl Disk {
             .ok()?;
         drop(tokio::time::timeout(OPEN_TIMEOUT, is_open).await);
         let (queue, readers) = (Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS)), Arc::new(Semaphore::new(MAX_READERS)));
-        Some(Self { files, jobs, queue, readers })
+        Some(Self { files, jobs, queue, impatient_until: Mutex::new(Instant::now()), readers })
     }
 
     pub fn tier(&self) -> &Tier<()> {
@@ -131,6 +136,7 @@ impl Disk {
             Ok(None) => self.files.metrics.damaged.inc(),
             // It was evicted meanwhile.
             Err(_) if !self.files.tier.contains(&chunk.id) => {}
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => self.files.metrics.damaged.inc(),
             Err(error) => self.files.report(&error),
         }
         self.remove(&chunk.id);
@@ -151,10 +157,14 @@ impl Disk {
         }
     }
 
-    /// Like [`Self::try_insert`], but waits until the deadline.
-    pub async fn insert_before(&self, deadline: Instant, chunk: &Chunk, bytes: &Bytes) {
-        if let Ok(Ok(place)) = tokio::time::timeout_at(deadline, Arc::clone(&self.queue).acquire_owned()).await {
-            self.enqueue(place, &chunk.id, bytes, chunk.blob_bytes);
+    /// Like [`Self::try_insert`], but waits for a disk that is only a little behind.
+    pub async fn insert(&self, chunk: &Chunk, bytes: &Bytes) {
+        if Instant::now() < *lock(&self.impatient_until) {
+            return self.try_insert(&chunk.id, bytes, chunk.blob_bytes);
+        }
+        match tokio::time::timeout(PATIENCE, Arc::clone(&self.queue).acquire_owned()).await {
+            Ok(Ok(place)) => self.enqueue(place, &chunk.id, bytes, chunk.blob_bytes),
+            _ => *lock(&self.impatient_until) = Instant::now() + IMPATIENCE,
         }
     }
 

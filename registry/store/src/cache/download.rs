@@ -96,7 +96,7 @@ impl Download {
             held.window.advance(ready, all);
             drop(held);
             // The sent chunks have freed memory for a prefetch.
-            if (self.end_chunk - number - 1).is_multiple_of(REQUEST_CHUNKS) {
+            if self.is_sequential == Some(true) && (self.end_chunk - number - 1).is_multiple_of(REQUEST_CHUNKS) {
                 self.prefetch(self.end_chunk, number + 1, REQUEST_CHUNKS);
             }
         }
@@ -113,8 +113,7 @@ impl Download {
                 held.idle_since = None;
                 is_failure_current |= held.claims.is_empty();
                 self.claim_ahead(&mut held, number);
-                if self.is_sequential.is_none() {
-                    self.is_sequential = Some(self.follows_a_read(number));
+                if self.is_sequential.is_none() && *self.is_sequential.insert(self.follows_a_read(number)) {
                     self.prefetch(self.end_chunk.min(number + INITIAL_CHUNKS), number, self.share());
                 }
                 let slot = Arc::clone(&held.claims[0].slot);
@@ -168,9 +167,7 @@ impl Download {
     fn prefetch(&self, start: usize, current: usize, allowance: usize) {
         let ahead = PREFETCH_CHUNKS.min((self.shared.capacity() / CHUNK / 4) as usize);
         let chunks = start..self.layout.chunks.min(start.min(current + INITIAL_CHUNKS) + ahead);
-        if self.is_sequential == Some(true) && !chunks.is_empty() {
-            planner::claim(&self.shared, &self.layout, chunks, Need::Later, allowance);
-        }
+        planner::claim(&self.shared, &self.layout, chunks, Need::Later, allowance);
     }
 }
 

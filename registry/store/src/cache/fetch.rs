@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
@@ -15,9 +14,6 @@ use super::layout::Chunk;
 use super::{Shared, lock};
 use crate::StoreError;
 use roadstead_types::object_key::ObjectKey;
-
-/// How long fetched chunks wait for a disk that is behind. They keep their memory meanwhile, which slows downloads a little.
-const DISK_PATIENCE: Duration = Duration::from_millis(100);
 
 /// Loads one chunk from wherever it is.
 pub(super) async fn load(shared: Arc<Shared>, loading: Loading) {
@@ -67,10 +63,9 @@ pub(super) async fn fetch(shared: Arc<Shared>, request: Vec<Loading>) {
     }
     drop(attempt);
     let Some(disk) = &shared.disk else { return };
-    let deadline = Instant::now() + DISK_PATIENCE;
     for Loading { chunk, slot } in &request {
         if let Some(Ok(bytes)) = slot.result() {
-            disk.insert_before(deadline, chunk, bytes).await;
+            disk.insert(chunk, bytes).await;
         }
     }
 }
@@ -80,7 +75,7 @@ pub(super) async fn fetch(shared: Arc<Shared>, request: Vec<Loading>) {
 async fn next_chunk(shared: &Shared, attempt: &mut Attempt, chunk: &Chunk, end: u64) -> Result<Bytes, StoreError> {
     let mut rival: Option<Attempt> = None;
     loop {
-        let delay = lock(&shared.hedging).delay();
+        let due = Instant::now() + lock(&shared.hedging).delay();
         tokio::select! {
             biased;
             result = attempt.next(shared, chunk.length) => match (result, rival.take()) {
@@ -93,9 +88,10 @@ async fn next_chunk(shared: &Shared, attempt: &mut Attempt, chunk: &Chunk, end: 
                     return Ok(bytes);
                 }
             }
-            () = tokio::time::sleep(delay) => {
+            () = tokio::time::sleep_until(due) => {
                 let is_far = |attempt: &Attempt| attempt.received.len() > chunk.length / 2;
-                if !is_far(attempt) && !rival.as_ref().is_some_and(is_far) && lock(&shared.hedging).try_repeat() {
+                let is_late = !is_far(attempt) && !rival.as_ref().is_some_and(is_far);
+                if is_late && lock(&shared.hedging).try_repeat(due.elapsed()) {
                     shared.metrics.repeated.inc();
                     rival = Some(Attempt::new(shared, &chunk.id.key, chunk.offset()..end));
                 }

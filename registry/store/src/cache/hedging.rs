@@ -13,6 +13,8 @@ const LATE_FACTOR: f64 = 1.5;
 const MIN_DELAY: Duration = Duration::from_millis(50);
 /// Until a request has succeeded.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
+/// A process whose timers are later than this is too busy to read what has arrived, and another request would only cost the store.
+const MAX_TIMER_LAG: Duration = Duration::from_millis(10);
 /// Each request earns one credit, and a repetition costs this many. So a store that is slow for all requests gets little more load.
 const REPETITION_COST: u32 = 8;
 const MAX_CREDIT: u32 = 4 * REPETITION_COST;
@@ -46,9 +48,10 @@ impl Hedging {
         sorted.get(sorted.len() / 2).map_or(FIRST_DELAY, |median| median.mul_f64(LATE_FACTOR).max(MIN_DELAY))
     }
 
-    /// Whether a request may be repeated now. If so, this is counted.
-    pub fn try_repeat(&mut self) -> bool {
-        self.credit.checked_sub(REPETITION_COST).inspect(|rest| self.credit = *rest).is_some()
+    /// Whether a request may be repeated, `timer_lag` after it became late. If so, this is counted.
+    pub fn try_repeat(&mut self, timer_lag: Duration) -> bool {
+        timer_lag <= MAX_TIMER_LAG
+            && self.credit.checked_sub(REPETITION_COST).inspect(|rest| self.credit = *rest).is_some()
     }
 }
 
@@ -64,11 +67,17 @@ mod tests {
     }
 
     #[test]
+    fn a_process_that_is_too_busy_to_read_repeats_nothing() {
+        let repeats = |lag| Hedging::default().try_repeat(Duration::from_millis(lag));
+        assert_eq!([repeats(2), repeats(50)], [true, false]);
+    }
+
+    #[test]
     fn at_most_one_request_in_eight_is_repeated() {
         let mut hedging = Hedging::default();
         let repeat = |_: &u32| {
             hedging.record(Duration::ZERO);
-            hedging.try_repeat()
+            hedging.try_repeat(Duration::ZERO)
         };
         assert_eq!((0..800).filter(repeat).count(), 103);
     }

@@ -31,7 +31,7 @@ impl CacheMetrics {
                 "roadstead_cache_repeated_requests_total",
                 "Slow requests to the object store that were repeated",
             )?,
-            damaged: counter("roadstead_cache_damaged_chunks_total", "Cached chunks that had a wrong checksum")?,
+            damaged: counter("roadstead_cache_damaged_chunks_total", "Cached chunks that were damaged or missing")?,
             disk_errors: counter(
                 "roadstead_cache_disk_errors_total",
                 "Reads and writes of the cache directory that failed",

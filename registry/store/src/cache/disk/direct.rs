@@ -13,6 +13,13 @@ const CHUNK_TIME: Duration = Duration::from_millis(4);
 /// A disk that is this far behind that speed gets a pause.
 const MAX_LAG: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_secs(30);
+const CHUNKS_PER_FLUSH: usize = 32;
+
+/// Whether the disk's own write cache is flushed after a direct write. A push (`blob_bytes` is 0) ends with a sync of the index, which
+/// would wait for all of it if both are on one disk.
+pub const fn needs_flush(chunk_number: usize, blob_bytes: u64) -> bool {
+    blob_bytes == 0 && (chunk_number + 1).is_multiple_of(CHUNKS_PER_FLUSH)
+}
 
 #[derive(Debug, Default)]
 pub struct DirectWrites {
@@ -48,6 +55,12 @@ mod tests {
         let is_wanted = |number, chunks| DirectWrites::default().is_wanted(number, chunks * CHUNK, Instant::now());
         assert_eq!([is_wanted(127, 128), is_wanted(0, 129)], [false, true]);
         assert_eq!([is_wanted(127, 0), is_wanted(128, 0)], [false, true]);
+    }
+
+    #[test]
+    fn only_a_push_flushes_the_disk() {
+        let flushes = |blob_bytes| (128..512).filter(|number| needs_flush(*number, blob_bytes)).count();
+        assert_eq!([flushes(0), flushes(512 * CHUNK)], [12, 0]);
     }
 
     #[test]

@@ -29,6 +29,18 @@ fn parse(name: &str) -> Option<ChunkId> {
     (file_name(&id)? == name).then_some(id)
 }
 
+/// The bytes at the beginning of a block: themselves, or a copy in `buffer`.
+fn aligned<'a>(bytes: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
+    if bytes.as_ptr().addr().is_multiple_of(BLOCK_BYTES) {
+        return bytes;
+    }
+    buffer.resize(bytes.len() + BLOCK_BYTES, 0);
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+    let copy = &mut buffer[start..start + bytes.len()];
+    copy.copy_from_slice(bytes);
+    copy
+}
+
 impl Directory {
     pub fn new(parent: &Path) -> Self {
         Self(parent.join("chunks"))
@@ -74,20 +86,12 @@ impl Directory {
         fs::write(self.file(id)?, bytes)
     }
 
-    /// Writes whole blocks with `O_DIRECT`, from an aligned copy in `buffer`. Not all file systems support that.
-    pub fn write_directly(&self, id: &ChunkId, bytes: &[u8], buffer: &mut Vec<u8>) -> io::Result<()> {
-        buffer.resize(bytes.len() + BLOCK_BYTES, 0);
-        let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
-        let aligned = &mut buffer[start..start + bytes.len()];
-        aligned.copy_from_slice(bytes);
-        let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
-        File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .custom_flags(direct)
-            .open(self.file(id)?)?
-            .write_all(aligned)
+    /// Writes whole blocks with `O_DIRECT`, which not all file systems support.
+    pub fn write_directly(&self, id: &ChunkId, bytes: &[u8], buffer: &mut Vec<u8>) -> io::Result<File> {
+        let (path, direct) = (self.file(id)?, rustix::fs::OFlags::DIRECT.bits().cast_signed());
+        let mut file = File::options().write(true).create(true).truncate(true).custom_flags(direct).open(path)?;
+        file.write_all(aligned(bytes, buffer))?;
+        Ok(file)
     }
 
     pub fn remove(&self, id: &ChunkId) -> io::Result<()> {
@@ -105,6 +109,10 @@ impl Directory {
     /// The free bytes of the volume and its size, as `df` counts them.
     pub fn space(&self) -> io::Result<(u64, u64)> {
         let volume = rustix::fs::statvfs(&self.0)?;
+        if volume.f_blocks == 0 {
+            // The file system has no size, like ramfs.
+            return Ok((u64::MAX, 0));
+        }
         let blocks = volume.f_blocks.saturating_sub(volume.f_bfree).saturating_add(volume.f_bavail);
         Ok((volume.f_bavail.saturating_mul(volume.f_frsize), blocks.saturating_mul(volume.f_frsize)))
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::direct::DirectWrites;
+use super::direct::{self, DirectWrites};
 use super::directory::BLOCK_BYTES;
 use super::{DiskOptions, Files, MAX_QUEUED_CHUNKS};
 use crate::cache::layout::{CHUNK, ChunkId};
@@ -122,7 +122,9 @@ impl Writer<'_> {
         // Downloads wait for a full queue, and the page cache takes a chunk sooner.
         let has_time = lock(&self.files.queued).len() < MAX_QUEUED_CHUNKS;
         if has_time && bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob_bytes, began) {
-            if directory.write_directly(id, bytes, &mut self.direct_buffer).is_ok() {
+            let written = directory.write_directly(id, bytes, &mut self.direct_buffer);
+            let needs_flush = direct::needs_flush(id.number, blob_bytes);
+            if written.and_then(|file| if needs_flush { file.sync_data() } else { Ok(()) }).is_ok() {
                 self.direct.record(began, Instant::now());
                 return Ok(());
             }

@@ -70,6 +70,43 @@ async fn the_chunks_of_a_large_blob_are_intact_on_the_disk() {
     assert_eq!((world.metrics.damaged.get(), world.metrics.fetched.get()), (0, 0));
 }
 
+/// A cache in simulated time whose disk stands still at the first chunk of the blob, until the returned pipe is read.
+async fn with_a_stalled_disk(directory: &Path, chunks: usize) -> (World, Blob, PathBuf) {
+    let world = World::new(on_disk(directory, 256)).await;
+    let blob = world.bucket.add(chunks * MIB);
+    let pipe = directory.join(format!("chunks/{}.0.chunk", blob.key().0.replace('/', "+")));
+    rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, rustix::fs::Mode::RWXU).unwrap();
+    tokio::time::pause();
+    (world, blob, pipe)
+}
+
+#[tokio::test]
+async fn a_disk_that_stalls_for_a_moment_gets_all_chunks() {
+    let directory = tempfile::tempdir().unwrap();
+    let (world, blob, pipe) = with_a_stalled_disk(directory.path(), 48).await;
+    world.pull(&blob).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    // Simulated time stands still while a blocking task runs.
+    let path = directory.path().to_owned();
+    let count_files = move || {
+        fs::read(pipe).unwrap();
+        let began = std::time::Instant::now();
+        while files(&path).len() < 48 && began.elapsed() < Duration::from_secs(30) {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        files(&path).len()
+    };
+    assert_eq!(tokio::task::spawn_blocking(count_files).await.unwrap(), 48);
+}
+
+#[tokio::test]
+async fn a_disk_that_hangs_delays_downloads_only_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (world, blob, _pipe) = with_a_stalled_disk(directory.path(), 128).await;
+    assert!(timed(world.pull(&blob)).await < Duration::from_secs(2));
+    assert!(timed(world.pull(&world.bucket.add(128 * MIB))).await < Duration::from_secs(1));
+}
+
 #[tokio::test]
 async fn a_directory_that_vanishes_is_filled_again() {
     let directory = tempfile::tempdir().unwrap();
