@@ -19,6 +19,17 @@ chart() {
         --wait --timeout 3m "$@" >/dev/null
 }
 
+# Replaces the operator and its CRDs by those of the previous release, until the test ends.
+use_released_operator() {
+    # Helm changes roles before the Pods that use them, so denied requests are expected.
+    echo "from $(date -u +%FT%T)" >>"$rights_taken"
+    restore_operator() { chart; echo "until $(date -u +%FT%T)" >>"$rights_taken"; }
+    trap restore_operator EXIT
+    "$tools/helm" uninstall roadstead --namespace "$system" --wait >/dev/null
+    kubectl get crd -o name | grep -F .roadstead.dev | xargs kubectl delete >/dev/null
+    chart_source=$released/chart image=${image%:*}:427da0d5 chart
+}
+
 # Creates a Registry. Standard input is added to `spec`, so indent each line by two spaces. $anonymous is the access of anonymous clients.
 registry() { # NAME HOST
     write_registry "$@"
@@ -71,6 +82,20 @@ print_status() {
     kubectl --namespace "$system" logs "$(operator_pod)" --tail=15
 }
 leader() { field "$1" .status.index.leader; }
+on_nodes() { for node in $(nodes); do docker exec "$node" "$@" || return 1; done; }
+registry_pods() { k get pods -l app.kubernetes.io/component=registry -o 'jsonpath={.items[*].metadata.name}'; }
+pod_metric() { # POD NAME
+    kubectl get --raw "/api/v1/namespaces/$ns/pods/$1:5002/proxy/metrics" | awk -v name="$2" '$1 == name { printf "%d\n", $2 }'
+}
+# Pulls a blob until each registry Pod has sent it.
+serve_from_all() { # REPOSITORY DIGEST
+    local pod before
+    has_sent() { crane blob "$1@$2" >/dev/null && [ "$(pod_metric "$pod" roadstead_cache_sent_bytes_total)" -gt "$before" ]; }
+    for pod in $(registry_pods); do
+        before=$(pod_metric "$pod" roadstead_cache_sent_bytes_total)
+        wait_for 90 has_sent "$1" "$2"
+    done
+}
 
 # Opens a proxy to a Registry from outside the cluster. Sets $proxy, a local port, and $ca, the file of its CA.
 open_proxy() { # NAME

@@ -1,13 +1,7 @@
 # The chart, operator and image of the previous release are upgraded without a failed push or pull, and can be rolled back until the level rises
 old=${image%:*}:427da0d5
 [ -n "$released" ] || { note "skipped: could not build 427da0d5; see tests/kind/released"; exit 0; }
-# Helm changes roles before the Pods that use them, so denied requests are expected.
-echo "from $(date -u +%FT%T)" >>"$rights_taken"
-restore_operator() { chart; echo "until $(date -u +%FT%T)" >>"$rights_taken"; }
-trap restore_operator EXIT
-"$tools/helm" uninstall roadstead --namespace "$system" --wait >/dev/null
-kubectl get crd -o name | grep -F .roadstead.dev | xargs kubectl delete >/dev/null
-chart_source=$released/chart image=$old chart
+use_released_operator
 
 echo '  index: { volume: { size: 1Gi }, featureLevel: Manual }' | registry images registry.example.test
 k create secret generic alice --from-literal=password='a long password' >/dev/null

@@ -21,7 +21,6 @@ digest=$(crane digest $host/library/app:1)
 upstream=hub.$ns.svc
 
 # Nodes go on to the upstream if the mirror fails. This entry ends that on the node itself.
-on_nodes() { for node in $(nodes); do docker exec "$node" "$@" || return 1; done; }
 on_nodes sh -c 'echo "127.0.0.1 registry-1.docker.io" >>/etc/hosts'
 trap 'on_nodes sh -c "hosts=\$(grep -v registry-1.docker.io /etc/hosts); echo \"\$hosts\" >/etc/hosts"; chart' EXIT
 
