@@ -75,7 +75,8 @@ pub(super) async fn fetch(shared: Arc<Shared>, request: Vec<Loading>) {
 async fn next_chunk(shared: &Shared, attempt: &mut Attempt, chunk: &Chunk, end: u64) -> Result<Bytes, StoreError> {
     let mut rival: Option<Attempt> = None;
     loop {
-        let due = Instant::now() + lock(&shared.hedging).delay();
+        let downloads = shared.holders.count();
+        let delay = lock(&shared.hedging).delay(downloads);
         tokio::select! {
             biased;
             result = attempt.next(shared, chunk.length) => match (result, rival.take()) {
@@ -88,10 +89,10 @@ async fn next_chunk(shared: &Shared, attempt: &mut Attempt, chunk: &Chunk, end: 
                     return Ok(bytes);
                 }
             }
-            () = tokio::time::sleep_until(due) => {
+            () = tokio::time::sleep(delay) => {
                 let is_far = |attempt: &Attempt| attempt.received.len() > chunk.length / 2;
                 let is_late = !is_far(attempt) && !rival.as_ref().is_some_and(is_far);
-                if is_late && lock(&shared.hedging).try_repeat(due.elapsed()) {
+                if is_late && lock(&shared.hedging).try_repeat() {
                     shared.metrics.repeated.inc();
                     rival = Some(Attempt::new(shared, &chunk.id.key, chunk.offset()..end));
                 }

@@ -11,10 +11,10 @@ const SAMPLES: usize = 31;
 const LATE_FACTOR: f64 = 1.5;
 /// Shorter delays come from the scheduler.
 const MIN_DELAY: Duration = Duration::from_millis(50);
+/// A request takes turns with all downloads of the process. If that makes it late, a repetition would only cost the store.
+const MIN_DELAY_PER_DOWNLOAD: Duration = Duration::from_millis(3);
 /// Until a request has succeeded.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
-/// A process whose timers are later than this is too busy to read what has arrived, and another request would only cost the store.
-const MAX_TIMER_LAG: Duration = Duration::from_millis(10);
 /// Each request earns one credit, and a repetition costs this many. So a store that is slow for all requests gets little more load.
 const REPETITION_COST: u32 = 8;
 const MAX_CREDIT: u32 = 4 * REPETITION_COST;
@@ -41,17 +41,17 @@ impl Hedging {
         self.credit = (self.credit + 1).min(MAX_CREDIT);
     }
 
-    /// The time after which a chunk is late.
-    pub fn delay(&self) -> Duration {
+    /// The time after which a chunk is late, while the process has this many downloads.
+    pub fn delay(&self, downloads: usize) -> Duration {
         let mut sorted: Vec<_> = self.first_chunks.iter().copied().collect();
         sorted.sort_unstable();
-        sorted.get(sorted.len() / 2).map_or(FIRST_DELAY, |median| median.mul_f64(LATE_FACTOR).max(MIN_DELAY))
+        let usual = sorted.get(sorted.len() / 2).map_or(FIRST_DELAY, |median| median.mul_f64(LATE_FACTOR));
+        usual.max(MIN_DELAY).max(MIN_DELAY_PER_DOWNLOAD * downloads as u32)
     }
 
-    /// Whether a request may be repeated, `timer_lag` after it became late. If so, this is counted.
-    pub fn try_repeat(&mut self, timer_lag: Duration) -> bool {
-        timer_lag <= MAX_TIMER_LAG
-            && self.credit.checked_sub(REPETITION_COST).inspect(|rest| self.credit = *rest).is_some()
+    /// Whether a request may be repeated now. If so, this is counted.
+    pub fn try_repeat(&mut self) -> bool {
+        self.credit.checked_sub(REPETITION_COST).inspect(|rest| self.credit = *rest).is_some()
     }
 }
 
@@ -63,13 +63,14 @@ mod tests {
     fn a_few_slow_requests_do_not_change_what_is_late() {
         let mut hedging = Hedging::default();
         (0..100).for_each(|number| hedging.record(Duration::from_millis(if number % 5 == 0 { 900 } else { 40 })));
-        assert_eq!(hedging.delay(), Duration::from_millis(60));
+        assert_eq!(hedging.delay(1), Duration::from_millis(60));
     }
 
     #[test]
-    fn a_process_that_is_too_busy_to_read_repeats_nothing() {
-        let repeats = |lag| Hedging::default().try_repeat(Duration::from_millis(lag));
-        assert_eq!([repeats(2), repeats(50)], [true, false]);
+    fn a_process_with_many_downloads_waits_longer() {
+        let mut hedging = Hedging::default();
+        hedging.record(Duration::from_millis(40));
+        assert_eq!([8, 60, 600].map(|downloads| hedging.delay(downloads).as_millis()), [60, 180, 1800]);
     }
 
     #[test]
@@ -77,7 +78,7 @@ mod tests {
         let mut hedging = Hedging::default();
         let repeat = |_: &u32| {
             hedging.record(Duration::ZERO);
-            hedging.try_repeat(Duration::ZERO)
+            hedging.try_repeat()
         };
         assert_eq!((0..800).filter(repeat).count(), 103);
     }

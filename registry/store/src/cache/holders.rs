@@ -71,6 +71,10 @@ impl Holders {
         lock(&self.all).remove(&(Arc::as_ptr(held) as usize));
     }
 
+    pub fn count(&self) -> usize {
+        lock(&self.all).len()
+    }
+
     pub fn activate(&self, held: &mut Held) {
         held.active.get_or_insert_with(|| Arc::clone(&self.active));
     }
