@@ -119,8 +119,8 @@ impl Writer<'_> {
 
     fn write(&mut self, id: &ChunkId, bytes: &[u8], blob_bytes: u64) -> io::Result<()> {
         let (directory, began) = (&self.files.directory, Instant::now());
-        // Downloads wait for a full queue, and the page cache takes a chunk sooner.
-        let has_time = lock(&self.files.queued).len() < MAX_QUEUED_CHUNKS;
+        // Downloads wait for a full queue. The page cache takes a chunk sooner, and so keeps room for the next burst.
+        let has_time = lock(&self.files.queued).len() <= MAX_QUEUED_CHUNKS / 2;
         if has_time && bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob_bytes, began) {
             let written = directory.write_directly(id, bytes, &mut self.direct_buffer);
             let needs_flush = direct::needs_flush(id.number, blob_bytes);
