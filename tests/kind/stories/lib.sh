@@ -13,6 +13,7 @@ note() { echo "    $*"; }
 k() { kubectl --namespace "$ns" "$@"; }
 
 # Installs or upgrades the chart, or the one in $chart_source: chart FLAG…
+# shellcheck disable=SC2120 # the tests pass flags
 chart() {
     "$tools/helm" upgrade --install roadstead "${chart_source:-$root/charts/roadstead}" --namespace "$system" --create-namespace \
         --set-string image.repository="${image%:*}" --set-string image.tag="${image##*:}" --set nodes.enabled=true --set 'nodes.hostnames={.example.test}' \
