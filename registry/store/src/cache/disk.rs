@@ -26,9 +26,9 @@ use writer::Job;
 /// The chunks that wait to be written.
 const MAX_QUEUED_CHUNKS: usize = 32;
 /// How long a fetched chunk waits for a place among them. It keeps its memory meanwhile, so downloads slow down to the speed of the disk.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// After a chunk has waited in vain, none waits for this long.
-const IMPATIENCE: Duration = Duration::from_secs(30);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
+/// After such a timeout, chunks do not wait for this long.
+const QUEUE_BACKOFF: Duration = Duration::from_secs(30);
 /// Threads that read at once. A disk that hangs blocks no more than these.
 const MAX_READERS: usize = 16;
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,7 +56,7 @@ pub struct Disk {
     files: Arc<Files>,
     jobs: Sender<Job>,
     queue: Arc<Semaphore>,
-    impatient_until: Mutex<Instant>,
+    backoff_until: Mutex<Instant>,
     readers: Arc<Semaphore>,
 }
 
@@ -102,7 +102,7 @@ impl Disk {
             .ok()?;
         drop(tokio::time::timeout(OPEN_TIMEOUT, is_open).await);
         let (queue, readers) = (Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS)), Arc::new(Semaphore::new(MAX_READERS)));
-        Some(Self { files, jobs, queue, impatient_until: Mutex::new(Instant::now()), readers })
+        Some(Self { files, jobs, queue, backoff_until: Mutex::new(Instant::now()), readers })
     }
 
     pub fn tier(&self) -> &Tier<()> {
@@ -159,12 +159,12 @@ impl Disk {
 
     /// Like [`Self::try_insert`], but waits for a disk that is only a little behind.
     pub async fn insert(&self, chunk: &Chunk, bytes: &Bytes) {
-        if Instant::now() < *lock(&self.impatient_until) {
+        if Instant::now() < *lock(&self.backoff_until) {
             return self.try_insert(&chunk.id, bytes, chunk.blob_bytes);
         }
-        match tokio::time::timeout(PATIENCE, Arc::clone(&self.queue).acquire_owned()).await {
+        match tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.queue).acquire_owned()).await {
             Ok(Ok(place)) => self.enqueue(place, &chunk.id, bytes, chunk.blob_bytes),
-            _ => *lock(&self.impatient_until) = Instant::now() + IMPATIENCE,
+            _ => *lock(&self.backoff_until) = Instant::now() + QUEUE_BACKOFF,
         }
     }
 

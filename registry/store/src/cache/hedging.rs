@@ -11,7 +11,7 @@ const SAMPLES: usize = 31;
 const LATE_FACTOR: f64 = 1.5;
 /// Shorter delays come from the scheduler.
 const MIN_DELAY: Duration = Duration::from_millis(50);
-/// A request takes turns with all downloads of the process. If that makes it late, a repetition would only cost the store.
+/// A request shares the CPUs with all downloads of the process. If that makes it late, repeating it only adds load on the store.
 const MIN_DELAY_PER_DOWNLOAD: Duration = Duration::from_millis(3);
 /// Until a request has succeeded.
 const FIRST_DELAY: Duration = Duration::from_millis(250);

@@ -259,7 +259,7 @@ impl StartOptions {
     }
 }
 
-/// A port for a server that starts soon. The kernel gives it to nobody else while a socket is bound to it, and with `SO_REUSEADDR` the
+/// A port for a server that starts soon. The kernel does not assign it again while a socket is bound to it, and with `SO_REUSEADDR` the
 /// server can still listen there: <https://man7.org/linux/man-pages/man7/socket.7.html>.
 pub fn free_port() -> Result<u16> {
     const MAX_RESERVED: usize = 64;

@@ -29,7 +29,7 @@ fn parse(name: &str) -> Option<ChunkId> {
     (file_name(&id)? == name).then_some(id)
 }
 
-/// The bytes at the beginning of a block: themselves, or a copy in `buffer`.
+/// Returns `bytes` aligned to a block. They are copied into `buffer` only if necessary.
 fn aligned<'a>(bytes: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
     if bytes.as_ptr().addr().is_multiple_of(BLOCK_BYTES) {
         return bytes;
