@@ -12,7 +12,10 @@ use crate::support::server::{Options, Server};
 
 const MIB: u64 = 1 << 20;
 const LAYER_BYTES: u64 = 1024 * MIB;
+/// The default of `uploads.budget_bytes`, and the process itself.
 const PEAK_MEMORY_LIMIT: u64 = 200 * MIB;
+/// What the cache of a bucket may add: the default of `cache.memory_bytes`, and the chunks that wait for its disk.
+const CACHE_MEMORY: u64 = (64 + 32) * MIB;
 
 /// The MiB with this number. Each one is different, so that a mix-up is detected.
 fn piece(number: u64) -> Bytes {
@@ -34,7 +37,7 @@ fn peak(server: &Server) -> u64 {
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
 }
 
-async fn push_and_pull(server: Server, store: &str) {
+async fn push_and_pull(server: Server, store: &str, limit: u64) {
     let digest = tokio::task::spawn_blocking(digest).await.unwrap();
     let upload = server.client().start_upload("large").await;
     let pieces = stream::iter((0..LAYER_BYTES / MIB).map(|number| Ok::<_, Infallible>(piece(number))));
@@ -58,17 +61,18 @@ async fn push_and_pull(server: Server, store: &str) {
     println!(
         "{store}: {LAYER_BYTES} bytes pushed in {pushed:.1?}, pushed and pulled in {all:.1?}, at most {peak} MiB resident"
     );
-    assert!(peak < PEAK_MEMORY_LIMIT / MIB, "{peak} MiB were resident");
+    assert!(peak < limit / MIB, "{peak} MiB were resident");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_layer_needs_little_memory_with_a_filesystem_store() {
-    push_and_pull(Server::start().await, "directory").await;
+    push_and_pull(Server::start().await, "directory", PEAK_MEMORY_LIMIT).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs an S3 server: make test-system ONLY=faults"]
 async fn a_large_layer_needs_little_memory_with_an_s3_store() {
     let bucket = Versitygw::start().await;
-    push_and_pull(Server::with(Options { set: bucket.settings(), ..Options::default() }).await, "versitygw").await;
+    let server = Server::with(Options { set: bucket.settings(), ..Options::default() }).await;
+    push_and_pull(server, "versitygw", PEAK_MEMORY_LIMIT + CACHE_MEMORY).await;
 }
