@@ -31,7 +31,7 @@ use disk::Disk;
 pub use disk::{DiskOptions, IndexReserve};
 use hedging::Hedging;
 use holders::Holders;
-use layout::ChunkId;
+use layout::{BlobSize, ChunkId};
 pub use metrics::CacheMetrics;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -152,9 +152,9 @@ impl Shared {
         self.memory.capacity().max(self.disk.as_ref().map_or(0, |disk| disk.tier().capacity()))
     }
 
-    fn keep_in_memory(&self, id: ChunkId, bytes: Bytes, blob_bytes: u64) {
+    fn keep_in_memory(&self, id: ChunkId, bytes: Bytes, blob: BlobSize) {
         let weight = bytes.len() as u64;
-        self.memory.insert(id, bytes, weight, blob_bytes);
+        self.memory.insert(id, bytes, weight, blob);
         self.metrics.memory_bytes.set(self.memory.weight() as i64);
     }
 }

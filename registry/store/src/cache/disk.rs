@@ -16,7 +16,7 @@ use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
 
-use super::layout::{Chunk, ChunkId};
+use super::layout::{BlobSize, Chunk, ChunkId};
 use super::tier::{self, Tier};
 use super::{CacheMetrics, lock};
 use directory::Directory;
@@ -121,7 +121,7 @@ impl Disk {
         if let Some(bytes) = queued {
             return chunk.matches(&bytes).then_some(bytes);
         }
-        self.files.tier.get(&chunk.id, chunk.blob_bytes)?;
+        self.files.tier.get(&chunk.id, chunk.blob)?;
         let reading = async {
             let (files, chunk) = (Arc::clone(&self.files), chunk.clone());
             let reader = Arc::clone(&self.readers).acquire_owned().await;
@@ -145,32 +145,32 @@ impl Disk {
 
     /// Counts a use of a chunk that was found in memory, so that the disk keeps it too.
     pub fn touch(&self, chunk: &Chunk, bytes: &Bytes) {
-        if self.files.tier.get(&chunk.id, chunk.blob_bytes).is_none() {
-            self.try_insert(&chunk.id, bytes, chunk.blob_bytes);
+        if self.files.tier.get(&chunk.id, chunk.blob).is_none() {
+            self.try_insert(&chunk.id, bytes, chunk.blob);
         }
     }
 
     /// Writes a chunk in the background, unless too many wait.
-    pub fn try_insert(&self, id: &ChunkId, bytes: &Bytes, blob_bytes: u64) {
+    pub fn try_insert(&self, id: &ChunkId, bytes: &Bytes, blob: BlobSize) {
         if let Ok(place) = Arc::clone(&self.queue).try_acquire_owned() {
-            self.enqueue(place, id, bytes, blob_bytes);
+            self.enqueue(place, id, bytes, blob);
         }
     }
 
     /// Like [`Self::try_insert`], but waits for a disk that is only a little behind.
     pub async fn insert(&self, chunk: &Chunk, bytes: &Bytes) {
         if Instant::now() < *lock(&self.backoff_until) {
-            return self.try_insert(&chunk.id, bytes, chunk.blob_bytes);
+            return self.try_insert(&chunk.id, bytes, chunk.blob);
         }
         match tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.queue).acquire_owned()).await {
-            Ok(Ok(place)) => self.enqueue(place, &chunk.id, bytes, chunk.blob_bytes),
+            Ok(Ok(place)) => self.enqueue(place, &chunk.id, bytes, chunk.blob),
             _ => *lock(&self.backoff_until) = Instant::now() + QUEUE_BACKOFF,
         }
     }
 
-    fn enqueue(&self, place: OwnedSemaphorePermit, id: &ChunkId, bytes: &Bytes, blob_bytes: u64) {
+    fn enqueue(&self, place: OwnedSemaphorePermit, id: &ChunkId, bytes: &Bytes, blob: BlobSize) {
         if lock(&self.files.queued).insert(id.clone(), (bytes.clone(), place)).is_none() {
-            drop(self.jobs.send(Job::Write { id: id.clone(), blob_bytes }));
+            drop(self.jobs.send(Job::Write { id: id.clone(), blob }));
         }
     }
 

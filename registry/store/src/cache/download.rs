@@ -113,8 +113,12 @@ impl Download {
                 held.idle_since = None;
                 is_failure_current |= held.claims.is_empty();
                 self.claim_ahead(&mut held, number);
-                if self.is_sequential.is_none() && *self.is_sequential.insert(self.follows_a_read(number)) {
-                    self.prefetch(self.end_chunk.min(number + INITIAL_CHUNKS), number, self.share());
+                if self.is_sequential.is_none() {
+                    let is_sequential = self.follows_a_read(number);
+                    self.is_sequential = Some(is_sequential);
+                    if is_sequential {
+                        self.prefetch(self.end_chunk.min(number + INITIAL_CHUNKS), number, self.share());
+                    }
                 }
                 let slot = Arc::clone(&held.claims[0].slot);
                 match slot.result() {

@@ -27,7 +27,7 @@ pub(super) async fn load(shared: Arc<Shared>, loading: Loading) {
 }
 
 async fn cached(shared: &Shared, chunk: &Chunk) -> Option<Bytes> {
-    if let Some(bytes) = shared.memory.get(&chunk.id, chunk.blob_bytes) {
+    if let Some(bytes) = shared.memory.get(&chunk.id, chunk.blob) {
         if chunk.matches(&bytes) {
             if let Some(disk) = &shared.disk {
                 disk.touch(chunk, &bytes);
@@ -38,7 +38,7 @@ async fn cached(shared: &Shared, chunk: &Chunk) -> Option<Bytes> {
         shared.memory.remove(&chunk.id);
     }
     let bytes = shared.disk.as_ref()?.read(chunk).await?;
-    shared.keep_in_memory(chunk.id.clone(), bytes.clone(), chunk.blob_bytes);
+    shared.keep_in_memory(chunk.id.clone(), bytes.clone(), chunk.blob);
     Some(bytes)
 }
 
@@ -50,7 +50,7 @@ pub(super) async fn fetch(shared: Arc<Shared>, request: Vec<Loading>) {
     for (position, Loading { chunk, slot }) in request.iter().enumerate() {
         match next_chunk(&shared, &mut attempt, chunk, end).await {
             Ok(bytes) if chunk.matches(&bytes) => {
-                shared.keep_in_memory(chunk.id.clone(), bytes.clone(), chunk.blob_bytes);
+                shared.keep_in_memory(chunk.id.clone(), bytes.clone(), chunk.blob);
                 slot.finish(Ok(bytes));
             }
             Ok(_) => slot.finish(Err(Failure::Damaged(chunk.id.clone()))),

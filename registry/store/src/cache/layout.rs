@@ -17,14 +17,27 @@ pub struct ChunkId {
     pub number: usize,
 }
 
+/// The size of the blob that a chunk belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlobSize {
+    Bytes(u64),
+    /// The blob is still pushed, or the chunk was found on the disk.
+    Unknown,
+}
+
+impl BlobSize {
+    pub const fn exceeds(self, limit: u64) -> bool {
+        matches!(self, Self::Bytes(bytes) if bytes > limit)
+    }
+}
+
 /// A chunk as the index describes it.
 #[derive(Clone, Debug)]
 pub struct Chunk {
     pub id: ChunkId,
     pub length: usize,
     sum: Option<u32>,
-    /// The size of the whole blob.
-    pub blob_bytes: u64,
+    pub blob: BlobSize,
 }
 
 impl Chunk {
@@ -91,7 +104,7 @@ impl Layout {
         match (&part.key, &part.segment.place) {
             (Some(key), _) => {
                 let id = ChunkId { key: Arc::clone(key), number };
-                Place::Object(Chunk { id, length, sum, blob_bytes: self.bytes })
+                Place::Object(Chunk { id, length, sum, blob: BlobSize::Bytes(self.bytes) })
             }
             (None, SegmentLocation::Inline(bytes)) if bytes.len() as u64 == part.segment.length => {
                 let bytes = bytes.slice(number * CHUNK_BYTES..number * CHUNK_BYTES + length);

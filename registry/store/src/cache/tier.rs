@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use quick_cache::sync::Cache;
 use quick_cache::{Lifecycle, OptionsBuilder, Weighter};
 
-use super::layout::{CHUNK, ChunkId};
+use super::layout::{BlobSize, CHUNK, ChunkId};
 use super::lock;
 
 type Entry<V> = (V, u64);
@@ -76,9 +76,9 @@ impl<V: Clone> Tier<V> {
     }
 
     /// Looks up a chunk of a blob with this size, which counts as a use.
-    pub fn get(&self, id: &ChunkId, blob_bytes: u64) -> Option<V> {
+    pub fn get(&self, id: &ChunkId, blob: BlobSize) -> Option<V> {
         let entries = self.entries.as_ref()?;
-        if self.is_huge(blob_bytes) { entries.peek(id) } else { entries.get(id) }.map(|(value, _)| value)
+        if self.is_huge(blob) { entries.peek(id) } else { entries.get(id) }.map(|(value, _)| value)
     }
 
     pub fn contains(&self, id: &ChunkId) -> bool {
@@ -86,17 +86,17 @@ impl<V: Clone> Tier<V> {
     }
 
     /// Adds a chunk, unless it is there.
-    pub fn insert(&self, id: ChunkId, value: V, weight: u64, blob_bytes: u64) {
+    pub fn insert(&self, id: ChunkId, value: V, weight: u64, blob: BlobSize) {
         let Some(entries) = self.entries.as_ref().filter(|entries| !entries.contains_key(&id)) else { return };
-        if self.is_huge(blob_bytes) {
+        if self.is_huge(blob) {
             // The policy remembers evicted chunks, and would take this for a second use.
             entries.remove(&id);
         }
         entries.insert(id, (value, weight));
     }
 
-    fn is_huge(&self, blob_bytes: u64) -> bool {
-        blob_bytes > self.capacity() / 2
+    fn is_huge(&self, blob: BlobSize) -> bool {
+        blob.exceeds(self.capacity() / 2)
     }
 
     pub fn remove(&self, id: &ChunkId) {

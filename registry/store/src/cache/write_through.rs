@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 
-use super::layout::ChunkId;
+use super::layout::{BlobSize, ChunkId};
 use super::{Shared, lock};
 use crate::{ObjectWriter, StoreError};
 use roadstead_types::checksum::CHUNK_BYTES;
@@ -60,14 +60,18 @@ impl CachingWriter {
     async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         self.writer.write(chunk.clone()).await?;
         let Write { shared, next } = &mut self.write;
-        // The size of the blob is unknown. It does not matter for a chunk that the tiers have never seen.
         if let Some(disk) = &shared.disk {
-            disk.try_insert(next, &chunk, 0);
+            disk.try_insert(next, &chunk, BlobSize::Unknown);
         }
-        shared.keep_in_memory(next.clone(), chunk, 0);
+        shared.keep_in_memory(next.clone(), chunk, BlobSize::Unknown);
         next.number += 1;
         Ok(())
     }
+}
+
+/// The tiers count only the length of a chunk.
+fn without_spare_capacity(chunk: BytesMut) -> Bytes {
+    if chunk.capacity() == chunk.len() { chunk.freeze() } else { Bytes::copy_from_slice(&chunk) }
 }
 
 #[async_trait]
@@ -78,7 +82,9 @@ impl ObjectWriter for CachingWriter {
         }
         while !bytes.is_empty() {
             let missing = CHUNK_BYTES - self.chunk.len();
-            self.chunk.reserve(missing);
+            // Most small objects arrive in one piece, and need no room for more.
+            let is_first_piece = self.chunk.is_empty() && self.write.next.number == 0;
+            self.chunk.reserve(if is_first_piece { bytes.len().min(missing) } else { missing });
             self.chunk.extend_from_slice(&bytes.split_to(bytes.len().min(missing)));
             if self.chunk.len() == CHUNK_BYTES {
                 let chunk = std::mem::take(&mut self.chunk).freeze();
@@ -90,8 +96,7 @@ impl ObjectWriter for CachingWriter {
     }
 
     async fn finish(mut self: Box<Self>) -> Result<(), StoreError> {
-        // Without the unused capacity.
-        let last = Bytes::copy_from_slice(&std::mem::take(&mut self.chunk));
+        let last = without_spare_capacity(std::mem::take(&mut self.chunk));
         if !last.is_empty()
             && let Err(error) = self.write_chunk(last).await
         {

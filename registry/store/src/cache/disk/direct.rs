@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cache::layout::CHUNK;
+use crate::cache::layout::{BlobSize, CHUNK};
 
 const LARGE_BLOB_BYTES: u64 = 128 << 20;
 /// The time for a chunk on a disk that is fast enough: 250 MB/s.
@@ -15,23 +15,25 @@ const MAX_LAG: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_secs(30);
 const CHUNKS_PER_FLUSH: usize = 32;
 
-/// Whether the disk's own write cache is flushed after a direct write. A push (`blob_bytes` is 0) ends with a sync of the index, which
-/// would wait for all of it if both are on one disk.
-pub const fn needs_flush(chunk_number: usize, blob_bytes: u64) -> bool {
-    blob_bytes == 0 && (chunk_number + 1).is_multiple_of(CHUNKS_PER_FLUSH)
-}
-
 #[derive(Debug, Default)]
 pub struct DirectWrites {
     lag: Duration,
     paused_until: Option<Instant>,
+    pushed_chunks: usize,
 }
 
 impl DirectWrites {
-    /// `blob_bytes` is 0 while the blob is pushed.
-    pub fn is_wanted(&self, chunk_number: usize, blob_bytes: u64, now: Instant) -> bool {
-        let is_large = blob_bytes.max((chunk_number as u64 + 1) * CHUNK) > LARGE_BLOB_BYTES;
+    pub fn is_wanted(&self, chunk_number: usize, blob: BlobSize, now: Instant) -> bool {
+        let is_large = blob.exceeds(LARGE_BLOB_BYTES) || chunk_number as u64 * CHUNK >= LARGE_BLOB_BYTES;
         is_large && self.paused_until.is_none_or(|until| until <= now)
+    }
+
+    /// Counts a direct write, and returns whether the disk's own write cache is flushed after it. A push ends with a sync of the index,
+    /// which would wait for all of that cache if both are on one disk.
+    pub fn needs_flush(&mut self, blob: BlobSize) -> bool {
+        let is_pushed = blob == BlobSize::Unknown;
+        self.pushed_chunks += usize::from(is_pushed);
+        is_pushed && self.pushed_chunks.is_multiple_of(CHUNKS_PER_FLUSH)
     }
 
     pub fn record(&mut self, began: Instant, now: Instant) {
@@ -42,7 +44,7 @@ impl DirectWrites {
     }
 
     pub fn pause(&mut self, now: Instant) {
-        *self = Self { lag: Duration::ZERO, paused_until: Some(now + PAUSE) };
+        (self.lag, self.paused_until) = (Duration::ZERO, Some(now + PAUSE));
     }
 }
 
@@ -52,15 +54,17 @@ mod tests {
 
     #[test]
     fn only_large_blobs_bypass_the_page_cache() {
-        let is_wanted = |number, chunks| DirectWrites::default().is_wanted(number, chunks * CHUNK, Instant::now());
-        assert_eq!([is_wanted(127, 128), is_wanted(0, 129)], [false, true]);
-        assert_eq!([is_wanted(127, 0), is_wanted(128, 0)], [false, true]);
+        let is_wanted = |number, blob| DirectWrites::default().is_wanted(number, blob, Instant::now());
+        let chunks = |count: u64| BlobSize::Bytes(count * CHUNK);
+        assert_eq!([is_wanted(127, chunks(128)), is_wanted(0, chunks(129))], [false, true]);
+        assert_eq!([is_wanted(127, BlobSize::Unknown), is_wanted(128, BlobSize::Unknown)], [false, true]);
     }
 
     #[test]
     fn only_a_push_flushes_the_disk() {
-        let flushes = |blob_bytes| (128..512).filter(|number| needs_flush(*number, blob_bytes)).count();
-        assert_eq!([flushes(0), flushes(512 * CHUNK)], [12, 0]);
+        let mut direct = DirectWrites::default();
+        let mut flushes = |blob| (0..384).filter(|_| direct.needs_flush(blob)).count();
+        assert_eq!([flushes(BlobSize::Unknown), flushes(BlobSize::Bytes(512 * CHUNK))], [12, 0]);
     }
 
     #[test]
@@ -70,7 +74,7 @@ mod tests {
             let (mut direct, start) = (DirectWrites::default(), Instant::now());
             let write = |number: &u32| {
                 let now = start + *number * Duration::from_millis(50);
-                let is_wanted = direct.is_wanted(0, u64::MAX, now);
+                let is_wanted = direct.is_wanted(0, BlobSize::Bytes(u64::MAX), now);
                 if is_wanted {
                     direct.record(now, now + Duration::from_millis(milliseconds(*number)));
                 }

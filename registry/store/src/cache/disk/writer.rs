@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::direct::{self, DirectWrites};
+use super::direct::DirectWrites;
 use super::directory::BLOCK_BYTES;
-use super::{DiskOptions, Files, MAX_QUEUED_CHUNKS};
-use crate::cache::layout::{CHUNK, ChunkId};
+use super::{DiskOptions, Files};
+use crate::cache::layout::{BlobSize, CHUNK, ChunkId};
 use crate::cache::lock;
 use crate::cache::tier::MIN_CAPACITY;
 
@@ -20,7 +20,7 @@ const SPACE_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub enum Job {
     /// Write a queued chunk.
-    Write { id: ChunkId, blob_bytes: u64 },
+    Write { id: ChunkId, blob: BlobSize },
     /// Remove the files of the chunks that have left the tier.
     Clean,
 }
@@ -89,7 +89,7 @@ impl Writer<'_> {
         if self.claim.is_none() {
             let claim = directory.claim().inspect_err(|_| tier.set_capacity(0))?;
             tier.set_capacity(self.options.max_bytes);
-            directory.list()?.for_each(|(id, length)| tier.insert(id, (), weight(length), 0));
+            directory.list()?.for_each(|(id, length)| tier.insert(id, (), weight(length), BlobSize::Unknown));
             let index = self.options.index.as_ref().filter(|index| directory.shares_volume_with(&index.directory));
             (self.claim, self.index_bytes) = (Some(claim), index.map_or(0, |index| index.bytes));
         }
@@ -100,7 +100,7 @@ impl Writer<'_> {
         if allowed.max(MIN_CAPACITY) != tier.capacity() {
             tier.set_capacity(allowed);
         }
-        let Job::Write { id, blob_bytes } = job else { return self.clean() };
+        let Job::Write { id, blob } = job else { return self.clean() };
         if allowed < MIN_CAPACITY {
             let reason = format!(
                 "its volume needs more than {} MiB of free space; free some, or move cache.directory",
@@ -110,20 +110,18 @@ impl Writer<'_> {
         }
         let bytes = lock(queued).get(id).map(|(bytes, _)| bytes.clone());
         let Some(bytes) = bytes.filter(|_| !tier.contains(id)) else { return self.clean() };
-        tier.insert(id.clone(), (), weight(bytes.len() as u64), *blob_bytes);
-        self.clean().and_then(|()| self.write(id, &bytes, *blob_bytes)).inspect_err(|_| {
+        tier.insert(id.clone(), (), weight(bytes.len() as u64), *blob);
+        self.clean().and_then(|()| self.write(id, &bytes, *blob)).inspect_err(|_| {
             tier.remove(id);
             drop(self.clean());
         })
     }
 
-    fn write(&mut self, id: &ChunkId, bytes: &[u8], blob_bytes: u64) -> io::Result<()> {
+    fn write(&mut self, id: &ChunkId, bytes: &[u8], blob: BlobSize) -> io::Result<()> {
         let (directory, began) = (&self.files.directory, Instant::now());
-        // Downloads wait for a full queue. The page cache takes a chunk sooner, and so keeps room for the next burst.
-        let has_time = lock(&self.files.queued).len() <= MAX_QUEUED_CHUNKS / 2;
-        if has_time && bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob_bytes, began) {
+        if bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob, began) {
             let written = directory.write_directly(id, bytes, &mut self.direct_buffer);
-            let needs_flush = direct::needs_flush(id.number, blob_bytes);
+            let needs_flush = self.direct.needs_flush(blob);
             if written.and_then(|file| if needs_flush { file.sync_data() } else { Ok(()) }).is_ok() {
                 self.direct.record(began, Instant::now());
                 return Ok(());
