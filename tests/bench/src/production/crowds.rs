@@ -19,6 +19,9 @@ use crate::upstream::Upstream;
 const ROLLOUT: &str = "400 nodes, s";
 const ROLLOUT_READ: &str = "400 nodes, times read";
 const ROLLOUT_MEMORY: &str = "400 nodes, MiB";
+const LARGE_ROLLOUT: &str = "1,000 nodes, s";
+const LARGE_ROLLOUT_READ: &str = "1,000 nodes, times read";
+const LARGE_ROLLOUT_MEMORY: &str = "1,000 nodes, MiB";
 const SLOW_MEMORY: &str = "1,000 slow clients, MiB";
 const SLOW_TOTAL: &str = "1,000 slow clients, MiB with sockets";
 const SLOW_READ: &str = "1,000 slow clients, times read";
@@ -33,15 +36,28 @@ const fn at_most(figure: &'static str, ratio: f64) -> Target {
 pub const CASE: Case = Case {
     id: "P33",
     title: "Crowds on a hosted bucket",
-    description: "the processes are those of P32. 400 nodes pull its image at once. Then 1,000 clients pull a cold layer of 8 MiB each \
-                  through one process, and read slowly for ten seconds. Last, 200 clients pull a cold layer of 4 MiB each through its \
-                  mirror. Each step has a new process, and the memory is its peak",
+    description: "the processes are those of P32. 400 nodes pull its image at once, and then 1,000. Then 1,000 clients pull a cold layer \
+                  of 8 MiB each through one process, and read slowly for ten seconds. Last, 200 clients pull a cold layer of 4 MiB each \
+                  through its mirror. Each step has a new process, and the memory is its peak",
     needs: Needs::NONE,
     products: &[Product::Roadstead],
-    figures: &[ROLLOUT, ROLLOUT_READ, ROLLOUT_MEMORY, SLOW_MEMORY, SLOW_TOTAL, SLOW_READ, MIRROR_MEMORY],
+    figures: &[
+        ROLLOUT,
+        ROLLOUT_READ,
+        ROLLOUT_MEMORY,
+        LARGE_ROLLOUT,
+        LARGE_ROLLOUT_READ,
+        LARGE_ROLLOUT_MEMORY,
+        SLOW_MEMORY,
+        SLOW_TOTAL,
+        SLOW_READ,
+        MIRROR_MEMORY,
+    ],
     targets: &[
         at_most(ROLLOUT_READ, 2.1),
         at_most(ROLLOUT_MEMORY, POD_MEBIBYTES),
+        at_most(LARGE_ROLLOUT_READ, 2.1),
+        at_most(LARGE_ROLLOUT_MEMORY, POD_MEBIBYTES),
         at_most(SLOW_TOTAL, POD_MEBIBYTES),
         at_most(MIRROR_MEMORY, 256.0),
     ],
@@ -54,12 +70,14 @@ async fn measure(run: Run<'_>) -> Result<Figures> {
     let mirror = mirror_settings(run.directory, upstream.endpoint.address)?;
     let mut deployment = Deployment::start(run, &bucket.access, &mirror).await?;
     let image = Image::push(run, &deployment).await?;
-    let (took, times_read) = image.roll_out(run.plan.count(400), &bucket, &mut deployment).await?;
-    let mut all = figures([
-        (ROLLOUT, took.as_secs_f64()),
-        (ROLLOUT_READ, times_read),
-        (ROLLOUT_MEMORY, deployment.peak_memory(1)?),
-    ]);
+    let mut all = Figures::new();
+    for (nodes, [time, read, memory]) in [
+        (400, [ROLLOUT, ROLLOUT_READ, ROLLOUT_MEMORY]),
+        (1000, [LARGE_ROLLOUT, LARGE_ROLLOUT_READ, LARGE_ROLLOUT_MEMORY]),
+    ] {
+        let (took, times_read) = image.roll_out(run.plan.count(nodes), &bucket, &mut deployment).await?;
+        all.extend(figures([(time, took.as_secs_f64()), (read, times_read), (memory, deployment.peak_memory(1)?)]));
+    }
     all.extend(slow_clients(run, &bucket, &mut deployment).await?);
 
     deployment.replace(1).await?;
