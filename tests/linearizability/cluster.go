@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -296,6 +297,9 @@ func (c *Cluster) waitForMember(condition string, matches func(Member) bool) (Me
 	return found, err
 }
 
+// volumeFault matches the messages of a node that stops, that is rebuilt, and that has no peers to be rebuilt from.
+var volumeFault = regexp.MustCompile("volume must not be used any more|volume is damaged|no leader is available to rebuild this node")
+
 // wrongVolumes returns the log lines in which nodes report a fault in their own volume, either when they stop or when
 // they start.
 func (c *Cluster) wrongVolumes() []string {
@@ -306,7 +310,7 @@ func (c *Cluster) wrongVolumes() []string {
 			return []string{err.Error()}
 		}
 		for _, line := range strings.Split(string(log), "\n") {
-			if strings.Contains(line, "volume must not be used any more") || strings.Contains(line, "volume is damaged") {
+			if volumeFault.MatchString(line) {
 				reports = append(reports, name+": "+line)
 			}
 		}

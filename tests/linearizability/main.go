@@ -74,19 +74,17 @@ func main() {
 	}
 	form.pulling = *pulling
 	if *expected > 0 {
-		form.tags.Duration, form.tags.Firings, form.epoch = *expected, 0, 5*time.Second
-		form.passwords.Duration, form.passwords.Firings = *expected, 0
-		form.tags.Persistent, form.passwords.Persistent = true, true
+		form.tags.Firings, form.passwords.Firings, form.epoch = 0, 0, 5*time.Second
 	}
 	run := &Run{form: form, root: absolute(*root), binary: absolute(*binary), results: absolute(*results), seed: *seed, single: *single, out: os.Stdout}
 	if *only != "" {
 		run.only = strings.Split(*only, ",")
 	}
-	os.Exit(runModes(run, strings.Split(*names, ","), *expected > 0, *keep))
+	os.Exit(runModes(run, strings.Split(*names, ","), *expected, *keep))
 }
 
 // runModes runs the modes one after another and prints the totals.
-func runModes(run *Run, names []string, expected, keep bool) int {
+func runModes(run *Run, names []string, expected time.Duration, keep bool) int {
 	scratch, err := os.MkdirTemp("", "roadstead-proof-")
 	if err != nil {
 		return trouble(err)
@@ -110,6 +108,9 @@ func runModes(run *Run, names []string, expected, keep bool) int {
 		if !found {
 			return trouble(fmt.Errorf("unknown mode %s", name))
 		}
+		if expected > 0 {
+			mode = untilViolation(mode, expected)
+		}
 		fmt.Printf("-- %s\n", name)
 		began := time.Now()
 		if err := mode(run); err != nil {
@@ -117,32 +118,17 @@ func runModes(run *Run, names []string, expected, keep bool) int {
 		}
 		fmt.Printf("%s: %v\n", name, since(began))
 	}
-	code := run.result.code()
-	if expected {
-		if !keep {
-			os.RemoveAll(scratch)
-		}
-		return expectedCode(run.result.violations > 0)
+	result := run.result
+	if expected > 0 {
+		result = result.ofDeliberateBug()
 	}
-	if code == exitPassed && !keep {
+	if result.code() == exitPassed && !keep {
 		os.RemoveAll(scratch)
 	} else {
 		fmt.Printf("the logs of the processes are in %s\n", scratch)
 	}
-	fmt.Printf("linearizability: %d passed, %d failed\n", run.result.passed, run.result.failed+run.result.invalid)
-	return code
-}
-
-// expectedCode returns the exit code for a registry with a deliberate bug, whose violation must be found.
-func expectedCode(found bool) int {
-	if found {
-		fmt.Println("the expected violation was found")
-		fmt.Println("linearizability: 1 passed, 0 failed")
-		return exitPassed
-	}
-	fmt.Println("no violation was found, although one was expected")
-	fmt.Println("linearizability: 0 passed, 1 failed")
-	return exitFailed
+	fmt.Printf("linearizability: %d passed, %d failed\n", result.passed, result.failed+result.invalid)
+	return result.code()
 }
 
 func trouble(err error) int {

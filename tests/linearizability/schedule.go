@@ -22,8 +22,6 @@ type Schedule struct {
 	Recovery time.Duration // how long writes may fail at any process after a fault is undone
 	Pause    [2]time.Duration
 	Down     time.Duration
-	// Goes on after a failed fault or recovery: a deliberate bug may be the reason, before its violation is found.
-	Persistent bool
 	// Says what has happened too seldom so far. Faults then go on for up to the overtime.
 	TooFew func() []string
 }
@@ -115,10 +113,7 @@ func (s Schedule) run(ctx context.Context, c *Cluster, nemeses []Nemesis, random
 		case err != nil:
 			record.failed = append(record.failed, fmt.Sprintf("%s after %v: %v", nemesis.Name, since(began), err))
 			fmt.Fprintf(out, "%8v %s: FAILED: %v\n", since(began), nemesis.Name, err)
-			if !s.Persistent {
-				return record
-			}
-			continue
+			return record
 		}
 		record.fired.add(nemesis.Name)
 		recovered, err := field.recover(s.Recovery)
@@ -128,9 +123,7 @@ func (s Schedule) run(ctx context.Context, c *Cluster, nemeses []Nemesis, random
 		if err != nil {
 			record.failed = append(record.failed, fmt.Sprintf("no recovery within %v of %s (%s): %v", s.Recovery, nemesis.Name, description, err))
 			fmt.Fprintf(out, "%8v %s: FAILED: %v\n", since(began), nemesis.Name, err)
-			if !s.Persistent {
-				return record
-			}
+			return record
 		}
 	}
 	return record

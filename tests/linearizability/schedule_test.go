@@ -53,14 +53,12 @@ func TestAScheduleGoesOnUntilRareEventsHaveHappened(t *testing.T) {
 	}
 }
 
-func TestOnlyAPersistentScheduleGoesOnAfterAFailedFault(t *testing.T) {
-	for _, persistent := range []bool{false, true} {
-		fired := 0
-		broken := Nemesis{"broken", 1, func(*Field) (string, error) { fired++; return "", errors.New("broken") }}
-		schedule := Schedule{Duration: 100 * time.Millisecond, Calm: time.Millisecond, Persistent: persistent}
-		record := schedule.run(context.Background(), &Cluster{}, []Nemesis{broken}, rand.New(rand.NewPCG(1, 1)), func() int64 { return 1 }, io.Discard)
-		if (fired > 1) != persistent || len(record.failed) != fired {
-			t.Errorf("persistent: %v; fired %d times; failed: %v", persistent, fired, record.failed)
-		}
+func TestAScheduleEndsAtAFailedFault(t *testing.T) {
+	fired := 0
+	broken := Nemesis{"broken", 1, func(*Field) (string, error) { fired++; return "", errors.New("broken") }}
+	schedule := Schedule{Duration: time.Minute, Calm: time.Millisecond}
+	record := schedule.run(context.Background(), &Cluster{}, []Nemesis{broken}, rand.New(rand.NewPCG(1, 1)), func() int64 { return 1 }, io.Discard)
+	if fired != 1 || len(record.failed) != 1 {
+		t.Errorf("fired %d times; failed: %v", fired, record.failed)
 	}
 }
