@@ -36,6 +36,7 @@ pub use metrics::CacheMetrics;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
 use tier::Tier;
+pub use write_through::Origin;
 use write_through::Writes;
 
 /// The sizes of a cache.
@@ -107,10 +108,10 @@ impl BlobCache {
     }
 
     /// Like [`Store::create`]. The cache keeps what is written.
-    pub async fn create(&self, key: &ObjectKey) -> Result<Box<dyn ObjectWriter>, StoreError> {
+    pub async fn create(&self, key: &ObjectKey, origin: Origin) -> Result<Box<dyn ObjectWriter>, StoreError> {
         let writer = self.store.create(key).await?;
         Ok(match &self.shared {
-            Some(shared) => write_through::wrap(shared, key, writer),
+            Some(shared) => write_through::wrap(shared, key, origin, writer),
             None => writer,
         })
     }

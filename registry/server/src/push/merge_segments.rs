@@ -16,7 +16,7 @@ use roadstead_index::Index;
 use roadstead_protocol::command::{Command, ReplaceSegments};
 use roadstead_protocol::query::{GetBlob, StoredBlob};
 use roadstead_store::blob_reader::{self, ReadError};
-use roadstead_store::cache::BlobCache;
+use roadstead_store::cache::{BlobCache, Origin};
 use roadstead_store::{ObjectWriter, Store};
 use roadstead_types::checksum::ChecksumBuilder;
 use roadstead_types::digest::Digest;
@@ -63,7 +63,7 @@ pub fn start(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: 
 /// does one that changed in the meantime.
 pub async fn run(index: &Index, cache: &BlobCache, blob: &StoredBlob) -> Result<bool, PushError> {
     let (store, key) = (cache.store(), new_key(index)?);
-    let mut writer = cache.create(&key).await?;
+    let mut writer = cache.create(&key, Origin::Push).await?;
     let sums = match copy(store, blob, writer.as_mut()).await {
         Ok(sums) => sums,
         Err(error) => {

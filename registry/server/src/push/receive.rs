@@ -21,7 +21,7 @@ use super::fail_points;
 use super::resumable_hash::UploadHashes;
 pub use body_reader::BodyReader;
 use body_reader::{Buffer, FilledBuffer};
-use roadstead_store::cache::BlobCache;
+use roadstead_store::cache::{BlobCache, Origin};
 use roadstead_store::{ObjectWriter, StoreError};
 use roadstead_types::checksum::ChecksumBuilder;
 use roadstead_types::object_key::ObjectKey;
@@ -110,6 +110,7 @@ impl ReceivedBody {
 /// the object `key`. `hashes` continue from the content before.
 pub async fn receive(
     cache: &BlobCache,
+    origin: Origin,
     key: ObjectKey,
     inline: u64,
     hashes: UploadHashes,
@@ -128,7 +129,7 @@ pub async fn receive(
             Ok(ReceivedBody { hashes: hasher.hashes, length, ending, sums: hasher.sums, stored: Stored::Memory(bytes) })
         }
         first => {
-            let mut writer = cache.create(&key).await?;
+            let mut writer = cache.create(&key, origin).await?;
             match hash_and_store(source, writer.as_mut(), hasher, first).await {
                 Ok((hasher, length, ending)) => {
                     let stored = Stored::Object(key, writer);

@@ -17,6 +17,16 @@ use roadstead_types::object_key::ObjectKey;
 /// How many writes fill the cache at once. Each collects one chunk in memory.
 const MAX_WRITES: usize = 32;
 
+/// Where the bytes of an object come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// An object smaller than a chunk gets its file only when it is pulled. The file would cost a twentieth of such a push, and saves at
+    /// most one request.
+    Push,
+    /// A client pulls them already.
+    Mirror,
+}
+
 /// The objects that are written.
 #[derive(Debug, Default)]
 pub struct Writes(Mutex<HashSet<Arc<ObjectKey>>>);
@@ -27,20 +37,26 @@ impl Writes {
     }
 }
 
-pub(super) fn wrap(shared: &Arc<Shared>, key: &ObjectKey, writer: Box<dyn ObjectWriter>) -> Box<dyn ObjectWriter> {
+pub(super) fn wrap(
+    shared: &Arc<Shared>,
+    key: &ObjectKey,
+    origin: Origin,
+    writer: Box<dyn ObjectWriter>,
+) -> Box<dyn ObjectWriter> {
     let (key, mut writes) = (Arc::new(key.clone()), lock(&shared.writes.0));
     if shared.capacity() == 0 || writes.len() >= MAX_WRITES {
         return writer;
     }
     writes.insert(Arc::clone(&key));
     let write = Write { shared: Arc::clone(shared), next: ChunkId { key, number: 0 } };
-    Box::new(CachingWriter { writer, write, chunk: BytesMut::new() })
+    Box::new(CachingWriter { writer, write, origin, chunk: BytesMut::new() })
 }
 
 /// Passes whole chunks to the store, so that its parts and the cache share their memory.
 struct CachingWriter {
     writer: Box<dyn ObjectWriter>,
     write: Write,
+    origin: Origin,
     chunk: BytesMut,
 }
 
@@ -60,7 +76,8 @@ impl CachingWriter {
     async fn write_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         self.writer.write(chunk.clone()).await?;
         let Write { shared, next } = &mut self.write;
-        if let Some(disk) = &shared.disk {
+        let is_small_push = self.origin == Origin::Push && next.number == 0 && chunk.len() < CHUNK_BYTES;
+        if let Some(disk) = shared.disk.as_ref().filter(|_| !is_small_push) {
             disk.try_insert(next, &chunk, BlobSize::Unknown);
         }
         shared.keep_in_memory(next.clone(), chunk, BlobSize::Unknown);

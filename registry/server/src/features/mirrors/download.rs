@@ -23,6 +23,7 @@ use crate::upstream::UpstreamError;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{HashState, Outcome, Refusal};
 use roadstead_protocol::mirror::{FillLease, FinishFill, MirrorCommand, RecordFill};
+use roadstead_store::cache::Origin;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// Segments have 1, 4, 16 and then 64 MiB, so that readers in other processes begin early.
@@ -147,7 +148,8 @@ impl Download<'_> {
         reader.limit_next_object(bytes, Instant::now() + SEGMENT_TIME * (1 + steps as u32));
         let inline = if size <= app.config.blobs.inline_limit { size } else { 0 };
         let key = upload::new_key(&app.index).map_err(|error| self.store_failure(error))?;
-        let received = receive::receive(&app.cache, key, inline, UploadHashes::new(hasher), reader).await;
+        let received =
+            receive::receive(&app.cache, Origin::Mirror, key, inline, UploadHashes::new(hasher), reader).await;
         received.map_err(|error| self.store_failure(error))
     }
 

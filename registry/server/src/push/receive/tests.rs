@@ -114,6 +114,7 @@ fn uncached(store: &MemoryStore) -> BlobCache {
 async fn receive_into(store: &MemoryStore, body: RequestBody) -> Result<ReceivedBody, ReceiveError> {
     receive(
         &uncached(store),
+        Origin::Push,
         key(),
         INLINE,
         UploadHashes::new(Hasher::new(Algorithm::Sha256)),
@@ -194,7 +195,8 @@ async fn a_hash_continues_from_the_previous_bodies() {
     let mut hasher = Hasher::new(Algorithm::Sha512);
     hasher.update(&content[..1500]);
     let mut source = BodyReader::new(body(&content[1500..], 100, false));
-    let received = receive(&uncached(&store), key(), 0, UploadHashes::new(hasher), &mut source).await.unwrap();
+    let received =
+        receive(&uncached(&store), Origin::Push, key(), 0, UploadHashes::new(hasher), &mut source).await.unwrap();
     assert_eq!(received.length, 2500);
     assert_eq!(received.hashes.upload.digest().unwrap(), Digest::with_algorithm(Algorithm::Sha512, &content));
 }
@@ -264,7 +266,7 @@ async fn a_body_is_split_if_the_store_limits_the_size_of_objects() {
         let mut hashes = UploadHashes::new(Hasher::new(Algorithm::Sha256));
         let mut stored = Vec::new();
         loop {
-            let received = receive(&uncached(&store), key(), INLINE, hashes, &mut source).await.unwrap();
+            let received = receive(&uncached(&store), Origin::Push, key(), INLINE, hashes, &mut source).await.unwrap();
             hashes = received.hashes.clone();
             let is_full = matches!(received.ending, BodyEnd::Full);
             match received.keep().await.unwrap().map(|segment| segment.place) {

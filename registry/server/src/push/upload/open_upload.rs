@@ -9,6 +9,7 @@ use crate::request_context::RequestContext;
 use roadstead_index::Index;
 use roadstead_protocol::command::{Command, HashState, Outcome, RecordUpload};
 use roadstead_protocol::query;
+use roadstead_store::cache::Origin;
 use roadstead_types::digest::Algorithm;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
@@ -70,7 +71,8 @@ impl OpenUpload {
         loop {
             let inline = context.app.config.blobs.inline_limit.saturating_sub(self.offset);
             let received =
-                receive(&context.app.cache, new_key(&context.app.index)?, inline, hashes, &mut source).await?;
+                receive(&context.app.cache, Origin::Push, new_key(&context.app.index)?, inline, hashes, &mut source)
+                    .await?;
             if !matches!(received.ending, BodyEnd::Full) {
                 return Ok(received);
             }

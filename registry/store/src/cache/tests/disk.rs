@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::bucket::{content, segment};
 use super::*;
 
 fn on_disk(directory: &Path, chunks: u64) -> CacheOptions {
@@ -52,6 +53,25 @@ async fn the_disk_is_used_again_after_a_restart_and_torn_or_changed_files_are_re
     assert_eq!((world.metrics.damaged.get(), world.metrics.fetched.get() / CHUNK), (3, 3));
     written(&world, directory.path(), &blob).await;
     assert_eq!(world.cost(&blob).await, 0);
+}
+
+#[tokio::test]
+async fn a_small_object_gets_its_file_when_a_client_pulls_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = World::new(CacheOptions { memory_bytes: 16 * CHUNK, ..on_disk(directory.path(), 64) }).await;
+    let write = async |origin, length| {
+        let (key, content) = (world.bucket.new_key(), content(1, length));
+        let mut writer = world.cache.create(&key, origin).await.unwrap();
+        writer.write(content.clone()).await.unwrap();
+        writer.finish().await.unwrap();
+        Blob { segments: vec![segment(SegmentLocation::Object(key), &content)], content }
+    };
+    let small = write(Origin::Push, 1000).await;
+    let others = write(Origin::Mirror, 2000).await.len() + write(Origin::Push, MIB + 4000).await.len();
+    // Files are written in order, so the first object would have its file by now.
+    until("the others are on the disk", || bytes(directory.path()) == others).await;
+    assert_eq!(world.cost(&small).await, 0);
+    until("all are on the disk", || bytes(directory.path()) == others + small.len()).await;
 }
 
 #[tokio::test]

@@ -126,7 +126,7 @@ async fn a_huge_blob_does_not_evict_what_is_used_however_often_it_is_pulled() {
 async fn what_is_written_is_cached_and_listed_only_when_it_is_complete() {
     let world = World::new(options(64)).await;
     let (key, content) = (world.bucket.new_key(), content(1, 3 * MIB + 9));
-    let mut writer = world.cache.create(&key).await.unwrap();
+    let mut writer = world.cache.create(&key, Origin::Push).await.unwrap();
     for piece in content.chunks(700_001) {
         writer.write(content.slice_ref(piece)).await.unwrap();
     }
@@ -148,7 +148,7 @@ async fn a_wrong_chunk_in_memory_is_replaced_from_the_store() {
     let world = World::new(options(64)).await;
     let blob = world.bucket.add(2 * MIB);
     let id = ChunkId { key: Arc::new(blob.key()), number: 1 };
-    world.cache.shared.as_ref().unwrap().keep_in_memory(id, content(99, MIB), 0);
+    world.cache.shared.as_ref().unwrap().keep_in_memory(id, content(99, MIB), BlobSize::Unknown);
     assert_eq!((world.cost(&blob).await, world.cost(&blob).await), (blob.len(), 0));
     assert_eq!(world.metrics.damaged.get(), 1);
 }
