@@ -31,7 +31,12 @@ impl ResourceCommands for Mirrors {
 
     fn read(name: &str, ApplyArgs { file }: &ApplyArgs) -> anyhow::Result<MirrorBody> {
         check_name(name).map_err(|why| anyhow!(why))?;
-        let Some(file) = file else { return Ok(MirrorBody::default()) };
+        let Some(file) = file else {
+            // No host has such a name.
+            let is_file = matches!(name.rsplit_once('.'), Some((_, "yaml" | "yml" | "json")));
+            anyhow::ensure!(!is_file, "the name of the mirror is missing; use `roadstead mirror apply NAME {name}`");
+            return Ok(MirrorBody::default());
+        };
         let body: MirrorBody = read_document(file, Some(name), &format!("roadstead mirror delete {name}"))?;
         // The parsed form has no private key, which a file with CA certificates may contain.
         Ok(MirrorBody::of(&body.parse(name).map_err(|why| anyhow!("{}: {why}", display_name(file)))?))

@@ -32,6 +32,7 @@ async fn a_mirror_is_applied_shown_listed_and_deleted_on_the_command_line() {
     assert!(admin(&server, &["mirror", "list"], b"").text.contains("docker.io  administrator"));
     assert!(admin(&server, &["status"], b"").text.contains("docker.io  administrator"));
     assert!(admin(&server, &["mirror", "apply", "docker.io"], b"").text.contains("exists with other settings"));
+    assert!(admin(&server, &["mirror", "apply", "hub.yaml"], b"").text.contains("mirror apply NAME hub.yaml"));
     assert!(apply("fresh: soon").text.contains("stdin: fresh: "));
 
     // Its images stay for a day, so a deletion by mistake costs nothing.
