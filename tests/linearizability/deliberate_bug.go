@@ -2,12 +2,16 @@ package main
 
 import "time"
 
-// untilViolation repeats a mode until it finds a violation, or the time is up. A deliberate bug may stop a cluster for
-// good before any client has seen a wrong answer, so each attempt has a new cluster, and the next seed.
+const attemptTime = 45 * time.Second
+
+// untilViolation repeats a mode until it finds a violation, or the time is up. Each attempt has a new cluster and the
+// next seed: the bug may stop a cluster before any client has seen a wrong answer, or stay hidden while the registry
+// processes ask the same nodes.
 func untilViolation(mode func(*Run) error, limit time.Duration) func(*Run) error {
 	return func(r *Run) error {
 		for end := time.Now().Add(limit); r.result.violations == 0 && time.Now().Before(end); r.seed++ {
-			r.form.tags.Duration, r.form.passwords.Duration = time.Until(end), time.Until(end)
+			length := min(attemptTime, time.Until(end))
+			r.form.tags.Duration, r.form.passwords.Duration = length, length
 			if err := mode(r); err != nil {
 				return err
 			}
