@@ -21,7 +21,7 @@ pub struct ChunkId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlobSize {
     Bytes(u64),
-    /// The blob is still pushed, or the chunk was found on the disk.
+    /// The blob is still being written, or the chunk is a file of an earlier run.
     Unknown,
 }
 

@@ -20,10 +20,10 @@ const MAX_WRITES: usize = 32;
 /// Where the bytes of an object come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// An object smaller than a chunk gets its file only when it is pulled. The file would cost a twentieth of such a push, and saves at
-    /// most one request.
+    /// An object smaller than a chunk is written to the disk only when it is pulled. Creating its file would slow down small pushes, and
+    /// save at most one request to the store.
     Push,
-    /// A client pulls them already.
+    /// All chunks are written to the disk at once, because the first client gets them from the download and not from the cache.
     Mirror,
 }
 
@@ -99,10 +99,11 @@ impl ObjectWriter for CachingWriter {
         }
         while !bytes.is_empty() {
             let missing = CHUNK_BYTES - self.chunk.len();
+            let piece = bytes.split_to(bytes.len().min(missing));
             // Most small objects arrive in one piece, and need no room for more.
             let is_first_piece = self.chunk.is_empty() && self.write.next.number == 0;
-            self.chunk.reserve(if is_first_piece { bytes.len().min(missing) } else { missing });
-            self.chunk.extend_from_slice(&bytes.split_to(bytes.len().min(missing)));
+            self.chunk.reserve(if is_first_piece { piece.len() } else { missing });
+            self.chunk.extend_from_slice(&piece);
             if self.chunk.len() == CHUNK_BYTES {
                 let chunk = std::mem::take(&mut self.chunk).freeze();
                 self.write_chunk(chunk).await?;
