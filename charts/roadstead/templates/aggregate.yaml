@@ -1,4 +1,5 @@
 {{- if .Values.rbac.aggregate }}
+{{- $kinds := splitList " " (include "roadstead.kinds" .) }}
 # These roles are not bound to anyone: they extend the default roles of the cluster for users. A user who may edit
 # workloads in a namespace may also run a Registry there. This adds few permissions: routes of the Gateway API and
 # ServiceMonitors of the Registry.
@@ -13,17 +14,11 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [roadstead.dev]
-    resources: [registries, registries/status, registries/scale, registrybackups, registrybackups/status]
+    resources: [registries/scale{{ range $kinds }}, {{ . }}/status{{ end }}]
     verbs: [get]
   - apiGroups: [roadstead.dev]
-    resources: [registryusers, registryusers/status, registryrobots, registryrobots/status, registrypolicies, registrypolicies/status]
-    verbs: [get]
-  - apiGroups: [roadstead.dev]
-    resources: [registryquotas, registryquotas/status, registryissuers, registryissuers/status, registryretentions, registryretentions/status, registrywebhooks, registrywebhooks/status, registryreleases, registryreleases/status]
-    verbs: [get]
-  - apiGroups: [roadstead.dev]
-    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases]
-    verbs: [list, watch]
+    resources: [{{ join ", " $kinds }}]
+    verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -35,7 +30,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [roadstead.dev]
-    resources: [registries, registrybackups, registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases]
+    resources: [{{ join ", " $kinds }}]
     verbs: [create, update, patch, delete]
   - apiGroups: [roadstead.dev]
     resources: [registries/scale]

@@ -1,15 +1,63 @@
-//! What quotas, issuers, retentions and webhooks have in common: each is one named document in the registry, which is put as a whole.
+//! Reconciles the custom resource of a [`Resource`]: one named document in the registry, which is put as a whole.
 
 use kube::ResourceExt;
+#[cfg(doc)]
 use roadstead_api::resource::Resource;
+use roadstead_api::stored::FollowerStatus;
 use roadstead_config::input::document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
-use super::{AccessResource, Ownership, ReconcileError};
+use super::{AccessResource, Ownership, ReconcileError, Reconciled};
 use crate::crd::access::{Applied, DocumentStatus};
+use crate::crd::document::{Document, DocumentKind};
+
+/// A new value makes the registry attempt failed events again.
+pub const RESEND_ANNOTATION: &str = "roadstead.dev/resend";
+
+/// What is particular to the reconciler of a kind. See [`AccessResource`].
+pub trait ReconciledKind: DocumentKind {
+    fn apply(
+        reconciliation: &mut Reconciliation<'_, Document<Self>>,
+        admin_client: &AdminClient,
+    ) -> impl Future<Output = Result<Reconciled, ReconcileError>> + Send;
+
+    fn remove(
+        reconciliation: &mut Reconciliation<'_, Document<Self>>,
+        admin_client: Option<&AdminClient>,
+    ) -> impl Future<Output = Result<(), ReconcileError>> + Send {
+        reconciliation.delete_document(admin_client)
+    }
+}
+
+impl<R: ReconciledKind> AccessResource for Document<R> {
+    type Status = DocumentStatus;
+    const KIND: &str = R::PLURAL;
+
+    fn registry(&self) -> &str {
+        &self.spec.registry
+    }
+
+    fn status(&self) -> Option<&DocumentStatus> {
+        self.status.as_ref()
+    }
+
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        R::apply(reconciliation, admin_client).await
+    }
+
+    async fn remove(
+        reconciliation: &mut Reconciliation<'_, Self>,
+        admin_client: Option<&AdminClient>,
+    ) -> Result<(), ReconcileError> {
+        R::remove(reconciliation, admin_client).await
+    }
+}
 
 /// How the document in the registry compares with that of the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +77,7 @@ pub fn refused(why: impl Into<String>) -> ReconcileError {
     ReconcileError::new("Refused", why)
 }
 
-/// Converts a spec into the document with the same fields, except those that only the object has. Pure.
+/// Parses a spec, without the fields that only the object has. Pure.
 pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]) -> Result<T, ReconcileError> {
     let mut value = serde_json::to_value(spec).map_err(|error| refused(error.to_string()))?;
     if let Some(fields) = value.as_object_mut() {
@@ -38,27 +86,9 @@ pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]
     document::read(&value.to_string()).map_err(|error| refused(error.to_string()))
 }
 
-/// Implements the methods of [`AccessResource`] that only return a field.
-macro_rules! document_fields {
-    ($kind:ident) => {
-        type Status = crate::crd::access::DocumentStatus;
-        const KIND: roadstead_protocol::access::managed_by::ManagedKind =
-            roadstead_protocol::access::managed_by::ManagedKind::$kind;
-
-        fn registry(&self) -> &str {
-            &self.spec.registry
-        }
-
-        fn status(&self) -> Option<&Self::Status> {
-            self.status.as_ref()
-        }
-    };
-}
-pub(super) use document_fields;
-
-impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
+impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
     /// Makes the registry have the document. `version` stands for its content in the status, so it must have no secret.
-    pub(super) async fn put_document<R: Resource>(
+    pub(super) async fn put_document(
         &mut self,
         admin_client: &AdminClient,
         found: Found,
@@ -83,10 +113,7 @@ impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
     }
 
     /// Deletes the document that this object has put.
-    pub(super) async fn delete_document<R: Resource>(
-        &self,
-        admin_client: Option<&AdminClient>,
-    ) -> Result<(), ReconcileError> {
+    pub(super) async fn delete_document(&self, admin_client: Option<&AdminClient>) -> Result<(), ReconcileError> {
         // Without a checksum, the creation was never confirmed. If it was refused, a document of this name is not that of the object.
         let is_refused =
             self.status.conditions.iter().any(|ready| matches!(ready.reason.as_str(), "Refused" | "Exists"));
@@ -109,9 +136,16 @@ impl<K: AccessResource<Status = DocumentStatus>> Reconciliation<'_, K> {
         self.save_status().await.map(|()| true)
     }
 
+    /// The error for events that do not arrive.
+    pub(super) fn check_deliveries(&self, status: &FollowerStatus, fix: &str) -> Result<(), ReconcileError> {
+        let Some(why) = status.problem_or_failures() else { return Ok(()) };
+        let command = self.annotate_command(RESEND_ANNOTATION);
+        Err(ReconcileError::new("DeliveryFailing", format!("{why}: fix {fix}, then run {command}")))
+    }
+
     /// The command that gives an annotation a new value.
     pub(super) fn annotate_command(&self, annotation: &str) -> String {
-        let (namespace, kind, name) = (self.namespace(), K::kind(&()).to_lowercase(), self.object.name_any());
+        let (namespace, kind, name) = (self.namespace(), R::KIND.to_lowercase(), self.object.name_any());
         format!("kubectl -n {namespace} annotate --overwrite {kind} {name} {annotation}=$(date +%s)")
     }
 }

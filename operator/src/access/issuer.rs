@@ -6,34 +6,23 @@ use roadstead_api::resource::Resource;
 use roadstead_config::input::pem;
 use roadstead_protocol::access::issuer::Issuer;
 
-use super::document::{Found, document_fields, read_spec, refused};
+use super::document::{Found, ReconciledKind, read_spec, refused};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
-use super::{AccessResource, ReconcileError, Reconciled};
+use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryIssuer;
 
-impl AccessResource for RegistryIssuer {
-    document_fields!(Issuers);
-
+impl ReconciledKind for Issuers {
     async fn apply(
-        reconciliation: &mut Reconciliation<'_, Self>,
+        reconciliation: &mut Reconciliation<'_, RegistryIssuer>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let mut wanted: Issuer = read_spec(&reconciliation.object.spec, &[])?;
         // In the form that the registry stores.
         let ca = wanted.ca.map(|ca| pem::inline_certificates(&ca).map_err(|why| refused(format!("spec.ca: {why}"))));
         wanted.ca = ca.transpose()?;
-        let found = admin_client.call(Issuers::get(&reconciliation.object.name_any())).await?.map(Issuers::spec);
-        reconciliation
-            .put_document::<Issuers>(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted))
-            .await?;
+        let found = admin_client.call(Self::get(&reconciliation.object.name_any())).await?.map(Self::spec);
+        reconciliation.put_document(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted)).await?;
         Ok(Reconciled::new(format!("the issuer {} is trusted", reconciliation.object.name_any())))
-    }
-
-    async fn remove(
-        reconciliation: &mut Reconciliation<'_, Self>,
-        admin_client: Option<&AdminClient>,
-    ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document::<Issuers>(admin_client).await
     }
 }

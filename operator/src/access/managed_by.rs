@@ -10,7 +10,7 @@ use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, ReconcileError};
-use roadstead_api::managed_by::{DeleteManagedBy, GetManagedBy, PutManagedBy};
+use roadstead_api::managed_by::{DeleteManagedBy, GetManagedBy, ManagedKind, PutManagedBy};
 
 impl<K: AccessResource> Reconciliation<'_, K> {
     /// What the record is about. `None` if the feature level of the registry has no records.
@@ -32,20 +32,20 @@ impl<K: AccessResource> Reconciliation<'_, K> {
         admin_client: &AdminClient,
     ) -> Result<Option<ManagedBy>, ReconcileError> {
         let Some(name) = self.managed_name(admin_client) else { return Ok(None) };
-        admin_client.call(GetManagedBy { kind: K::KIND, name }).await
+        admin_client.call(GetManagedBy { kind: ManagedKind(K::KIND), name }).await
     }
 
     pub(super) async fn write_managed_by(&self, admin_client: &AdminClient) -> Result<(), ReconcileError> {
         let wanted = self.as_manager();
         let name = self.managed_name(admin_client).filter(|_| self.managed_by.as_ref() != Some(&wanted));
         let Some(name) = name else { return Ok(()) };
-        admin_client.send(PutManagedBy { kind: K::KIND, name }, &wanted).await
+        admin_client.send(PutManagedBy { kind: ManagedKind(K::KIND), name }, &wanted).await
     }
 
     /// Removes a record that no deletion in the registry takes with it.
     pub(super) async fn delete_managed_by(&self, admin_client: Option<&AdminClient>) -> Result<(), ReconcileError> {
         let Some(admin_client) = admin_client else { return Ok(()) };
         let Some(name) = self.managed_name(admin_client) else { return Ok(()) };
-        admin_client.call(DeleteManagedBy { kind: K::KIND, name }).await.map(drop)
+        admin_client.call(DeleteManagedBy { kind: ManagedKind(K::KIND), name }).await.map(drop)
     }
 }

@@ -1,5 +1,5 @@
 //! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retentions,
-//! webhooks and releases.
+//! webhooks, releases and the stored kinds.
 //! There is one controller for each custom resource. The differences are in one file for each, behind the trait
 //! [`AccessResource`].
 
@@ -15,6 +15,7 @@ pub mod reconcile;
 mod release;
 mod retention;
 pub mod robot;
+mod stored;
 pub mod token_rotation;
 pub mod user;
 mod webhook;
@@ -33,7 +34,7 @@ use kube::runtime::events::EventType;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Config, watcher};
 use kube::{Api, Resource, ResourceExt};
-use roadstead_protocol::access::managed_by::ManagedKind;
+use roadstead_api::StoredKinds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -72,8 +73,8 @@ pub trait AccessResource:
     + 'static
 {
     type Status: AccessStatus;
-    /// Its name is also the value of the label `watch` in metrics.
-    const KIND: ManagedKind;
+    /// Its plural in the API of the registry, which is also the value of the label `watch` in metrics.
+    const KIND: &str;
 
     fn registry(&self) -> &str;
     fn status(&self) -> Option<&Self::Status>;
@@ -133,12 +134,7 @@ macro_rules! access_status {
         }
     )*};
 }
-access_status!(
-    crate::crd::RegistryUserStatus,
-    crate::crd::RegistryRobotStatus,
-    crate::crd::RegistryPolicyStatus,
-    crate::crd::access::DocumentStatus
-);
+access_status!(crate::crd::RegistryUserStatus, crate::crd::RegistryRobotStatus, crate::crd::access::DocumentStatus);
 
 /// The result of a successful reconciliation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -238,6 +234,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
         Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryWebhook>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryRelease>(&context, namespace.as_ref(), identity)),
+        <StoredKinds as stored::Controlled>::run(&context, namespace.as_ref()),
     );
 }
 
@@ -250,7 +247,7 @@ async fn run_controller<K: AccessResource>(
     configure: impl FnOnce(Controller<Watched<K>>) -> Controller<Watched<K>>,
 ) {
     let operator = &context.operator;
-    let watches = WatchErrors::new(K::KIND.as_str(), &operator.metrics);
+    let watches = WatchErrors::new(K::KIND, &operator.metrics);
     let controller = Controller::new(
         api::<Watched<K>>(&operator.client, namespace),
         watcher::Config::default().page_size(WATCH_PAGE_SIZE),

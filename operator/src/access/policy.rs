@@ -6,37 +6,26 @@ use roadstead_api::issuers::Issuers;
 use roadstead_api::policies::Policies;
 use roadstead_api::resource::Resource;
 use roadstead_protocol::access::issuer::Issuer;
-use roadstead_protocol::access::managed_by::ManagedKind;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
 
-use super::document::read_spec;
+use super::document::{ReconciledKind, read_spec};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
-use super::{AccessResource, AccessStatus, Ownership, ReconcileError, Reconciled};
+use super::{AccessStatus, Ownership, ReconcileError, Reconciled};
+use crate::crd::RegistryPolicy;
 use crate::crd::access::Applied;
-use crate::crd::{RegistryPolicy, RegistryPolicySpec, RegistryPolicyStatus};
+use crate::crd::document::DocumentSpec;
 use crate::runtime::progress::SETTLE_TIME;
 
-impl AccessResource for RegistryPolicy {
-    type Status = RegistryPolicyStatus;
-    const KIND: ManagedKind = ManagedKind::Policies;
-
-    fn registry(&self) -> &str {
-        &self.spec.registry
-    }
-
-    fn status(&self) -> Option<&Self::Status> {
-        self.status.as_ref()
-    }
-
+impl ReconciledKind for Policies {
     async fn apply(
-        reconciliation: &mut Reconciliation<'_, Self>,
+        reconciliation: &mut Reconciliation<'_, RegistryPolicy>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.name_any();
         let wanted = read(&reconciliation.object.spec).map_err(|why| ReconcileError::new("Refused", why))?;
-        let found = admin_client.call(Policies::get(&name)).await?.map(|found| found.policy);
+        let found = admin_client.call(Self::get(&name)).await?.map(|found| found.policy);
         // A policy that is already applied stays valid, whatever names it contains.
         if found.as_ref() != Some(&wanted) {
             let problems = policy_name_problems(&wanted, &assigned_groups(&issuers(admin_client).await?));
@@ -50,7 +39,7 @@ impl AccessResource for RegistryPolicy {
         }
         reconciliation.record_name(&name).await?;
         if found.as_ref() != Some(&wanted) {
-            let applied = admin_client.send(Policies::put(&name), &wanted).await?;
+            let applied = admin_client.send(Self::put(&name), &wanted).await?;
             for warning in &applied.warnings {
                 reconciliation.publish_event(EventType::Warning, "Doubtful", warning).await;
             }
@@ -67,7 +56,7 @@ impl AccessResource for RegistryPolicy {
     }
 
     async fn remove(
-        reconciliation: &mut Reconciliation<'_, Self>,
+        reconciliation: &mut Reconciliation<'_, RegistryPolicy>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
         let (Some(admin_client), Some(Applied { name, sum })) =
@@ -77,12 +66,12 @@ impl AccessResource for RegistryPolicy {
         };
         if sum.is_none() {
             // The creation was never confirmed: the existing policy may not belong to this object.
-            let found = admin_client.call(Policies::get(&name)).await?;
+            let found = admin_client.call(Self::get(&name)).await?;
             if found.map(|found| found.policy) != read(&reconciliation.object.spec).ok() {
                 return Ok(());
             }
         }
-        if admin_client.call(Policies::delete(&name)).await?.is_some() {
+        if admin_client.call(Self::delete(&name)).await?.is_some() {
             reconciliation
                 .publish_change("Deleted", &format!("the policy {name} of {}", reconciliation.object.spec.registry))
                 .await;
@@ -99,7 +88,7 @@ async fn issuers(admin_client: &AdminClient) -> Result<Vec<Issuer>, ReconcileErr
 }
 
 /// Converts the spec into a policy of the registry. Pure.
-fn read(spec: &RegistryPolicySpec) -> Result<Policy, String> {
+fn read(spec: &DocumentSpec) -> Result<Policy, String> {
     let policy: Policy = read_spec(spec, &[]).map_err(|error| error.message)?;
     let problems = policy.problems();
     if problems.is_empty() { Ok(policy) } else { Err(problems.join("; ")) }
@@ -129,7 +118,7 @@ writeOnce:
 
     #[test]
     fn an_object_has_the_same_fields_as_a_policy_file() {
-        let spec: RegistryPolicySpec = serde_saphyr::from_str(&format!("registry: images{POLICY}")).unwrap();
+        let spec: DocumentSpec = serde_saphyr::from_str(&format!("registry: images{POLICY}")).unwrap();
         let file: Policy = serde_saphyr::from_str(POLICY).unwrap();
         assert_eq!(read(&spec), Ok(file));
     }
@@ -142,7 +131,7 @@ writeOnce:
             ("rules: [{ subjects: [everyone], repositories: [a] }]", "exactly one of role, allow and deny"),
             ("writeOnce: [{ repositories: ['home/{user}'], tags: ['v*'] }]", "mean nothing in it"),
         ] {
-            let spec: RegistryPolicySpec = serde_saphyr::from_str(&format!("registry: images\n{text}")).unwrap();
+            let spec: DocumentSpec = serde_saphyr::from_str(&format!("registry: images\n{text}")).unwrap();
             let error = read(&spec).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");
         }

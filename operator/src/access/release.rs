@@ -4,14 +4,24 @@ use kube::ResourceExt;
 use roadstead_api::releases::{Release, ReleaseBody};
 use serde_json::json;
 
-use super::document::{document_fields, read_spec};
+use super::document::read_spec;
 use super::index_client::AdminClient;
 use super::reconcile::{Reconciliation, applied};
 use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryRelease;
+use crate::crd::access::DocumentStatus;
 
 impl AccessResource for RegistryRelease {
-    document_fields!(Releases);
+    type Status = DocumentStatus;
+    const KIND: &str = "releases";
+
+    fn registry(&self) -> &str {
+        &self.spec.registry
+    }
+
+    fn status(&self) -> Option<&DocumentStatus> {
+        self.status.as_ref()
+    }
 
     fn recorded_checksum(status: &Self::Status) -> Option<String> {
         status.applied.as_ref()?.sum.clone()

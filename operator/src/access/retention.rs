@@ -5,32 +5,30 @@ use roadstead_api::resource::Resource;
 use roadstead_api::retention::{ConfirmRetention, NamedRetention, OnlyRepository, RetentionBody, Retentions};
 use roadstead_protocol::retention::Mode;
 
-use super::document::{Found, document_fields, read_spec, refused};
+use super::document::{Found, ReconciledKind, read_spec, refused};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
-use super::{AccessResource, ReconcileError, Reconciled};
+use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryRetention;
 
 const CONFIRM_ANNOTATION: &str = "roadstead.dev/confirm";
 
-impl AccessResource for RegistryRetention {
-    document_fields!(Retentions);
-
+impl ReconciledKind for Retentions {
     async fn apply(
-        reconciliation: &mut Reconciliation<'_, Self>,
+        reconciliation: &mut Reconciliation<'_, RegistryRetention>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.name_any();
         let body: RetentionBody = read_spec(&reconciliation.object.spec, &[])?;
         // In the form that the registry returns.
         let wanted = RetentionBody::of(&body.parse(true).map_err(refused)?);
-        let before = admin_client.call(Retentions::get(&name)).await?;
+        let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
         if reconciliation.status.applied.is_none() {
             // An object that is applied again may still have the confirmation of an earlier brake.
             reconciliation.status.request = reconciliation.object.annotations().get(CONFIRM_ANNOTATION).cloned();
         }
-        reconciliation.put_document::<Retentions>(admin_client, found, (&wanted, &wanted)).await?;
+        reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         let is_confirmed = reconciliation.take_request(CONFIRM_ANNOTATION).await?;
         // A brake from before a change is about other rules.
         let mut state = before.filter(|_| found == Found::Same);
@@ -51,12 +49,5 @@ impl AccessResource for RegistryRetention {
         }
         let what = if wanted.mode == Mode::Remove { "deletes" } else { "only reports" };
         Ok(Reconciled::new(format!("the retention {name} {what}: see `roadstead retention report {name}`")))
-    }
-
-    async fn remove(
-        reconciliation: &mut Reconciliation<'_, Self>,
-        admin_client: Option<&AdminClient>,
-    ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document::<Retentions>(admin_client).await
     }
 }

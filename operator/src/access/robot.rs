@@ -9,7 +9,6 @@ use kube::{Api, ResourceExt};
 use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, NewAccount};
 use roadstead_api::grants::GrantBody;
 use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken, Token};
-use roadstead_protocol::access::managed_by::ManagedKind;
 use roadstead_protocol::access::messages::AccountKind::Robot;
 
 use super::index_client::AdminClient;
@@ -23,7 +22,7 @@ use crate::runtime::operator::RESYNC_INTERVAL;
 
 impl AccessResource for RegistryRobot {
     type Status = RegistryRobotStatus;
-    const KIND: ManagedKind = ManagedKind::Robots;
+    const KIND: &str = "robots";
 
     fn registry(&self) -> &str {
         &self.spec.registry

@@ -8,7 +8,6 @@ use roadstead_api::accounts::{
 };
 use roadstead_api::grants::grants;
 use roadstead_config::input::secret::strip_line_end;
-use roadstead_protocol::access::managed_by::ManagedKind;
 use roadstead_protocol::access::messages::AccountKind;
 
 use super::index_client::AdminClient;
@@ -22,7 +21,7 @@ use crate::registry::validate::{FORBIDDEN_SECRET_TYPES, TLS_SECRET_TYPE};
 
 impl AccessResource for RegistryUser {
     type Status = RegistryUserStatus;
-    const KIND: ManagedKind = ManagedKind::Users;
+    const KIND: &str = "users";
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -141,7 +140,7 @@ pub(super) async fn find_account<K: AccessResource>(
             reconciliation.record_name(name).await?;
             Ok(found)
         }
-        Ownership::Unmanaged => Err(reconciliation.already_exists(kind.as_str(), name)),
+        Ownership::Unmanaged => Err(reconciliation.already_exists(kind.into_str(), name)),
         Ownership::Absent => {
             // Users and robots share one namespace for names.
             let other = if kind == AccountKind::User { AccountKind::Robot } else { AccountKind::User };
@@ -151,8 +150,8 @@ pub(super) async fn find_account<K: AccessResource>(
                     "Exists",
                     format!(
                         "the registry already has a {} {name}: choose another name for this {}",
-                        other.as_str(),
-                        kind.as_str()
+                        other.into_str(),
+                        kind.into_str()
                     ),
                 )),
             }
@@ -171,7 +170,7 @@ pub(super) async fn update_account<K: AccessResource>(
     let name = found.name.clone();
     if !matches_settings(found, wanted) {
         admin_client.send(ChangeAccount { kind, name: name.clone() }, wanted).await?;
-        reconciliation.record_updated(kind.as_str(), &name, wanted).await;
+        reconciliation.record_updated(kind.into_str(), &name, wanted).await;
     }
     reconciliation.record_applied(&name, wanted);
     Ok(())
@@ -204,7 +203,10 @@ pub(super) async fn delete_account<K: AccessResource>(
     }
     if admin_client.call(DeleteAccount { kind, name: name.clone() }).await?.is_some() {
         reconciliation
-            .publish_change("Deleted", &format!("the {} {name} of {}", kind.as_str(), reconciliation.object.registry()))
+            .publish_change(
+                "Deleted",
+                &format!("the {} {name} of {}", kind.into_str(), reconciliation.object.registry()),
+            )
             .await;
     }
     Ok(())

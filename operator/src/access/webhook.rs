@@ -7,58 +7,41 @@ use roadstead_api::webhooks::{ResendWebhook, WebhookBody, Webhooks};
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_protocol::webhook::StoredSecrets;
 
-use super::document::{Found, document_fields, read_spec, refused};
+use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, read_spec, refused};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
-use super::{AccessResource, ReconcileError, Reconciled};
+use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryWebhook;
 
-const RESEND_ANNOTATION: &str = "roadstead.dev/resend";
 /// Without it, the author of an object could send any Secret of the namespace to a receiver of their choice.
 const WEBHOOK_SECRET_LABEL: &str = "roadstead.dev/webhook";
 
-impl AccessResource for RegistryWebhook {
-    document_fields!(Webhooks);
-
+impl ReconciledKind for Webhooks {
     async fn apply(
-        reconciliation: &mut Reconciliation<'_, Self>,
+        reconciliation: &mut Reconciliation<'_, RegistryWebhook>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let (name, spec) = (reconciliation.object.name_any(), &reconciliation.object.spec);
         let mut wanted: WebhookBody = read_spec(spec, &["secretName"])?;
         let own_url = || format!("https://{}", admin_client.hostname);
         let registry_url = wanted.registry_url.get_or_insert_with(own_url).clone();
-        let secret_version = match &spec.secret_name {
+        let secret_version = match spec.fields.get("secretName").and_then(serde_json::Value::as_str) {
             Some(secret) => Some(add_secrets(reconciliation, secret, &mut wanted).await?),
             None => None,
         };
         let shown =
             WebhookBody::of(&wanted.parse(String::new(), StoredSecrets::default(), registry_url).map_err(refused)?);
-        let before = admin_client.call(Webhooks::get(&name)).await?;
+        let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &shown);
         let version = (spec, &shown, secret_version);
         let state = before.filter(|_| found == Found::Same && reconciliation.is_applied(&name, &version));
-        reconciliation.put_document::<Webhooks>(admin_client, found, (&wanted, &version)).await?;
+        reconciliation.put_document(admin_client, found, (&wanted, &version)).await?;
         if reconciliation.take_request(RESEND_ANNOTATION).await? {
             admin_client.send(ResendWebhook { name: name.clone(), id: None }, &()).await?;
         } else if let Some(state) = state {
-            let given_up = (state.failures > 0).then(|| format!("{} events were given up", state.failures));
-            if let Some(why) = state.problem().or(given_up) {
-                let command = reconciliation.annotate_command(RESEND_ANNOTATION);
-                return Err(ReconcileError::new(
-                    "DeliveryFailing",
-                    format!("{why}: fix the receiver, then run {command}"),
-                ));
-            }
+            reconciliation.check_deliveries(&state.status, "the receiver")?;
         }
         Ok(Reconciled::new(format!("the webhook {name} is applied")))
-    }
-
-    async fn remove(
-        reconciliation: &mut Reconciliation<'_, Self>,
-        admin_client: Option<&AdminClient>,
-    ) -> Result<(), ReconcileError> {
-        reconciliation.delete_document::<Webhooks>(admin_client).await
     }
 }
 

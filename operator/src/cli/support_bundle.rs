@@ -11,7 +11,7 @@ use clap::Args;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Node, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DynamicObject, ListParams, LogParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, LogParams};
 use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,10 +19,7 @@ use serde_json::{Value, json};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use crate::crd::{
-    Registry, RegistryBackup, RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryRetention,
-    RegistryRobot, RegistryUser, RegistryWebhook,
-};
+use crate::crd::{self, Registry};
 use crate::kubernetes::names::{REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
 use crate::kubernetes::object::KINDS;
 use crate::kubernetes::redact::Redact;
@@ -133,15 +130,20 @@ async fn collect_all<W: Write + Seek>(
     let registry = Api::<Registry>::namespaced(client.clone(), namespace).get(&args.name).await;
     report.put_or_note("registry.json", registry.map(|registry| text(&registry)))?;
     let all = ListParams::default();
-    report.list("backups.json", &Api::<RegistryBackup>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("users.json", &Api::<RegistryUser>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("robots.json", &Api::<RegistryRobot>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("policies.json", &Api::<RegistryPolicy>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("webhooks.json", &Api::<RegistryWebhook>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("issuers.json", &Api::<RegistryIssuer>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("quotas.json", &Api::<RegistryQuota>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("retentions.json", &Api::<RegistryRetention>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("releases.json", &Api::<RegistryRelease>::namespaced(client.clone(), namespace), &all).await?;
+    for names in crd::all().into_iter().map(|definition| definition.spec.names) {
+        let Some(name) = names.plural.strip_prefix("registry") else { continue };
+        let kind = ApiResource::from_gvk_with_plural(
+            &GroupVersionKind::gvk(crd::GROUP, "v1alpha1", &names.kind),
+            &names.plural,
+        );
+        report
+            .list(
+                &format!("{name}.json"),
+                &Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind),
+                &all,
+            )
+            .await?;
+    }
     report.list("nodes.json", &Api::<Node>::all(client.clone()), &all).await?;
     report.list("events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
     report.list("claims.json", &Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), &labeled).await?;

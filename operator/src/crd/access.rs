@@ -69,7 +69,7 @@ pub struct DocumentStatus {
     /// What belongs to this object in the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<Applied>,
-    /// Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on.
+    /// The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
     /// Of a release: the log position at which its tags moved, for `roadstead undo`.

@@ -96,9 +96,9 @@ pub enum Vanished {
     Follow,
 }
 
-/// A size in a notation that the server reads, which knows neither `500G` nor `1.5Ti`. Other texts stay as they are.
+/// A size in a notation that all servers read: none knows `500G`, and those before 0.3 do not know `1.5Ti`. Other texts stay as they are.
 fn size_for_server(text: String) -> String {
-    let is_known = text.trim().parse::<u64>().is_ok() || parse_bytes(&text).is_some();
+    let is_known = parse_bytes(&text).is_some() && !text.contains('.');
     match quantity::size(&Quantity(text.clone())) {
         Ok(size) if !is_known => format_bytes(size),
         _ => text,

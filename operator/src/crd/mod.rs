@@ -6,25 +6,30 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
+use roadstead_api::StoredKinds;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::policies::Policies;
+use roadstead_api::quotas::Quotas;
+use roadstead_api::retention::Retentions;
+use roadstead_api::stored::{Stored, StoredKind};
+use roadstead_api::webhooks::Webhooks;
 
 pub mod access;
 pub mod backup;
 pub mod cache;
+pub mod document;
+mod documents;
 pub mod exposure;
 pub mod identities;
 pub mod index;
-pub mod issuer;
 pub mod mirrors;
 pub mod no_value;
 pub mod nodes;
 pub mod pods;
-pub mod policy;
 pub mod quantity;
-pub mod quota;
 pub mod reference;
 pub mod registry;
 pub mod release;
-pub mod retention;
 pub mod robot;
 pub mod schema;
 #[cfg(test)]
@@ -33,38 +38,64 @@ pub mod status;
 pub mod storage;
 pub mod tls;
 pub mod user;
-pub mod webhook;
 
 pub use backup::{RegistryBackup, RegistryBackupSpec, RegistryBackupStatus};
-pub use issuer::RegistryIssuer;
-pub use policy::{RegistryPolicy, RegistryPolicySpec, RegistryPolicyStatus};
-pub use quota::RegistryQuota;
+use document::{Document, DocumentKind};
 pub use registry::{Registry, RegistrySpec};
 pub use release::RegistryRelease;
-pub use retention::RegistryRetention;
 pub use robot::{RegistryRobot, RegistryRobotSpec, RegistryRobotStatus};
 pub use status::RegistryStatus;
 pub use user::{RegistryUser, RegistryUserSpec, RegistryUserStatus};
-pub use webhook::RegistryWebhook;
+
+pub type RegistryIssuer = Document<Issuers>;
+pub type RegistryPolicy = Document<Policies>;
+pub type RegistryQuota = Document<Quotas>;
+pub type RegistryRetention = Document<Retentions>;
+pub type RegistryWebhook = Document<Webhooks>;
 
 /// The API group, which is also the prefix of the operator's labels and annotations.
 pub const GROUP: &str = "roadstead.dev";
 /// The API version of all custom resources.
 pub const API_VERSION: &str = "roadstead.dev/v1alpha1";
 
+/// The first of [`all`] are those of the first release. The operator works without the later ones, which an upgrade may not have installed.
+pub const REQUIRED_KINDS: usize = 5;
+
 /// Every custom resource definition, in the order of the documentation.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    let later = [
-        RegistryQuota::crd(),
-        RegistryIssuer::crd(),
-        RegistryRetention::crd(),
-        RegistryWebhook::crd(),
+    let own = [
+        Registry::crd(),
+        RegistryBackup::crd(),
+        RegistryUser::crd(),
+        RegistryRobot::crd(),
+        of_document::<Policies>(),
+        of_document::<Quotas>(),
+        of_document::<Issuers>(),
+        of_document::<Retentions>(),
+        of_document::<Webhooks>(),
         RegistryRelease::crd(),
     ];
-    required().into_iter().chain(later).collect()
+    own.into_iter().chain(StoredKinds::definitions()).collect()
 }
 
-/// The definitions of the first release. The operator works without the later ones, which an upgrade may not have installed.
-pub fn required() -> [CustomResourceDefinition; 5] {
-    [Registry::crd(), RegistryBackup::crd(), RegistryUser::crd(), RegistryRobot::crd(), RegistryPolicy::crd()]
+#[allow(clippy::expect_used, reason = "it depends only on types, and `make check` generates all definitions")]
+fn of_document<R: DocumentKind>() -> CustomResourceDefinition {
+    serde_json::from_value(document::definition::<R>()).expect("the schema is not that of a custom resource")
+}
+
+/// A list of stored kinds.
+trait Defined {
+    fn definitions() -> Vec<CustomResourceDefinition>;
+}
+
+impl Defined for () {
+    fn definitions() -> Vec<CustomResourceDefinition> {
+        Vec::new()
+    }
+}
+
+impl<K: StoredKind, Rest: Defined> Defined for (K, Rest) {
+    fn definitions() -> Vec<CustomResourceDefinition> {
+        [vec![of_document::<Stored<K>>()], Rest::definitions()].concat()
+    }
 }

@@ -13,7 +13,10 @@ use serde_json::Value;
 
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The conditions in the spec of a kind. `*` stands for all items of a list or a map. Each has the type [`Nullable`].
+/// The path that stands for all fields of a spec.
+pub const ALL_FIELDS: &str = "*";
+
+/// The conditions in the spec of a kind. `*` stands for all items of a list or a map. In a struct, each has the type [`Nullable`].
 pub fn conditions(kind: &str) -> &'static [&'static str] {
     match kind {
         "Registry" => &["mirrors.*.unused"],
@@ -31,7 +34,8 @@ pub fn conditions(kind: &str) -> &'static [&'static str] {
         "RegistryQuota" => &["bytes", "tags"],
         "RegistryWebhook" => &["tags"],
         "RegistryBackup" => &["retention.count", "retention.days"],
-        _ => &[],
+        "RegistryUser" | "RegistryRobot" | "RegistryPolicy" => &[],
+        _ => &[ALL_FIELDS],
     }
 }
 

@@ -28,8 +28,9 @@ pub fn page() -> Result<String, serde_json::Error> {
     );
     for crd in super::all() {
         let names = &crd.spec.names;
-        let short = names.short_names.as_deref().unwrap_or_default().join(", ");
-        let _ = write!(page, "\n## {}\n\n`{}/v1alpha1`, short name `{short}`.\n", names.kind, crd.spec.group);
+        let short: String =
+            names.short_names.iter().flatten().map(|name| [", short name `", name, "`"].concat()).collect();
+        let _ = write!(page, "\n## {}\n\n`{}/v1alpha1`{short}.\n", names.kind, crd.spec.group);
         let schema = serde_json::to_value(&crd)?;
         let schema = schema.pointer("/spec/versions/0/schema/openAPIV3Schema").cloned().unwrap_or_default();
         for part in ["spec", "status"] {

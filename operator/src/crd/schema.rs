@@ -39,14 +39,26 @@ fn yaml(value: &Value) -> Result<String, serde_json::Error> {
     serde_saphyr::to_string(value).map_err(serde::ser::Error::custom)
 }
 
-/// Makes the API server store a null at this path, so that the operator can refuse it.
-fn keep_null(spec: &mut Value, path: &str) {
-    let field = path.split('.').fold(spec, |schema, step| match step {
+/// The schema of the field at a path, in which `*` stands for the items of a list or a map.
+pub(super) fn field<'s>(spec: &'s mut Value, path: &str) -> &'s mut Value {
+    path.split_terminator('.').fold(spec, |schema, step| match step {
         "*" if schema.get("items").is_some() => &mut schema["items"],
         "*" => &mut schema["additionalProperties"],
         _ => &mut schema["properties"][step],
-    });
-    field["nullable"] = true.into();
+    })
+}
+
+/// Makes the API server store a null at this path, so that the operator can refuse it.
+fn keep_null(spec: &mut Value, path: &str) {
+    if path != super::no_value::ALL_FIELDS {
+        field(spec, path)["nullable"] = true.into();
+        return;
+    }
+    let required = spec["required"].as_array().cloned().unwrap_or_default();
+    let fields = spec["properties"].as_object_mut().into_iter().flatten();
+    for (_, optional) in fields.filter(|(name, _)| !required.contains(&json!(name))) {
+        optional["nullable"] = true.into();
+    }
 }
 
 /// Adds the other case of each word to the schema of a word, or of a list of words.
@@ -95,10 +107,13 @@ fn tidy(schema: &mut Value, depth: usize) {
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test")]
 mod tests {
+    use roadstead_config::input::document;
+    use roadstead_protocol::access::policy;
+    use roadstead_protocol::{retention, webhook};
     use serde::de::DeserializeOwned;
 
     use super::*;
-    use crate::crd::{access, index, mirrors, registry, retention, webhook};
+    use crate::crd::{access, index, mirrors, registry};
 
     fn field(plural: &str, path: &str) -> Value {
         let (_, text) = files().unwrap().into_iter().find(|(name, _)| *name == format!("{plural}.yaml")).unwrap();
@@ -110,6 +125,25 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_kind_has_the_fields_and_the_limits_of_its_spec() {
+        let crd = crate::crd::of_document::<roadstead_api::stored::Stored<roadstead_api::example::Example>>();
+        assert_eq!((&*crd.spec.names.kind, &*crd.spec.names.plural), ("RegistryExample", "registryexamples"));
+        let spec = json!(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].take();
+        assert_eq!(spec["required"], json!(["registry", "repositories", "tags"]));
+        assert_eq!(spec["properties"]["repositories"]["maxItems"], 50);
+    }
+
+    #[test]
+    fn the_secrets_of_a_webhook_cannot_be_written_in_its_object() {
+        let crd = json!(crate::crd::of_document::<roadstead_api::webhooks::Webhooks>());
+        let fields = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
+        assert_eq!(
+            ["secretName", "secret", "authorization"].map(|name| fields.get(name).is_some()),
+            [true, false, false]
+        );
+    }
+
+    #[test]
     fn the_api_server_keeps_a_condition_without_a_value() {
         assert_eq!(field("registryretentions", "remove[].idleFor")["nullable"], true);
         assert_eq!(field("registryissuers", "rules[].claims")["additionalProperties"]["nullable"], true);
@@ -117,18 +151,25 @@ mod tests {
     }
 
     fn reads_both_cases<T: DeserializeOwned + PartialEq>(plural: &str, path: &str) {
-        let words: Vec<T> = serde_json::from_value(field(plural, path)["enum"].take()).unwrap();
+        let words = field(plural, path)["enum"].take();
+        let is_document = !matches!(plural, "registries" | "registryrobots");
+        let words: Vec<T> = if is_document {
+            document::read(&words.to_string()).unwrap()
+        } else {
+            serde_json::from_value(words).unwrap()
+        };
         let (own, other) = words.split_at(words.len() / 2);
         assert!(own == other, "{path}");
     }
 
     #[test]
     fn the_operator_reads_each_word_that_the_schema_accepts_in_both_cases() {
-        reads_both_cases::<access::Role>("registrypolicies", "rules[].role");
+        reads_both_cases::<access::Role>("registryrobots", "grants[].role");
         reads_both_cases::<access::Verb>("registryrobots", "grants[].verbs[]");
         reads_both_cases::<registry::Anonymous>("registries", "access.anonymous");
         reads_both_cases::<index::FeatureLevel>("registries", "index.featureLevel");
         reads_both_cases::<mirrors::Vanished>("registries", "mirrors[].vanished");
+        reads_both_cases::<policy::Role>("registrypolicies", "rules[].role");
         reads_both_cases::<retention::Mode>("registryretentions", "mode");
         reads_both_cases::<retention::Count>("registryretentions", "remove[].count");
         reads_both_cases::<retention::OrderBy>("registryretentions", "remove[].orderBy");

@@ -38,6 +38,9 @@ const fn rule(
     RbacRule { groups, resources, names: &[], verbs, why }
 }
 
+/// Stands for each custom resource that describes something in a registry.
+const CONTENT_KINDS: &str = "<content>";
+
 const ROADSTEAD_GROUP: &[&str] = &["roadstead.dev"];
 const CORE_GROUP: &[&str] = &[""];
 const APPS_GROUP: &[&str] = &["apps"];
@@ -57,33 +60,13 @@ pub const ROLES: [Role; 7] = [
             ),
             rule(
                 ROADSTEAD_GROUP,
-                &[
-                    "registryusers",
-                    "registryrobots",
-                    "registrypolicies",
-                    "registryquotas",
-                    "registryissuers",
-                    "registryretentions",
-                    "registrywebhooks",
-                    "registryreleases",
-                ],
+                &[CONTENT_KINDS],
                 &["get", "list", "watch", "patch"],
                 "Reconcile the objects, and set their finalizer, which holds a deleted object until its registry is updated. Nothing else is patched.",
             ),
             rule(
                 ROADSTEAD_GROUP,
-                &[
-                    "registries/status",
-                    "registrybackups/status",
-                    "registryusers/status",
-                    "registryrobots/status",
-                    "registrypolicies/status",
-                    "registryquotas/status",
-                    "registryissuers/status",
-                    "registryretentions/status",
-                    "registrywebhooks/status",
-                    "registryreleases/status",
-                ],
+                &["registries/status", "registrybackups/status", "<content>/status"],
                 &["patch"],
                 "Update the status.",
             ),
@@ -325,7 +308,7 @@ pub fn template() -> String {
                 let _ = writeln!(text, "# {line}");
             }
             let _ = writeln!(text, "- apiGroups: {}", list(rule.groups));
-            let _ = writeln!(text, "  resources: {}", list(rule.resources));
+            let _ = writeln!(text, "  resources: {}", list(&expand(rule.resources)));
             if !rule.names.is_empty() {
                 let _ = writeln!(text, "  resourceNames: {}", list(rule.names));
             }
@@ -333,11 +316,27 @@ pub fn template() -> String {
         }
         text.push_str("{{- end -}}\n");
     }
+    let kinds = expand(&["registries", "registrybackups", CONTENT_KINDS]).join(" ");
+    let _ = writeln!(
+        text,
+        "{{{{/* All custom resources. */}}}}\n{{{{- define \"roadstead.kinds\" -}}}}\n{kinds}\n{{{{- end -}}}}"
+    );
     text
 }
 
-fn list(words: &[&str]) -> String {
-    let words: Vec<&str> = words.iter().map(|word| if word.is_empty() { "\"\"" } else { word }).collect();
+fn expand(resources: &[&str]) -> Vec<String> {
+    let plurals: Vec<_> = crate::crd::all().into_iter().map(|definition| definition.spec.names.plural).collect();
+    let content = plurals.iter().filter(|plural| !matches!(plural.as_str(), "registries" | "registrybackups"));
+    let expand = |resource: &&str| match resource.strip_prefix(CONTENT_KINDS) {
+        Some(rest) => content.clone().map(|plural| format!("{plural}{rest}")).collect(),
+        None => vec![(*resource).to_owned()],
+    };
+    resources.iter().flat_map(expand).collect()
+}
+
+fn list(words: &[impl AsRef<str>]) -> String {
+    let words: Vec<&str> =
+        words.iter().map(AsRef::as_ref).map(|word| if word.is_empty() { "\"\"" } else { word }).collect();
     format!("[{}]", words.join(", "))
 }
 

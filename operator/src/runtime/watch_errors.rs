@@ -11,7 +11,7 @@ use kube::runtime::{controller, watcher};
 use prometheus::IntCounter;
 
 use super::metrics::Metrics;
-use crate::crd::{API_VERSION, required};
+use crate::crd::{self, API_VERSION};
 use crate::kubernetes::error_text::error_text;
 
 /// The same error is logged again after this time.
@@ -88,7 +88,8 @@ pub async fn wait_for_crds(client: &Client) {
 
 /// What to install when the API server does not serve all custom resources in the version of this operator.
 fn missing(served: &[String]) -> Option<String> {
-    let crds = required();
+    let mut crds = crd::all();
+    crds.truncate(crd::REQUIRED_KINDS);
     let missing = crds.iter().filter(|crd| !served.contains(&crd.spec.names.kind));
     let missing: Vec<&str> = missing.filter_map(|crd| crd.metadata.name.as_deref()).collect();
     (!missing.is_empty()).then(|| {

@@ -262,7 +262,7 @@ impl From<AccountView> for Account {
     fn from(account: AccountView) -> Self {
         Self {
             name: account.name,
-            kind: account.kind.as_str().to_owned(),
+            kind: account.kind.into_str().to_owned(),
             description: account.description,
             created: time::rfc3339(account.created),
             disabled: account.is_disabled,

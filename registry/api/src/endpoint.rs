@@ -129,7 +129,7 @@ pub enum Permission<'a> {
 #[derive(Debug)]
 pub struct One<E>(PhantomData<E>);
 
-/// Joins lists of endpoints.
+/// Makes a list of types: `(A, (B, ()))`.
 macro_rules! list {
     () => { () };
     ($first:ty $(, $rest:ty)* $(,)?) => { ($first, $crate::endpoint::list![$($rest),*]) };

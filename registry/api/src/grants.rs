@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
 use roadstead_protocol::access::policy::{Grant, Role, Verb, Verbs};
 
@@ -36,13 +37,13 @@ impl GrantBody {
     /// The role, or else the verbs, joined by `separator`.
     pub fn role_or_verbs(&self, separator: &str) -> String {
         match self.role {
-            Some(role) => role.as_str().to_owned(),
-            None => self.verbs.iter().map(|verb| verb.as_str()).collect::<Vec<_>>().join(separator),
+            Some(role) => role.into_str().to_owned(),
+            None => self.verbs.iter().map(Verb::into_str).collect::<Vec<_>>().join(separator),
         }
     }
 
     pub(crate) fn of(grant: &Grant) -> Self {
-        let role = Role::ALL.into_iter().find(|role| role.verbs() == grant.verbs);
+        let role = Role::VARIANTS.iter().copied().find(|role| role.verbs() == grant.verbs);
         let verbs = if role.is_some() { Vec::new() } else { grant.verbs.iter().collect() };
         Self { repositories: grant.repositories.as_str().to_owned(), role, verbs }
     }

@@ -7,6 +7,7 @@ pub mod browse;
 pub mod call;
 pub mod endpoint;
 pub mod events;
+pub mod example;
 pub mod grants;
 pub mod history;
 pub mod images;
@@ -24,9 +25,14 @@ pub mod releases;
 pub mod resource;
 pub mod retention;
 pub mod status;
+pub mod stored;
 pub mod tokens;
 pub mod uses;
 pub mod webhooks;
+
+/// The kinds that implement [`stored::StoredKind`]. Their endpoints, commands, editors, custom resources and background work all follow from
+/// this list.
+pub type StoredKinds = endpoint::list![];
 
 /// All endpoints. The server does not compile without a handler for each.
 pub type AllEndpoints = endpoint::list![
@@ -55,4 +61,5 @@ pub type AllEndpoints = endpoint::list![
     resource::Endpoints<quotas::Quotas>,
     resource::Endpoints<retention::Retentions>,
     resource::Endpoints<webhooks::Webhooks>,
+    <StoredKinds as stored::KindList>::Endpoints,
 ];

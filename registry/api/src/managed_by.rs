@@ -1,8 +1,10 @@
 //! The records of which Kubernetes object manages an account, a policy or another definition.
 
+use crate::StoredKinds;
 use crate::endpoint::endpoints;
 use crate::parameters::{ParameterError, Value};
-use roadstead_protocol::access::managed_by::{ManagedBy, ManagedKind};
+use crate::stored::KindList;
+use roadstead_protocol::access::managed_by::ManagedBy;
 
 endpoints! {
     /// Returns the Kubernetes object that manages a user, a robot, a policy, a quota, an issuer, a retention, a webhook or a release.
@@ -18,16 +20,25 @@ endpoints! {
         name "api_delete_managed_by", needs Administrator, about name;
 }
 
+/// The plural of something that a Kubernetes object can make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ManagedKind(pub &'static str);
+
 impl Value for ManagedKind {
     fn parse(text: &str) -> Result<Self, ParameterError> {
-        Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ParameterError::Invalid("the kind is unknown"))
+        Self::choices()
+            .into_iter()
+            .find(|kind| *kind == text)
+            .map(Self)
+            .ok_or(ParameterError::Invalid("the kind is unknown"))
     }
 
     fn text(&self) -> String {
-        self.as_str().to_owned()
+        self.0.to_owned()
     }
 
     fn choices() -> Vec<&'static str> {
-        Self::ALL.map(Self::as_str).into()
+        let own = ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases"];
+        own.into_iter().chain(StoredKinds::titles().into_iter().map(|(plural, _)| plural)).collect()
     }
 }

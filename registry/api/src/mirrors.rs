@@ -278,8 +278,8 @@ impl MirrorBody {
             list.iter().map(|text| parse(text).map_err(|why| format!("{field}: {why}"))).collect::<Result<Vec<_>, _>>()
         };
         let size = |text: &String| {
-            let bytes = text.trim().parse().ok().or_else(|| quantities::parse_bytes(text));
-            bytes.ok_or_else(|| format!("bytes: {text:?} is not a size; write it as 500Gi or 500GB"))
+            quantities::parse_bytes(text)
+                .ok_or_else(|| format!("bytes: {text:?} is not a size; write it as 500Gi or 500GB"))
         };
         let mirror = Mirror {
             from,

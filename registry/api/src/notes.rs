@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::retention::FateBody;
-use roadstead_protocol::upkeep::{Deprecation, Notes};
+use roadstead_protocol::notes::{Deprecation, Notes};
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
 

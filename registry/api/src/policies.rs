@@ -52,11 +52,11 @@ impl Value for Verb {
     }
 
     fn text(&self) -> String {
-        self.as_str().to_owned()
+        self.into_str().to_owned()
     }
 
     fn choices() -> Vec<&'static str> {
-        Self::ALL.map(Self::as_str).into()
+        <Self as strum::VariantArray>::VARIANTS.iter().map(Self::into_str).collect()
     }
 }
 

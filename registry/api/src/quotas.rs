@@ -33,11 +33,13 @@ impl Resource for Quotas {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct QuotaBody {
-    /// Repository names, such as `home/*/**`: `*` stands for any one component, and `**` at the end for everything below.
+    /// Repository names, such as `home/*/**`. Each way to fill in the `*` has a limit of its own, and `**` at the end is everything below.
+    #[schemars(length(min = 1, max = 255))]
     pub repositories: String,
     /// The most bytes of blobs and manifests. Each digest counts once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// The most tags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tags: Option<u64>,
 }

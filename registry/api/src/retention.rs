@@ -92,12 +92,15 @@ const MAX_NEWEST: u32 = 10_000;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RetentionBody {
     /// Patterns of repositories, such as `team/**`.
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 255)))]
     pub repositories: Vec<String>,
     /// Tags that are never deleted, by any retention. `*` matches any characters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50), inner(length(min = 1, max = 128)))]
     pub keep: Vec<String>,
     /// Tags that may be deleted. A tag that no rule names stays, and all rules that name a tag must agree.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
     pub remove: Vec<RemoveBody>,
     /// How long an image stays without a tag and without use. Without it, no space is freed.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
@@ -107,6 +110,7 @@ pub struct RetentionBody {
     pub warn_for: Option<String>,
     /// Robots whose pulls do not count as use, such as `robot:scanner`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
     pub readers: Vec<String>,
     #[serde(default)]
     pub mode: Mode,
@@ -126,18 +130,20 @@ impl Definition for RetentionBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RemoveBody {
-    /// `*` matches any characters.
+    /// Patterns of tags, such as `pr-*`.
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 128)))]
     pub tags: Vec<String>,
     /// For how long the tag was neither pushed, pulled nor running.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub idle_for: Option<String>,
     /// How many of the newest tags stay, for each pattern.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
+    #[schemars(range(min = 1, max = MAX_NEWEST))]
     pub beyond_newest: Option<u32>,
-    /// What `beyondNewest` counts. The default is `Tags`.
+    /// What `beyondNewest` counts. With `Images`, the tags of one image take one place. The default is `Tags`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub count: Option<Count>,
-    /// Which tags are the newest for `beyondNewest`. The default is `Pushed`.
+    /// Which tags are the newest: those that were pushed last, or those with the highest version. The default is `Pushed`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub order_by: Option<OrderBy>,
     /// Also deletes tags that a policy makes write-once.

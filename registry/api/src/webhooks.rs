@@ -10,12 +10,13 @@ use crate::endpoint::endpoints;
 use crate::events::EventBody;
 use crate::resource::{ManagerAccess, Resource};
 use crate::retention::{repository_patterns, tag_patterns};
+use crate::stored::FollowerStatus;
 use roadstead_config::input::document::{Definition, Kind};
 use roadstead_config::input::pem;
 use roadstead_protocol::access::delegation::Authored;
 use roadstead_protocol::changes::EventCursor;
-use roadstead_protocol::webhook::{EventType, Failure, Format, StoredSecrets, Webhook, WebhookRecord};
-use roadstead_types::time::rfc3339;
+use roadstead_protocol::follower::Failure;
+use roadstead_protocol::webhook::{EventType, Format, StoredSecrets, Webhook, WebhookRecord};
 
 #[derive(Clone, Debug)]
 pub struct Webhooks;
@@ -57,7 +58,7 @@ endpoints! {
         name "api_resend_webhook", needs Administrator, managers true, about name;
 }
 
-/// The definition of a webhook. The API never returns `url`, `secret` and `authorization`.
+/// Sends pushes and deletions to a receiver. The API never returns `url`, `secret` and `authorization`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WebhookBody {
@@ -71,11 +72,13 @@ pub struct WebhookBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization: Option<String>,
     /// Patterns of repositories, such as `team/**`.
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 255)))]
     pub repositories: Vec<String>,
     /// Only events of these tags; `*` matches any characters. The default is all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50), inner(length(min = 1, max = 128)))]
     pub tags: Vec<String>,
-    /// The default is `tag.set`, since some receivers reject all others.
+    /// The types of events. The default is `tag.set`, since some receivers reject all others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<EventType>,
     #[serde(default)]
@@ -88,6 +91,7 @@ pub struct WebhookBody {
     pub ca: Option<String>,
     /// Statuses that count as delivered besides 2xx, such as 302 for Jenkins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(inner(range(min = 200, max = 599)))]
     pub success_codes: Vec<u16>,
 }
 
@@ -148,20 +152,8 @@ pub struct NamedWebhook {
     pub definition: WebhookBody,
     #[serde(flatten)]
     pub authored: Authored,
-    pub delivered: u64,
-    /// Events that wait for their delivery. At most 10,000 are counted.
-    pub pending: u64,
-    /// Events that were given up, and can be sent again.
-    pub failures: u64,
-    /// Why the oldest pending event could not be delivered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// Why nothing is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub disabled: Option<String>,
-    /// When events were last found to have expired before they were sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lost_events: Option<String>,
+    #[serde(flatten)]
+    pub status: FollowerStatus,
     /// A secret that the registry has just generated. It is returned only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generated_secret: Option<String>,
@@ -174,25 +166,13 @@ impl NamedWebhook {
             definition: WebhookBody::of(&record.webhook),
             authored: Authored::default(),
             receiver: record.webhook.receiver,
-            delivered: record.state.delivered,
-            pending: record.state.pending,
-            failures: record.failures,
-            error: record.state.error,
-            disabled: record.state.disabled,
-            lost_events: record.state.lost_events.map(rfc3339),
+            status: FollowerStatus::of(record.state, record.failures),
             generated_secret: None,
         }
     }
-
-    /// What is wrong with its deliveries, for people.
-    pub fn problem(&self) -> Option<String> {
-        let lost =
-            || self.lost_events.as_ref().map(|time| format!("events before {time} expired before they were sent"));
-        self.disabled.as_ref().map(|why| format!("disabled: {why}")).or_else(|| self.error.clone()).or_else(lost)
-    }
 }
 
-/// An event whose delivery was given up.
+/// An event whose delivery has failed for good.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailureBody {
     pub event: EventBody,

@@ -23,7 +23,7 @@ use roadstead_protocol::feature_level::{DRAFT_LEVEL, FIRST_LEVEL, MAX_SUPPORTED_
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::paths::STATUS_PATH;
-use roadstead_protocol::upkeep::UpkeepCommand;
+use roadstead_protocol::worker::UpkeepCommand;
 use roadstead_types::time::Time;
 
 /// The maximum number of commands in flight, and their approximate maximum size; more commands wait.

@@ -292,8 +292,7 @@ fn record(payload: &mut Bytes) -> Result<Record, SnapshotError> {
     if payload.len() < key || payload.len() - key < value {
         return Err(RECORD_TRUNCATED);
     }
-    let table = Table::ALL.into_iter().find(|table| *table as u8 == number);
-    let table = table.ok_or(SnapshotError::UnknownTable { table: number })?;
+    let table = Table::from_repr(number).ok_or(SnapshotError::UnknownTable { table: number })?;
     Ok((table, payload.split_to(key), payload.split_to(value)))
 }
 

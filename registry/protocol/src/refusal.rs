@@ -66,7 +66,7 @@ pub enum Refusal {
     LevelUnknown { level: u32, known: u32 },
     #[error("permission denied: {denial:?}")]
     Forbidden { denial: Denial },
-    #[error("the account {name} exists already, as a {}", .kind.as_str())]
+    #[error("the account {name} exists already, as a {}", .kind.into_str())]
     AccountExists { name: String, kind: AccountKind },
     #[error("there is no account {name}")]
     AccountUnknown { name: String },
@@ -123,4 +123,6 @@ pub enum Refusal {
     RunningUnknown,
     #[error("there is no webhook {name}")]
     WebhookUnknown { name: String },
+    #[error("{name} does not exist")]
+    ResourceUnknown { name: String },
 }

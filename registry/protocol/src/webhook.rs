@@ -1,23 +1,16 @@
-//! Webhooks: where events are sent, how far that has come, and what was given up.
+//! Webhooks: which events are sent where, and in which form.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
 //! [`crate::feature_level::UPKEEP_LEVEL`].
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::access::pattern::{Pattern, matches_glob};
-use crate::changes::{Event, EventChange, EventCursor};
-use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::Time;
-
-/// The most failures that are stored for a webhook. Beyond it, the oldest are removed.
-pub const MAX_FAILURES: u64 = 10_000;
-/// The most failures that one entry adds or removes.
-pub const MAX_RECORDED_FAILURES: usize = 200;
+use crate::changes::{Event, EventChange};
+use crate::follower::DeliveryState;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
@@ -52,7 +45,7 @@ impl fmt::Debug for StoredSecrets {
     }
 }
 
-/// The form of the messages: CloudEvents, or that of another program.
+/// The form of the messages. `standard` is a CloudEvent, and the others are those of these programs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Format {
@@ -105,42 +98,6 @@ impl Webhook {
     }
 }
 
-/// Which events are done: all up to `read`, except in the `waiting` repositories, where they are done up to the cursor of each.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
-    pub read: EventCursor,
-    pub waiting: BTreeMap<RepositoryName, EventCursor>,
-}
-
-/// What the sender reports about a webhook.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeliveryState {
-    pub progress: Progress,
-    pub delivered: u64,
-    /// Events that wait for their delivery, as far as the sender has read them.
-    pub pending: u64,
-    /// Why the oldest of them could not be delivered.
-    pub error: Option<String>,
-    /// Why nothing is sent until the webhook is applied or resent.
-    pub disabled: Option<String>,
-    /// When the sender last found that events had expired before it read them.
-    pub lost_events: Option<Time>,
-    /// A request to send failures again.
-    pub resend: Option<Resend>,
-}
-
-impl DeliveryState {
-    pub const fn new(progress: Progress) -> Self {
-        Self { progress, delivered: 0, pending: 0, error: None, disabled: None, lost_events: None, resend: None }
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Resend {
-    All,
-    One(EventCursor),
-}
-
 /// A webhook with its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WebhookRecord {
@@ -152,32 +109,6 @@ pub struct WebhookRecord {
     pub failures: u64,
 }
 
-/// An event whose delivery was given up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
-    pub event: Event,
-    pub error: String,
-}
-
-/// Records the work of the sender. Refused if the webhook has another revision.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordDeliveries {
-    pub name: String,
-    pub revision: u64,
-    pub state: DeliveryState,
-    /// At most [`MAX_RECORDED_FAILURES`] each.
-    pub failed: Vec<Failure>,
-    pub resent: Vec<EventCursor>,
-}
-
 /// Lists the webhooks, sorted by name.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListWebhooks;
-
-/// Lists the failures of a webhook after an event, the oldest first.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ListFailures {
-    pub name: String,
-    pub after: Option<EventCursor>,
-    pub limit: usize,
-}

@@ -7,7 +7,8 @@ use serde::Serialize;
 use roadstead_types::digest::DigestError;
 
 /// The error codes of the specification. No other code may be sent under `/v2/`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "SCREAMING_SNAKE_CASE", const_into_str)]
 pub enum Code {
     BlobUnknown,
     BlobUploadInvalid,
@@ -22,31 +23,10 @@ pub enum Code {
     Unauthorized,
     Denied,
     Unsupported,
+    #[strum(serialize = "TOOMANYREQUESTS")]
     TooManyRequests,
     /// A code of distribution. The specification prescribes only those of 4xx responses.
     Unavailable,
-}
-
-impl Code {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::BlobUnknown => "BLOB_UNKNOWN",
-            Self::BlobUploadInvalid => "BLOB_UPLOAD_INVALID",
-            Self::BlobUploadUnknown => "BLOB_UPLOAD_UNKNOWN",
-            Self::DigestInvalid => "DIGEST_INVALID",
-            Self::ManifestBlobUnknown => "MANIFEST_BLOB_UNKNOWN",
-            Self::ManifestInvalid => "MANIFEST_INVALID",
-            Self::ManifestUnknown => "MANIFEST_UNKNOWN",
-            Self::NameInvalid => "NAME_INVALID",
-            Self::NameUnknown => "NAME_UNKNOWN",
-            Self::SizeInvalid => "SIZE_INVALID",
-            Self::Unauthorized => "UNAUTHORIZED",
-            Self::Denied => "DENIED",
-            Self::Unsupported => "UNSUPPORTED",
-            Self::TooManyRequests => "TOOMANYREQUESTS",
-            Self::Unavailable => "UNAVAILABLE",
-        }
-    }
 }
 
 /// An error response.
@@ -136,7 +116,7 @@ struct ErrorEntry<'a> {
 
 /// An error in the format of the specification.
 pub fn error_json(error: &ApiError) -> Vec<u8> {
-    let entry = ErrorEntry { code: error.code.as_str(), message: &error.message, detail: &error.detail };
+    let entry = ErrorEntry { code: error.code.into_str(), message: &error.message, detail: &error.detail };
     serde_json::to_vec(&Errors { errors: [entry] }).unwrap_or_default()
 }
 

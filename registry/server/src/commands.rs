@@ -13,8 +13,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
-    accounts, audit, backups, browse, cluster, events, images, notes, policies, quotas, retention, status, uses,
-    webhooks,
+    accounts, audit, backups, browse, cluster, events, images, notes, policies, quotas, retention, status, stored,
+    uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
@@ -127,6 +127,11 @@ enum CliCommand {
     ManPages(shell_help::ManPagesArgs),
 }
 
+/// All commands: those of [`CliCommand`], and one for each stored kind.
+fn command() -> clap::Command {
+    Cli::command().subcommands(stored::all().into_iter().map(|kind| kind.command))
+}
+
 /// The exit code by which a shell reports the end by SIGPIPE.
 const SIGPIPE_EXIT_CODE: i32 = 128 + 13;
 
@@ -136,13 +141,30 @@ pub fn run(commit: &str) -> ExitCode {
     if let Some(code) = login::credential_helpers::run_docker_helper() {
         return code;
     }
-    let matches = Cli::command().version(&*version_line(commit).leak()).try_get_matches();
-    let parsed = matches.and_then(|matches| Cli::from_arg_matches(&matches));
-    let verb = parsed.unwrap_or_else(|error| hide_secret(error).exit()).verb;
-    if !matches!(verb, CliCommand::Serve(_)) {
+    let matches = command().version(&*version_line(commit).leak()).try_get_matches();
+    let matches = matches.unwrap_or_else(|error| hide_secret(error).exit());
+    if matches.subcommand_name() != Some("serve") {
         exit_on_broken_pipe();
     }
-    let result = match verb {
+    let of_stored =
+        stored::all().iter().find_map(|kind| matches.subcommand_matches(kind.command.get_name()).map(kind.run));
+    let result = of_stored.unwrap_or_else(|| {
+        dispatch(Cli::from_arg_matches(&matches).unwrap_or_else(|error| hide_secret(error).exit()).verb)
+    });
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure @ Failure::AlreadyReported) => failure.exit_code(),
+        Err(failure) => {
+            // `{:#}` of anyhow gives the chain of causes on one line.
+            let code = failure.exit_code();
+            eprintln!("roadstead: {:#}", anyhow::Error::from(failure));
+            code
+        }
+    }
+}
+
+fn dispatch(verb: CliCommand) -> Result<(), Failure> {
+    match verb {
         CliCommand::Serve(args) => args.load().and_then(|config| serve::run(config).map_err(Failure::Run)),
         CliCommand::Scrub(args) => args.load().and_then(|config| scrub::run(config).map_err(Failure::Run)),
         CliCommand::Certificates(arguments) => cluster::certificates::run(&arguments).map_err(Failure::Run),
@@ -178,22 +200,10 @@ pub fn run(commit: &str) -> ExitCode {
         CliCommand::Audit(arguments) => audit::cli::run(arguments),
         CliCommand::Config(verb) => config::run(verb),
         CliCommand::Completions(arguments) => {
-            print!("{}", shell_help::completions(Cli::command(), &arguments));
+            print!("{}", shell_help::completions(command(), &arguments));
             Ok(())
         }
-        CliCommand::ManPages(arguments) => {
-            shell_help::write_man_pages(Cli::command(), &arguments).map_err(Failure::Run)
-        }
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure @ Failure::AlreadyReported) => failure.exit_code(),
-        Err(failure) => {
-            // `{:#}` of anyhow gives the chain of causes on one line.
-            let code = failure.exit_code();
-            eprintln!("roadstead: {:#}", anyhow::Error::from(failure));
-            code
-        }
+        CliCommand::ManPages(arguments) => shell_help::write_man_pages(command(), &arguments).map_err(Failure::Run),
     }
 }
 

@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime};
 use serde::{Deserialize, Serialize};
 
 use crate::time::Time;
@@ -61,40 +63,14 @@ pub fn day_prefix(cluster: &str, epoch: u64, day: u32) -> String {
 
 /// The UTC day of a time as `yyyymmdd`.
 pub fn utc_day(time: Time) -> u32 {
-    let (year, month, day) = civil((time.0 / DAY_MILLIS) as i64);
-    (year * 10_000 + month * 100 + day) as u32
+    let utc = time.to_utc().unwrap_or(DateTime::MAX);
+    utc.year() as u32 * 10_000 + utc.month() as u32 * 100 + utc.day() as u32
 }
 
 /// The first instant of a day. `None` means that there is no such day.
 pub fn start_of_day(yyyymmdd: u32) -> Option<Time> {
-    let days =
-        days_since_epoch(i64::from(yyyymmdd / 10_000), i64::from(yyyymmdd / 100 % 100), i64::from(yyyymmdd % 100));
-    let time = Time(u64::try_from(days).ok()?.checked_mul(DAY_MILLIS)?);
-    (utc_day(time) == yyyymmdd).then_some(time)
-}
-
-/// Converts days since 1970-01-01 to year, month and day in the proleptic Gregorian calendar. The year begins in March here: then the leap
-/// day is the last day of the year, and a linear formula gives the months.
-fn civil(days: i64) -> (i64, i64, i64) {
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let march_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * march_month + 2) / 5 + 1;
-    let month = if march_month < 10 { march_month + 3 } else { march_month - 9 };
-    (year_of_era + era * 400 + i64::from(month <= 2), month, day)
-}
-
-fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let year_of_era = year.rem_euclid(400);
-    let march_month = if month > 2 { month - 3 } else { month + 9 };
-    let day_of_year = (153 * march_month + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
+    let date = Date::new((yyyymmdd / 10_000).try_into().ok()?, (yyyymmdd / 100 % 100) as i8, (yyyymmdd % 100) as i8);
+    Time::from_local(date.ok()?.into(), SignedDuration::ZERO)
 }
 
 #[cfg(test)]

@@ -1,8 +1,12 @@
 //! The time of the index, and times as people and other programs write them: RFC 3339, in UTC.
 
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
+use jiff::fmt::temporal::Pieces;
 use serde::{Deserialize, Serialize};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+
+/// Times are converted as civil ones, since jiff's `Timestamp` ends before 9999-12-31, which people write for "never".
+const EPOCH: DateTime = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
 /// A time of the index clock, in milliseconds since the Unix epoch. The leader puts it into each entry, and it never goes back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -21,19 +25,28 @@ impl Time {
     pub const fn before(self, milliseconds: u64) -> Self {
         Self(self.0.saturating_sub(milliseconds))
     }
+
+    /// The date and the time in UTC. `None` after the year 9999.
+    pub(crate) fn to_utc(self) -> Option<DateTime> {
+        EPOCH.checked_add(SignedDuration::from_millis(self.0.try_into().ok()?)).ok()
+    }
+
+    /// `None` before 1970.
+    pub(crate) fn from_local(local: DateTime, offset: SignedDuration) -> Option<Self> {
+        (local.duration_since(EPOCH) - offset).as_millis().try_into().ok().map(Self)
+    }
 }
 
 /// Formats a time, such as `2026-01-31T23:59:59Z`.
 pub fn rfc3339(time: Time) -> String {
-    let seconds = i64::try_from(time.0 / 1000).unwrap_or(i64::MAX);
-    let date = OffsetDateTime::from_unix_timestamp(seconds).ok().and_then(|date| date.format(&Rfc3339).ok());
-    date.unwrap_or_else(|| "never".into())
+    time.to_utc().map_or_else(|| "never".into(), |utc| format!("{utc:.0}Z"))
 }
 
 /// Parses a time. Times before 1970 are invalid.
 pub fn parse(text: &str) -> Option<Time> {
-    let date = OffsetDateTime::parse(text, &Rfc3339).ok()?;
-    u64::try_from(date.unix_timestamp_nanos() / 1_000_000).ok().map(Time)
+    let pieces = Pieces::parse(text).ok()?;
+    let offset = SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
+    Time::from_local(pieces.date().to_datetime(pieces.time()?), offset)
 }
 
 /// Like [`parse`], for the end of a period. Times are printed in whole seconds, so such a time includes all of its second.
@@ -53,5 +66,10 @@ mod tests {
         assert_eq!(parse("2026-01-01T00:59:59+01:00"), Some(time));
         assert_eq!((parse("tomorrow"), parse("1969-01-01T00:00:00Z")), (None, None));
         assert_eq!(rfc3339(Time(u64::MAX)), "never");
+        assert_eq!(rfc3339(time.after(999)), "2025-12-31T23:59:59Z");
+        assert_eq!(parse("2025-12-31t23:59:59.25z"), Some(time.after(250)));
+        assert_eq!(parse("2025-12-31 23:59:59Z"), Some(time));
+        assert_eq!((parse("2025-12-31T23:59:59"), parse("2025-12-31")), (None, None));
+        assert_eq!(parse("9999-12-31T23:59:59Z").map(rfc3339).as_deref(), Some("9999-12-31T23:59:59Z"));
     }
 }

@@ -2,8 +2,12 @@
 
 use serde_json::{Value, json};
 
+use roadstead_api::example::Example;
+use roadstead_api::stored::Stored;
+
 use super::super::AccessResource;
 use super::world::World;
+use crate::crd::document::Document;
 use crate::crd::{RegistryIssuer, RegistryQuota, RegistryRelease, RegistryRetention, RegistryWebhook};
 
 /// A world with the object `team`, and the path of that object.
@@ -29,7 +33,7 @@ fn retention() -> Value {
 
 async fn is_kept_equal<K: AccessResource>(spec: Value, drift: Value) {
     let (world, path) = world::<K>(spec);
-    let document = format!("{}/team", K::KIND.as_str());
+    let document = format!("{}/team", K::KIND);
     for (drift, expected) in [(None, 1), (None, 0), (Some(drift), 1)] {
         drift.inspect(|drift| world.change_in_registry(&document, drift));
         world.reconcile::<K>(&path).await.unwrap();
@@ -47,6 +51,25 @@ async fn a_document_is_put_once_corrected_and_deleted_with_its_object() {
     is_kept_equal::<RegistryIssuer>(issuer, json!({ "audiences": ["y"] })).await;
     is_kept_equal::<RegistryRetention>(retention(), other.clone()).await;
     is_kept_equal::<RegistryWebhook>(json!({ "url": "https://hook", "repositories": ["team/**"] }), other).await;
+}
+
+#[tokio::test]
+async fn a_stored_kind_is_reconciled_and_reports_mistakes_and_failed_events() {
+    type RegistryExample = Document<Stored<Example>>;
+    let spec = json!({ "repositories": ["team/**"], "tags": "v*" });
+    is_kept_equal::<RegistryExample>(spec.clone(), json!({ "spec": { "tags": "*" } })).await;
+    let (world, path) = world::<RegistryExample>(spec);
+    let reconcile = async || world.reconcile::<RegistryExample>(&path).await.map(drop).map_err(|error| error.reason);
+    let old = world.reconcile_with::<RegistryExample>(&path, Ok(world.admin_client_at(10))).await;
+    assert!(old.unwrap_err().message.contains("feature level 11"));
+    assert_eq!(reconcile().await, Ok(()));
+    world.change_in_registry("examples/team", &json!({ "status": { "failures": 2 } }));
+    assert_eq!(reconcile().await, Err("DeliveryFailing"));
+    world.change(&path, &json!({ "metadata": { "annotations": { "roadstead.dev/resend": "1" } } }));
+    assert_eq!(reconcile().await, Ok(()));
+    world.change(&path, &json!({ "spec": { "tags": ".*" } }));
+    assert_eq!(reconcile().await, Err("Refused"));
+    assert_eq!(calls(&world), ["registry PUT examples/team"; 2]);
 }
 
 #[tokio::test]

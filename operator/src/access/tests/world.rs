@@ -333,6 +333,12 @@ impl State {
                 self.registry.insert(path.into(), named.clone());
                 (200, named)
             }
+            ("PUT", ["examples", name]) => {
+                let status = json!({ "delivered": 0, "pending": 0, "failures": 0 });
+                let named = json!({ "name": name, "spec": body, "revision": 1, "status": status });
+                self.registry.insert(path.into(), named.clone());
+                (200, named)
+            }
             ("POST", [_, _, "confirm" | "resend"]) => (204, Value::Null),
             ("PATCH", _) => {
                 let account = self.registry.get_mut(path).unwrap();

@@ -9,7 +9,7 @@ use crate::webhooks::WebhookBody;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
 use roadstead_protocol::access::policy::Grant;
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -39,7 +39,7 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
             vec![json(&Issuer { client_secret, ..issuer.clone() })]
         }
         AccessChange::SetManagedBy(set) => {
-            vec![format!("{}: {}", set.kind.as_str(), set.by.as_ref().map_or("no object", |by| &by.object))]
+            vec![format!("{}: {}", set.kind, set.by.as_ref().map_or("no object", |by| &by.object))]
         }
         AccessChange::PutMirror { mirror, keeper, .. } => vec![format!("by {keeper}"), json(&MirrorBody::of(mirror))],
         AccessChange::DeleteMirror { keeper, .. } => vec![format!("by {keeper}")],
@@ -70,7 +70,9 @@ fn upkeep(change: &UpkeepChange) -> Option<String> {
         }
         UpkeepChange::Describe { text, .. } => Some(format!("{text:?}")),
         UpkeepChange::Deprecate { tags, text, .. } => Some(format!("{tags}: {text:?}")),
+        UpkeepChange::PutResource { resource, .. } => Some(resource.spec.clone()),
         UpkeepChange::DeleteRetention { .. }
+        | UpkeepChange::DeleteResource { .. }
         | UpkeepChange::DeleteWebhook { .. }
         | UpkeepChange::ResendWebhook { .. } => None,
     }
@@ -79,7 +81,7 @@ fn upkeep(change: &UpkeepChange) -> Option<String> {
 /// Describes only the fields that the request set.
 fn account(put: &PutAccount) -> Vec<String> {
     let is = |what: &str, is: bool| if is { what.to_owned() } else { format!("not {what}") };
-    let first = put.is_new.then(|| format!("new {}", put.kind.as_str()));
+    let first = put.is_new.then(|| format!("new {}", put.kind.into_str()));
     let rest = [
         put.password.as_ref().filter(|_| put.is_new).map(|_| "with a password".to_owned()),
         put.is_administrator.map(|value| is("administrator", value)),

@@ -24,11 +24,11 @@ pub fn parse_milliseconds(text: &str) -> Option<u64> {
     (!text.trim().is_empty()).then_some(sum)
 }
 
-/// Parses a size to bytes, with units of 1000 or 1024: `500MB`, `64MiB`, `10Gi`.
+/// Parses a size: a number of bytes, or one with a unit of 1000 or 1024, such as `500MB`, `64MiB` or `1.5Gi`.
 pub fn parse_bytes(text: &str) -> Option<u64> {
-    let (number, unit, rest) = part(text.trim())?;
-    let factor: u64 = match unit.to_ascii_lowercase().as_str() {
-        "b" | "byte" | "bytes" => 1,
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    let factor: u128 = match unit.trim().to_ascii_lowercase().as_str() {
+        "" | "b" | "byte" | "bytes" => 1,
         "kb" => 1000,
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
@@ -39,7 +39,12 @@ pub fn parse_bytes(text: &str) -> Option<u64> {
         "ti" | "tib" => 1 << 40,
         _ => return None,
     };
-    number.checked_mul(factor).filter(|_| rest.is_empty())
+    // In some languages, `1.500` is a whole number.
+    let is_fraction =
+        |(whole, fraction): &(&str, &str)| factor > 1 && !whole.is_empty() && matches!(fraction.len(), 1 | 2 | 4..10);
+    let (whole, fraction) = number.trim().split_once('.').filter(is_fraction).unwrap_or((number.trim(), ""));
+    let scaled = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(factor)?;
+    scaled.div_ceil(10_u128.pow(fraction.len() as u32)).try_into().ok()
 }
 
 /// Formats a duration with the largest unit that leaves no rest.
@@ -110,7 +115,22 @@ mod tests {
         {
             assert_eq!(parse_bytes(text), Some(size), "{text}");
         }
-        for text in ["", "7", "64M", "64K", "1.5GiB", "-1MB", "1GiB2MiB", "99999999999TiB"] {
+        assert_eq!(["7", "1.5GiB", "0.25 kB"].map(parse_bytes), [Some(7), Some(3 << 29), Some(250)]);
+        for text in [
+            "",
+            "GiB",
+            "64M",
+            "64K",
+            "1.500GB",
+            "1,5GB",
+            "1.5",
+            "1.5B",
+            "1.GB",
+            ".+5GB",
+            "-1MB",
+            "1GiB2MiB",
+            "99999999999TiB",
+        ] {
             assert_eq!(parse_bytes(text), None, "{text}");
         }
     }

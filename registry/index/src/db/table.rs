@@ -1,7 +1,7 @@
 //! The tables of the state.
 
 /// A table. Its number is stored on disk and never changes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::FromRepr, strum::VariantArray)]
 #[repr(u8)]
 pub enum Table {
     Settings = 1,
@@ -46,52 +46,5 @@ pub enum Table {
     Webhooks = 40,
     Notes = 41,
     ManagedBy = 42,
-}
-
-impl Table {
-    /// Every table, in the order of their numbers.
-    pub const ALL: [Self; 42] = [
-        Self::Settings,
-        Self::Repositories,
-        Self::Tags,
-        Self::History,
-        Self::Manifests,
-        Self::ManifestBytes,
-        Self::Blobs,
-        Self::Counts,
-        Self::Objects,
-        Self::Links,
-        Self::LinksByDigest,
-        Self::Referrers,
-        Self::Uploads,
-        Self::Queue,
-        Self::Events,
-        Self::Requests,
-        Self::Parents,
-        Self::TagsByDigest,
-        Self::Backups,
-        Self::Accounts,
-        Self::Tokens,
-        Self::Policies,
-        Self::Keys,
-        Self::Audit,
-        Self::Quotas,
-        Self::Usage,
-        Self::Issuers,
-        Self::UploadSegments,
-        Self::DeletedManifests,
-        Self::DeletedReferrers,
-        Self::Pulls,
-        Self::Uses,
-        Self::Sessions,
-        Self::People,
-        Self::TagsByPush,
-        Self::RepositoriesByPush,
-        Self::Mirrors,
-        Self::Fills,
-        Self::Retention,
-        Self::Webhooks,
-        Self::Notes,
-        Self::ManagedBy,
-    ];
+    Resources = 43,
 }

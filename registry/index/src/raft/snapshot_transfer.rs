@@ -46,7 +46,7 @@ pub fn write_snapshot<W: Write>(
     let (level, draft) = (state::level(view)?, state::draft(view)?);
     let header = SnapshotHeader { cluster: cluster.to_owned(), position, applied, level, draft };
     let mut encoder = SnapshotEncoder::new(output, &header)?;
-    for table in Table::ALL {
+    for &table in <Table as strum::VariantArray>::VARIANTS {
         let mut result = Ok(());
         view.scan(table, &[], &[], false, &mut |key, value| {
             result = encoder.record(table, key, value);

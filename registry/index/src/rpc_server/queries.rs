@@ -5,7 +5,7 @@ use crate::state::query::{Listed, ListedForCallers, Query, RepositoryQuery};
 use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
-use roadstead_protocol::{browse, changes, mirror, query, retention, upkeep, uses, webhook};
+use roadstead_protocol::{browse, changes, follower, mirror, notes, query, resource, retention, uses, webhook, worker};
 
 macro_rules! queries {
     (of_one_repository: [$($authorized:ty,)*] others: [$($other:ty,)*]) => {
@@ -34,6 +34,7 @@ queries! {
         browse::ListTagDetails,
         changes::ListDeleted,
         changes::ListTagsAt,
+        notes::GetNotes,
         query::FindParts,
         query::GetBlob,
         query::GetManifest,
@@ -41,7 +42,6 @@ queries! {
         query::ListReferrers,
         query::ListTags,
         query::TagHistory,
-        upkeep::GetNotes,
         uses::GetUses,
     ]
     others: [
@@ -57,6 +57,7 @@ queries! {
         delegation::ListAuthored,
         delegation::ListAuthorless,
         delegation::WebhookReaches,
+        follower::ListFailures,
         managed_by::GetManagedBy,
         messages::Allowed,
         messages::Authorize,
@@ -90,14 +91,14 @@ queries! {
         query::ListBackups,
         query::ListBlobs,
         query::ListRepositories,
+        resource::ListStored,
         retention::ListRetentions,
         retention::ReplayRetention,
         retention::Survey,
-        upkeep::GetCacheTraffic,
-        upkeep::GetUpkeep,
         uses::ListClusters,
         uses::ListUsedImages,
-        webhook::ListFailures,
         webhook::ListWebhooks,
+        worker::GetCacheTraffic,
+        worker::GetUpkeep,
     ]
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::query::Query;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Reply};
-use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
+use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::object_key::DAY_MILLIS;
 use roadstead_types::time::Time;
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
-use super::{Entry, blobs, deleted, events, links, mirrors, pulls, referrers, repositories, settings, tags, upkeep};
+use super::{Entry, blobs, deleted, events, links, mirrors, pulls, referrers, repositories, retention, settings, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
@@ -261,7 +261,7 @@ pub fn remove(
         tags::remove(transaction, entry, name, &tag, digest)?;
     }
     transaction.remove(Table::Manifests, &keys::in_repository(name, digest));
-    upkeep::retention::forget_untagged(transaction, name, digest)?;
+    retention::forget_untagged(transaction, name, digest)?;
     quotas::remove_digest_usage(transaction, Phase::Manifests, name, digest, record.size)?;
     let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();
     let is_restorable = entry.policy.undo > 0 && !mirrors::fetched::is_copy(transaction, name, digest)?;
@@ -304,7 +304,7 @@ pub fn remove(
 pub fn release_bytes(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), RecordsError> {
     if count_repositories(transaction, digest, -1)? == 0 {
         transaction.remove(Table::ManifestBytes, &keys::digest(digest));
-        upkeep::usage::forget(transaction, digest)?;
+        retention::usage::forget(transaction, digest)?;
     }
     Ok(())
 }
@@ -332,7 +332,7 @@ pub fn schedule_untagged_expiry(
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
-    upkeep::retention::forget_untagged(transaction, name, digest)?;
+    retention::forget_untagged(transaction, name, digest)?;
     // A mirror evicts by use. Many of its images are pulled by digest, and never have a tag.
     mirrors::eviction::requeue(transaction, name, digest)?;
     if mirrors::fetched::is_copy(transaction, name, digest)? {
@@ -388,7 +388,7 @@ pub fn expire_untagged(
     if is_copy || is_in_use(transaction, name, digest, &record)? {
         return Ok(());
     }
-    if entry.level >= CHANGES_LEVEL && upkeep::usage::postpones_expiry(transaction, entry, name, digest, age)? {
+    if entry.level >= CHANGES_LEVEL && retention::usage::postpones_expiry(transaction, entry, name, digest, age)? {
         return schedule_untagged_expiry(transaction, entry, name, digest);
     }
     remove(transaction, entry, name, digest, entry.time)

@@ -17,12 +17,14 @@ mod deleted;
 mod deleted_parts;
 mod events;
 mod expiry;
+mod followers;
 mod image_summary;
 mod images;
 mod latest;
 mod links;
 mod manifests;
 pub mod mirrors;
+mod notes;
 pub(crate) mod objects;
 mod promotion;
 mod pulls;
@@ -31,18 +33,21 @@ pub mod query;
 mod queue;
 mod referrers;
 mod repositories;
+mod resources;
+mod retention;
 mod settings;
 pub mod small_view;
+mod stored;
 mod tag_history;
 mod tag_moves;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod undo;
-mod upkeep;
 mod uploads;
 mod use_queries;
 mod uses;
+mod webhooks;
 
 use crate::db::records::{Records, RecordsError, Transaction};
 use dedup::RequestStatus;
@@ -192,7 +197,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::ReportUses(report) => uses::report(transaction, entry, report),
         Command::ForgetUses(forget) => uses::forget(transaction, entry, forget),
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
-        Command::Upkeep(command) => upkeep::apply(transaction, entry, command),
+        Command::Upkeep(command) => resources::apply(transaction, entry, command),
         #[cfg(feature = "next-level")]
         Command::Note(note) => Ok(settings::note(transaction, note)),
     }

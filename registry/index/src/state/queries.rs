@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use super::{
-    backups, blobs, links, manifests, mirrors, objects, queue, referrers, repositories, settings, tag_history, tags,
-    upkeep, uploads,
+    backups, blobs, links, manifests, mirrors, notes, objects, queue, referrers, repositories, settings, tag_history,
+    tags, uploads,
 };
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end};
@@ -58,7 +58,7 @@ impl Query for GetManifest {
             time: record.time,
             bytes,
             fetched: mirrors::fetched::state(records, &self.repository, &digest, check)?,
-            warnings: upkeep::notes::warnings(records, &self.repository, tag)?,
+            warnings: notes::warnings(records, &self.repository, tag)?,
         }))
     }
 

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::{latest, settings, upkeep};
+use super::{latest, retention, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
@@ -97,7 +97,7 @@ pub fn update_counters(
     if repository.manifests == 0 && repository.tags == 0 && repository.links == 0 {
         transaction.remove(Table::Repositories, key);
         latest::remove_repository(transaction, name, &repository);
-        upkeep::retention::forget_repository(transaction, name)?;
+        retention::forget_repository(transaction, name)?;
         if !new {
             settings::update_counts(transaction, |counts| counts.repositories -= 1)?;
         }

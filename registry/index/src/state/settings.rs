@@ -165,7 +165,7 @@ pub fn raise_level(
         super::latest::begin(transaction, entry.time)?;
     }
     if entry.level < UPKEEP_LEVEL && raise.level >= UPKEEP_LEVEL {
-        super::upkeep::knowledge::begin(transaction, entry.time)?;
+        super::retention::knowledge::begin(transaction, entry.time)?;
     }
     if entry.level < DRAFT_LEVEL && raise.level >= DRAFT_LEVEL {
         super::mirrors::pins::begin_all(transaction, entry)?;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas;
 use super::queue::{self, Item};
-use super::{Entry, latest, manifests, queries, repositories, settings, tag_history, undo, upkeep};
+use super::{Entry, latest, manifests, queries, repositories, retention, settings, tag_history, undo};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
@@ -91,11 +91,11 @@ pub fn set(
     let before = get(transaction, name, tag)?;
     let is_restored = is_restoring(transaction, entry, (name, tag), digest, before.as_ref())?;
     let left = before.as_ref().map(|before| before.digest).filter(|before| before != digest);
-    if (is_restored && before.is_some()) || (left.is_some() && upkeep::retention::counts_images(transaction, name)?) {
-        upkeep::retention::count_deletion(transaction, entry, name)?;
+    if (is_restored && before.is_some()) || (left.is_some() && retention::counts_images(transaction, name)?) {
+        retention::count_deletion(transaction, entry, name)?;
     }
     if let Some(left) = &left {
-        upkeep::usage::record_untagging(transaction, entry, name, tag, left)?;
+        retention::usage::record_untagging(transaction, entry, name, tag, left)?;
     }
     let new = TagRecord {
         digest: *digest,
@@ -136,8 +136,8 @@ pub fn remove(
     if let Some(before) = get(transaction, name, tag)? {
         latest::remove_tag(transaction, entry, name, tag, &before);
     }
-    upkeep::retention::count_deletion(transaction, entry, name)?;
-    upkeep::usage::record_untagging(transaction, entry, name, tag, digest)?;
+    retention::count_deletion(transaction, entry, name)?;
+    retention::usage::record_untagging(transaction, entry, name, tag, digest)?;
     transaction.remove(Table::Tags, &keys::tag(name, tag));
     transaction.remove(Table::TagsByDigest, &keys::tag_of(name, digest, tag));
     repositories::update_counters(transaction, entry.time, name, |repository| repository.tags -= 1)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::mirrors::definitions;
 use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::query::Query;
-use super::upkeep::{knowledge, retention};
+use super::retention::{self, knowledge};
 use super::uses::{self, ClusterRecord, IMAGE_KEY};
 use super::{deleted, images, manifests, pulls, repositories, settings, tags};
 use crate::db::keys;

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::upkeep::knowledge::Silences;
-use super::{Entry, upkeep};
+use super::retention::knowledge::Silences;
+use super::{Entry, retention};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::unknown_names::is_account_name;
@@ -131,7 +131,7 @@ pub fn report(
             transaction.remove(Table::Uses, &key);
             transaction.remove(Table::Uses, &[list_prefix(name), keys::used_image(image)].concat());
             cluster.images = cluster.images.saturating_sub(1);
-            upkeep::usage::record_end(transaction, entry, image)?;
+            retention::usage::record_end(transaction, entry, image)?;
         }
     }
     for used in &report.put {
@@ -149,7 +149,7 @@ pub fn report(
     // Log positions never repeat, even if a cluster is removed and reports again.
     cluster.revision = entry.position;
     if report.is_complete {
-        let was_silent = entry.level >= DRAFT_LEVEL && !upkeep::usage::is_fresh(&cluster, entry.time);
+        let was_silent = entry.level >= DRAFT_LEVEL && !retention::usage::is_fresh(&cluster, entry.time);
         if let Some(reported) = cluster.reported.filter(|_| was_silent) {
             Silences::record(transaction, reported, entry.time)?;
         }
@@ -176,7 +176,7 @@ pub fn forget(
         if entry.level >= DRAFT_LEVEL
             && let Some(used) = load::<ImageUse>(transaction, Table::Uses, &key)?
         {
-            upkeep::usage::record_end(transaction, entry, &used.image)?;
+            retention::usage::record_end(transaction, entry, &used.image)?;
         }
         transaction.remove(Table::Uses, listed);
         transaction.remove(Table::Uses, &key);

@@ -21,7 +21,7 @@ use roadstead_protocol::query::GetStatus;
 
 fn everything(records: &dyn Records) -> Vec<(Table, Vec<u8>, Bytes)> {
     let mut all = Vec::new();
-    for table in Table::ALL {
+    for &table in <Table as strum::VariantArray>::VARIANTS {
         let visit = &mut |key: &[u8], value: &Bytes| {
             all.push((table, key.to_vec(), value.clone()));
             ControlFlow::Continue(())

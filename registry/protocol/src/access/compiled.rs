@@ -4,6 +4,7 @@
 //! [`super::authorize`] compare each decision with one that tries rule by rule.
 
 use std::collections::{BTreeSet, HashMap};
+use strum::VariantArray;
 
 use super::authorize::{Decision, DecisionReason, Principal, Rules};
 use super::pattern_index::PatternIndex;
@@ -49,8 +50,8 @@ impl SubjectIndex {
 /// The first rule that allows each verb, and the first that denies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FirstRules {
-    allow: [u32; Verb::ALL.len()],
-    deny: [u32; Verb::ALL.len()],
+    allow: [u32; Verb::VARIANTS.len()],
+    deny: [u32; Verb::VARIANTS.len()],
 }
 
 /// No rule. Grants of the account come right before it, since rules take precedence as the reason of a decision.
@@ -58,17 +59,17 @@ const NONE: u32 = u32::MAX;
 const GRANT: u32 = NONE - 1;
 
 impl FirstRules {
-    const EMPTY: Self = Self { allow: [NONE; Verb::ALL.len()], deny: [NONE; Verb::ALL.len()] };
+    const EMPTY: Self = Self { allow: [NONE; Verb::VARIANTS.len()], deny: [NONE; Verb::VARIANTS.len()] };
 
     fn merge(&mut self, other: &Self) {
-        for verb in 0..Verb::ALL.len() {
+        for verb in 0..Verb::VARIANTS.len() {
             self.allow[verb] = self.allow[verb].min(other.allow[verb]);
             self.deny[verb] = self.deny[verb].min(other.deny[verb]);
         }
     }
 
     fn of(number: u32, allow: Verbs, deny: Verbs) -> Self {
-        let first = |verbs: Verbs| Verb::ALL.map(|verb| if verbs.has(verb) { number } else { NONE });
+        let first = |verbs: Verbs| std::array::from_fn(|at| if verbs.has(Verb::VARIANTS[at]) { number } else { NONE });
         Self { allow: first(allow), deny: first(deny) }
     }
 }
@@ -125,7 +126,7 @@ impl CompiledRules {
     ) -> Decision<'r> {
         let mut first = FirstRules::EMPTY;
         self.index.visit_matches(repository, principal.groups, &mut |value| first.merge(value));
-        let at = Verb::ALL.iter().position(|known| *known == verb).unwrap_or_default();
+        let at = Verb::VARIANTS.iter().position(|known| *known == verb).unwrap_or_default();
         let reason = |number: u32| match number {
             NONE => None,
             GRANT => Some(DecisionReason::Grant),

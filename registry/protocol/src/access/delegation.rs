@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use strum::VariantArray;
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ pub struct Reach(BTreeMap<Verb, ManagedArea>);
 
 impl Reach {
     pub fn of(area: impl Fn(Verb) -> ManagedArea) -> Self {
-        Self(Verb::ALL.into_iter().map(|verb| (verb, area(verb).storable())).collect())
+        Self(Verb::VARIANTS.iter().copied().map(|verb| (verb, area(verb).storable())).collect())
     }
 
     pub fn area(&self, verb: Verb) -> &ManagedArea {
@@ -35,27 +36,31 @@ impl Reach {
 }
 
 /// The kinds of objects that have an author.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+    strum::IntoStaticStr,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum ObjectKind {
     Policy,
+    /// Of any other kind. Its name begins with the plural of that kind and a slash.
+    Resource,
     Retention,
     Robot,
     Webhook,
 }
 
-impl ObjectKind {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Policy => "policy",
-            Self::Retention => "retention",
-            Self::Robot => "robot",
-            Self::Webhook => "webhook",
-        }
-    }
-}
-
-/// A policy, retention, robot or webhook.
+/// An object that has an author.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ObjectName {
     pub kind: ObjectKind,
@@ -64,7 +69,7 @@ pub struct ObjectName {
 
 impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind.as_str(), self.name)
+        write!(f, "{} {}", self.kind.into_str(), self.name)
     }
 }
 
@@ -113,7 +118,7 @@ pub struct CheckDelegation {
     pub change: AccessChange,
 }
 
-/// Whether a webhook may get the events of a repository now.
+/// Whether a [`crate::follower`] may act in a repository now.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WebhookReaches {
     pub name: String,

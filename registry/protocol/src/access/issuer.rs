@@ -42,11 +42,14 @@ pub const NO_KEYS_MESSAGE: &str = "this is no JSON Web Key Set with keys in it";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Issuer {
+    /// Free text that describes the issuer.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
     /// The value of `iss` in its tokens. Unless `keys` is set, the keys are discovered from this address (OpenID Connect Discovery 1.0).
+    #[schemars(length(min = 1))]
     pub issuer: String,
     /// The accepted values of `aud`.
+    #[schemars(length(min = 1))]
     pub audiences: Vec<String>,
     /// The keys of the issuer, as the text of a JSON Web Key Set (RFC 7517). For issuers that the registry cannot reach.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,7 +57,7 @@ pub struct Issuer {
     /// CA certificates in PEM to trust for connections to the issuer, in addition to the public ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The claim with the name of the caller. `None` means `sub`.
+    /// The claim with the name of the caller. The default is `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_claim: Option<String>,
     /// The claim with the groups of the caller. Policies refer to them as `group:<name of the issuer>:<group>`.
@@ -64,13 +67,15 @@ pub struct Issuer {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owns_names: bool,
     /// Which tokens are accepted. A token that matches no rule is rejected.
+    #[schemars(length(min = 1))]
     pub rules: Vec<IssuerRule>,
-    /// The client with which users log in from a command line (RFC 8628, RFC 8252). `scopes` has the scopes that it requests.
+    /// The client with which users log in from a command line (RFC 8628, RFC 8252).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
     /// Not confidential: `/api/v1/login` returns it to everyone. Some providers require one even for public clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
+    /// The scopes that a login requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
 }

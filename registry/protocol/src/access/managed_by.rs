@@ -6,47 +6,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a Kubernetes object can make.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ManagedKind {
-    Users,
-    Robots,
-    Policies,
-    Quotas,
-    Issuers,
-    Retentions,
-    Webhooks,
-    Releases,
-}
-
-impl ManagedKind {
-    pub const ALL: [Self; 8] = [
-        Self::Users,
-        Self::Robots,
-        Self::Policies,
-        Self::Quotas,
-        Self::Issuers,
-        Self::Retentions,
-        Self::Webhooks,
-        Self::Releases,
-    ];
-
-    /// The name in paths of the API and in keys of the index. Never changes.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Users => "users",
-            Self::Robots => "robots",
-            Self::Policies => "policies",
-            Self::Quotas => "quotas",
-            Self::Issuers => "issuers",
-            Self::Retentions => "retentions",
-            Self::Webhooks => "webhooks",
-            Self::Releases => "releases",
-        }
-    }
-}
-
 /// The Kubernetes object that manages something in the registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ManagedBy {
@@ -59,7 +18,8 @@ pub struct ManagedBy {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetManagedBy {
-    pub kind: ManagedKind,
+    /// The plural in the paths of the API, such as `users`.
+    pub kind: String,
     pub name: String,
     /// `None` removes the record.
     pub by: Option<ManagedBy>,
@@ -68,6 +28,6 @@ pub struct SetManagedBy {
 /// Returns the object that manages something. Linearizable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetManagedBy {
-    pub kind: ManagedKind,
+    pub kind: String,
     pub name: String,
 }

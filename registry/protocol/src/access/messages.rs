@@ -21,7 +21,7 @@ use crate::access::quota::Quota;
 use crate::access::secret::PasswordHash;
 use crate::command::Command;
 use crate::mirror::{Mirror, MirrorKeeper};
-use crate::upkeep::UpkeepChange;
+use crate::resource::UpkeepChange;
 pub use audit::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -141,22 +141,14 @@ pub enum AccessChange {
 }
 
 /// The kind of an account.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum AccountKind {
     /// A person, with a password, tokens, and permissions from policies.
     User,
     /// A program, with tokens and permissions of its own.
     Robot,
-}
-
-impl AccountKind {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::User => "user",
-            Self::Robot => "robot",
-        }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -323,7 +315,7 @@ impl TokenCredentials {
     /// The subject of the token's account.
     pub fn subject(&self) -> String {
         let Self { account, kind, .. } = self;
-        if has_own_record(account) { account.clone() } else { format!("{}:{account}", kind.as_str()) }
+        if has_own_record(account) { account.clone() } else { format!("{}:{account}", kind.into_str()) }
     }
 }
 

@@ -5,15 +5,31 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::VariantArray;
 
 use super::pattern::{Pattern, PatternVariables, matches_glob};
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::document::{Definition, Kind};
 
 /// A permission on a repository.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
 #[serde(rename_all = "lowercase")]
 #[repr(u8)]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum Verb {
     /// Read manifests, blobs, tags and referrers, and learn that the repository exists.
     Pull = 1,
@@ -27,25 +43,11 @@ pub enum Verb {
     Admin = 16,
 }
 
-impl Verb {
-    pub const ALL: [Self; 5] = [Self::Pull, Self::Push, Self::Overwrite, Self::Delete, Self::Admin];
-
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pull => "pull",
-            Self::Push => "push",
-            Self::Overwrite => "overwrite",
-            Self::Delete => "delete",
-            Self::Admin => "admin",
-        }
-    }
-}
-
 impl FromStr for Verb {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::ALL.into_iter().find(|verb| verb.as_str() == text);
+        let known = Self::VARIANTS.iter().copied().find(|verb| verb.into_str() == text);
         known.ok_or_else(|| format!("{text:?} is not a verb; use pull, push, overwrite, delete or admin"))
     }
 }
@@ -76,7 +78,7 @@ impl Verbs {
     }
 
     pub fn iter(self) -> impl Iterator<Item = Verb> {
-        Verb::ALL.into_iter().filter(move |verb| self.has(*verb))
+        Verb::VARIANTS.iter().copied().filter(move |verb| self.has(*verb))
     }
 }
 
@@ -99,8 +101,23 @@ impl<'de> Deserialize<'de> for Verbs {
 }
 
 /// A named set of verbs. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+    strum::IntoStaticStr,
+    strum::VariantArray,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum Role {
     Pull,
     /// Push and create tags, but not move existing ones.
@@ -111,18 +128,6 @@ pub enum Role {
 }
 
 impl Role {
-    pub const ALL: [Self; 5] = [Self::Pull, Self::Create, Self::Push, Self::Delete, Self::Admin];
-
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pull => "pull",
-            Self::Create => "create",
-            Self::Push => "push",
-            Self::Delete => "delete",
-            Self::Admin => "admin",
-        }
-    }
-
     pub const fn verbs(self) -> Verbs {
         Verbs(match self {
             Self::Pull => 1,
@@ -138,7 +143,7 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::ALL.into_iter().find(|role| role.as_str() == text);
+        let known = Self::VARIANTS.iter().copied().find(|role| role.into_str() == text);
         known.ok_or_else(|| format!("{text:?} is not a role; use pull, create, push, delete or admin"))
     }
 }
@@ -218,11 +223,14 @@ pub struct Grant {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
+    /// Who the rule applies to: `user:NAME`, `robot:NAME`, `group:NAME`, `authenticated`, `anonymous` or `everyone`. In names, `*` matches
+    /// any characters.
     #[schemars(with = "Vec<String>")]
     pub subjects: Vec<SubjectPattern>,
+    /// Patterns of repositories, such as `team/**` and `home/{user}/**`.
     #[schemars(with = "Vec<String>")]
     pub repositories: Vec<Pattern>,
-    /// Allows all verbs of a role.
+    /// Allows all verbs of a role. Each role includes the ones before it: `pull`, `create`, `push`, `delete`, `admin`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// Allows these verbs.
@@ -246,6 +254,7 @@ impl Verbs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WriteOnce {
+    /// Patterns of repositories.
     #[schemars(with = "Vec<String>")]
     pub repositories: Vec<Pattern>,
     /// Names of tags, such as `v*`; `*` matches any characters.
@@ -267,11 +276,13 @@ impl WriteOnce {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
+    /// Free text that describes the policy.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
+    /// Access is denied unless a rule allows it. A rule that denies takes precedence over all rules that allow.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<Rule>,
-    /// Write-once tags.
+    /// Tags that, once they exist, only callers with the role `admin` on the repository can move or delete.
     #[serde(default, rename = "writeOnce", skip_serializing_if = "Vec::is_empty")]
     pub write_once: Vec<WriteOnce>,
 }

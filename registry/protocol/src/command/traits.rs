@@ -16,7 +16,8 @@ use crate::feature_level::{
     SESSIONS_LEVEL, UPKEEP_LEVEL,
 };
 use crate::mirror::MirrorCommand;
-use crate::upkeep::{UpkeepChange, UpkeepCommand};
+use crate::resource::{UpkeepChange, is_stored_name};
+use crate::worker::UpkeepCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// Commands of this estimated size or more take milliseconds to apply. A manifest reaches it at about 300 layers.
@@ -224,6 +225,8 @@ fn of_upkeep_change(change: &UpkeepChange) -> Traits {
         UpkeepChange::ResendWebhook { .. } => row("resend_webhook", UPKEEP_LEVEL, Caller),
         UpkeepChange::Describe { .. } => row("describe", UPKEEP_LEVEL, Caller),
         UpkeepChange::Deprecate { .. } => row("deprecate", UPKEEP_LEVEL, Caller),
+        UpkeepChange::PutResource { .. } => row("put_resource", DRAFT_LEVEL, Caller),
+        UpkeepChange::DeleteResource { .. } => row("delete_resource", DRAFT_LEVEL, Caller),
     }
 }
 
@@ -233,9 +236,11 @@ fn of_upkeep(command: &UpkeepCommand) -> Traits {
         UpkeepCommand::SetBrake { .. } => row("set_brake", UPKEEP_LEVEL, Index),
         UpkeepCommand::ResumeUses => row("resume_uses", UPKEEP_LEVEL, Index),
         UpkeepCommand::RecordUseGap { .. } => row("record_use_gap", DRAFT_LEVEL, Registry),
-        UpkeepCommand::RecordDeliveries(record) => row("record_deliveries", UPKEEP_LEVEL, Index).with_content(
-            1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len()),
-        ),
+        UpkeepCommand::RecordDeliveries(record) => row("record_deliveries", UPKEEP_LEVEL, Index)
+            .raised_if(is_stored_name(&record.name), DRAFT_LEVEL)
+            .with_content(
+                1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len()),
+            ),
         UpkeepCommand::AddCacheTraffic(_) => row("add_cache_traffic", DRAFT_LEVEL, Registry),
     }
 }

@@ -28,7 +28,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_account_name};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The origin of a request.

@@ -10,7 +10,7 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::Command;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::KnownObjects;
-use roadstead_protocol::upkeep::{CacheTraffic, UpkeepCommand};
+use roadstead_protocol::worker::{CacheTraffic, UpkeepCommand};
 use roadstead_store::cache::BlobCache;
 use roadstead_types::object_key::ObjectKey;
 

@@ -16,7 +16,7 @@ pub(crate) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body 
             answer => answer?.objects,
         };
         client.call(deletion).await?;
-        objects.retain(|object| format!("{}:{}", object.kind.as_str(), object.name) != subject);
+        objects.retain(|object| format!("{}:{}", object.kind.into_str(), object.name) != subject);
         if objects.is_empty() {
             return Ok(());
         }

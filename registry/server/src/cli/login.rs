@@ -15,7 +15,6 @@ use super::Failure;
 use super::api::files::read_ca_certificates;
 use super::api::{redact_url, warn_about_plain_http};
 use super::terminal::escape_invisible;
-use provider::{Client, Provider};
 use roadstead_api::call;
 use roadstead_api::issuers::{ListLoginProviders, LoginProvider, LoginProviders};
 use store::{Login, Logins};
@@ -70,21 +69,16 @@ async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
     let offers: LoginProviders =
         provider::fetch_json(http.get(url)).await.context("could not get the login providers of the registry")?;
     let offer = select_offer(&offers.issuers, arguments.issuer.as_deref(), &host)?;
-    let provider = Provider::discover(http, &offer.issuer).await?;
-    let client = Client {
-        id: offer.client_id.clone(),
-        secret: offer.client_secret.clone(),
-        scope: if offer.scopes.is_empty() { "openid offline_access".into() } else { offer.scopes.join(" ") },
-    };
+    let provider = provider::discover(http, &offer.issuer, &offer.client_id, offer.client_secret.as_ref()).await?;
     let tokens = if arguments.device {
-        provider.login_with_device(&client).await?
+        provider::login_with_device(&provider, &offer.scopes).await?
     } else {
-        provider.login_with_browser(&client).await?
+        provider::login_with_browser(&provider, &offer.scopes).await?
     };
     let login = Login {
         issuer: offer.issuer.clone(),
-        client_id: client.id,
-        client_secret: client.secret,
+        client_id: offer.client_id.clone(),
+        client_secret: offer.client_secret.clone(),
         ca,
         id_token: tokens
             .id_token

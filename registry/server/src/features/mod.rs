@@ -7,6 +7,8 @@ pub(crate) mod backups;
 pub(crate) mod browse;
 pub(crate) mod cluster;
 pub(crate) mod events;
+#[cfg(test)]
+mod example;
 pub(crate) mod images;
 mod issuers;
 mod managed_by;
@@ -16,6 +18,7 @@ pub(crate) mod policies;
 pub(crate) mod quotas;
 pub(crate) mod retention;
 pub(crate) mod status;
+pub(crate) mod stored;
 pub(crate) mod uses;
 pub mod webhooks;
 
@@ -46,7 +49,8 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         status::web::routes(),
         webhooks::web::routes(),
     ];
-    web::router(routes.into_iter().fold(Router::new(), Router::merge))
+    let of_stored = stored::all().into_iter().map(|kind| (kind.routes)());
+    web::router(routes.into_iter().chain(of_stored).fold(Router::new(), Router::merge))
 });
 
 /// Starts the background work of the leader. It ends when `stop` is cancelled.
@@ -57,7 +61,8 @@ pub fn start_workers(context: WorkerContext, config: &Config, stop: &Cancellatio
             tokio::join!(
                 retention::worker::run(&context, &config.retention),
                 webhooks::worker::run(&context, &config),
-                context.report(),
+                futures::future::join_all(stored::all().into_iter().map(|kind| (kind.work)(context.clone()))),
+                context.metrics.report(&context.index),
             )
         };
         stop.run_until_cancelled(Box::pin(work)).await;

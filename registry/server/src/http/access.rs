@@ -128,7 +128,7 @@ impl From<PageLoginError> for ApiError {
             }
             E::Token(source) => Self::new(StatusCode::FORBIDDEN, Code::Denied, text).cause(source),
             E::Index(error) => error.into(),
-            error @ (E::Client { .. } | E::Random(_)) => internal_error().cause(error),
+            error @ E::Client { .. } => internal_error().cause(error),
             error @ E::Provider { .. } => super::error_mapping::unavailable(error),
         }
     }

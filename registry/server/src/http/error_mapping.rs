@@ -136,6 +136,7 @@ impl From<Refusal> for ApiError {
             | Refusal::MirrorUnknown { .. }
             | Refusal::RetentionUnknown { .. }
             | Refusal::WebhookUnknown { .. }
+            | Refusal::ResourceUnknown { .. }
             | Refusal::ClusterUnknown { .. } => new(missing, Code::NameUnknown, &refusal),
             Refusal::ChangeFailed { skipped } => {
                 new(StatusCode::CONFLICT, Code::Denied, &refusal).detail(json!({ "image": skipped.name() }))

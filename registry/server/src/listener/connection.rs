@@ -136,8 +136,8 @@ where
 }
 
 pub fn record_closed<H>(service: &ListenerService<H>, peer: SocketAddr, why: CloseReason) {
-    service.metrics.cut.with_label_values(&[why.name()]).inc();
-    tracing::debug!(%peer, reason = why.name(), "closed a connection");
+    service.metrics.cut.with_label_values(&[why.into_str()]).inc();
+    tracing::debug!(%peer, reason = why.into_str(), "closed a connection");
 }
 
 /// Performs the TLS handshake and detects the protocol. `None` means that the client disconnected, or that the

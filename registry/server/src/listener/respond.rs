@@ -50,7 +50,7 @@ pub(super) async fn respond<H: Handler>(
     let Ok(mut response) = handled else {
         tracing::error!(%peer, "a request panicked; this is a bug, please report it");
         let message = "the registry could not process the request; an administrator can find the cause in its log";
-        let code = Code::Unsupported.as_str();
+        let code = Code::Unsupported.into_str();
         let text = json!({ "errors": [{ "code": code, "message": message, "detail": null }] }).to_string();
         return Ok(reject(StatusCode::INTERNAL_SERVER_ERROR, text, version, running));
     };

@@ -46,7 +46,7 @@ impl HeadError {
 
     /// The body of the response.
     pub fn json(self) -> String {
-        let code = Code::Unsupported.as_str();
+        let code = Code::Unsupported.into_str();
         serde_json::json!({ "errors": [{ "code": code, "message": self.message(), "detail": null }] }).to_string()
     }
 

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 use super::ConnectionLimits;
 
 /// Why the server closes a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum CloseReason {
     /// The client sent nothing after connecting.
     Silent,
@@ -24,19 +25,6 @@ pub enum CloseReason {
     Unread,
     /// Another connection needed the slot more.
     Crowded,
-}
-
-impl CloseReason {
-    /// The name in metrics and logs.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Silent => "silent",
-            Self::Head => "head",
-            Self::Idle => "idle",
-            Self::Unread => "unread",
-            Self::Crowded => "crowded",
-        }
-    }
 }
 
 /// The state of one connection, and its limits.

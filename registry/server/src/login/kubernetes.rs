@@ -204,7 +204,7 @@ impl KubernetesReviewer {
             return Ok(cached);
         }
         let mut attributes = json!({
-            "namespace": self.config.rbac_namespace, "verb": question.verb.as_str(), "group": RBAC_API_GROUP, "resource": RBAC_RESOURCE,
+            "namespace": self.config.rbac_namespace, "verb": question.verb.into_str(), "group": RBAC_API_GROUP, "resource": RBAC_RESOURCE,
         });
         if let Some(repository) = &question.repository {
             attributes["name"] = json!(repository.as_str());

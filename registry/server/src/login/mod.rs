@@ -6,6 +6,7 @@ pub mod bearer_token;
 pub mod external_token;
 pub mod kubernetes;
 pub mod ldap;
+pub mod oauth;
 pub mod page_login;
 pub mod provider_refusal;
 pub mod secret_encryption;

@@ -6,26 +6,19 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use http::StatusCode;
-use http::header::CONTENT_TYPE;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::authenticate::session::NewSession;
-use super::external_token::{
-    ExternalError, IssuerTokenVerifier, VerifiedToken, issuer_client, last_cause, read_response_text, unverified_claims,
-};
+use super::external_token::{ExternalError, IssuerTokenVerifier, VerifiedToken, issuer_client, unverified_claims};
+use super::oauth::{BrowserLogin, OAuthError, Provider, Tokens};
 use super::provider_refusal::ProviderRefusal;
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind};
 use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
-use roadstead_types::random::{self, RandomError};
 use roadstead_types::time::Time;
-
-/// The scopes that are requested if the issuer has none. `offline_access` gets a refresh token from most providers.
-const DEFAULT_SCOPES: &str = "openid offline_access";
 
 /// Why somebody could not log in with a provider.
 #[derive(Debug, thiserror::Error)]
@@ -51,8 +44,15 @@ pub enum PageLoginError {
     Token(#[source] ExternalError),
     #[error(transparent)]
     Index(#[from] IndexError),
-    #[error("could not get random numbers")]
-    Random(#[from] RandomError),
+}
+
+impl From<OAuthError> for PageLoginError {
+    fn from(error: OAuthError) -> Self {
+        match error {
+            OAuthError::Refused(refusal) => Self::Refused(refusal),
+            error => Self::Provider { reason: error.to_string() },
+        }
+    }
 }
 
 /// The clients in `access.login_clients`.
@@ -91,9 +91,8 @@ impl PageClients {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingLogin {
     issuer: String,
-    state: String,
-    /// The secret of PKCE (RFC 7636). The nonce in the ID token is derived from it.
-    verifier: String,
+    #[serde(flatten)]
+    login: BrowserLogin,
     /// The page to which the login leads.
     pub next: String,
 }
@@ -109,35 +108,8 @@ impl PendingLogin {
     }
 
     fn nonce(&self) -> String {
-        derive("nonce ", &self.verifier)
+        URL_SAFE_NO_PAD.encode(Sha256::digest(format!("nonce {}", self.login.verifier)))
     }
-}
-
-fn derive(purpose: &str, secret: &str) -> String {
-    URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{purpose}{secret}").as_bytes()))
-}
-
-fn random_text() -> Result<String, RandomError> {
-    let mut bytes = [0; 32];
-    random::fill(&mut bytes)?;
-    Ok(URL_SAFE_NO_PAD.encode(bytes))
-}
-
-/// The parts of a provider's configuration (OpenID Connect Discovery 1.0, section 3).
-#[derive(Debug, Deserialize)]
-struct Metadata {
-    issuer: String,
-    authorization_endpoint: String,
-    token_endpoint: String,
-}
-
-/// The answer to a request for tokens, or the reason for a refusal (RFC 6749, sections 5.1 and 5.2).
-#[derive(Debug, Default, Deserialize)]
-struct Tokens {
-    id_token: Option<String>,
-    refresh_token: Option<String>,
-    error: Option<String>,
-    error_description: Option<String>,
 }
 
 /// A person whom a provider has authenticated.
@@ -194,23 +166,10 @@ impl PageLogin<'_> {
         redirect: &str,
         next: String,
     ) -> Result<(String, PendingLogin), PageLoginError> {
-        let (view, client) = self.provider(name).await?;
-        let metadata = discover(&view).await?;
-        let pending = PendingLogin { issuer: name.to_owned(), state: random_text()?, verifier: random_text()?, next };
-        let scopes = if view.issuer.scopes.is_empty() { DEFAULT_SCOPES.into() } else { view.issuer.scopes.join(" ") };
-        let invalid =
-            |_| PageLoginError::Provider { reason: format!("the provider {name} has no valid login address") };
-        let mut address = reqwest::Url::parse(&metadata.authorization_endpoint).map_err(invalid)?;
-        address.query_pairs_mut().extend_pairs([
-            ("response_type", "code"),
-            ("client_id", client.id.as_str()),
-            ("redirect_uri", redirect),
-            ("scope", scopes.as_str()),
-            ("state", pending.state.as_str()),
-            ("nonce", pending.nonce().as_str()),
-            ("code_challenge", derive("", &pending.verifier).as_str()),
-            ("code_challenge_method", "S256"),
-        ]);
+        let (view, provider) = self.provider(name).await?;
+        let pending = PendingLogin { issuer: name.to_owned(), login: BrowserLogin::begin(), next };
+        let mut address = provider.login_address(&pending.login, redirect, &view.issuer.scopes)?;
+        address.query_pairs_mut().append_pair("nonce", &pending.nonce());
         Ok((address.into(), pending))
     }
 
@@ -221,59 +180,50 @@ impl PageLogin<'_> {
         redirect: &str,
         query: &str,
     ) -> Result<ProviderPerson, PageLoginError> {
-        let find =
-            |name: &str| form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value);
-        if find("state").as_deref() != Some(&pending.state) {
-            return Err(PageLoginError::State);
-        }
-        if let Some(error) = find("error") {
-            return Err(refused(&error, find("error_description").as_deref()));
-        }
-        let code = find("code").ok_or(PageLoginError::State)?;
-        let form = [
-            ("grant_type", "authorization_code"),
-            ("code", &*code),
-            ("redirect_uri", redirect),
-            ("code_verifier", &pending.verifier),
-        ];
-        self.exchange(&pending.issuer, &form, Some(&pending.nonce())).await
+        let code = match pending.login.code_in(query) {
+            None | Some(Err(OAuthError::Failed(_))) => return Err(PageLoginError::State),
+            Some(code) => code?,
+        };
+        let (view, provider) = self.provider_with_keys(&pending.issuer).await?;
+        let tokens = provider.exchange_code(&pending.login, redirect, code).await?;
+        self.verify(&view, tokens, Some(&pending.nonce())).await
     }
 
     /// Asks a provider again who a person is. This may use up the refresh token.
     pub async fn renew(&self, issuer: &str, refresh_token: &str) -> Result<ProviderPerson, PageLoginError> {
-        let form = [("grant_type", "refresh_token"), ("refresh_token", refresh_token)];
-        let mut person = self.exchange(issuer, &form, None).await?;
-        // The old one stays valid if the provider returns no other (RFC 6749, section 6).
-        person.refresh_token.get_or_insert_with(|| refresh_token.to_owned());
-        Ok(person)
+        let (view, provider) = self.provider_with_keys(issuer).await?;
+        self.verify(&view, provider.refresh(refresh_token).await?, None).await
     }
 
-    async fn provider(&self, name: &str) -> Result<(IssuerView, Client), PageLoginError> {
+    /// The issuer accepts only tokens for the client of the web UI.
+    async fn provider(&self, name: &str) -> Result<(IssuerView, Provider), PageLoginError> {
         let unknown = || PageLoginError::Unknown { name: name.chars().take(50).collect() };
-        let view =
+        let mut view =
             self.index.query(ListIssuers).await?.into_iter().find(|view| view.name == name).ok_or_else(unknown)?;
-        let client = self.clients.read(&view.name).await?.ok_or_else(unknown)?;
-        Ok((view, client))
+        let Client { id, secret } = self.clients.read(&view.name).await?.ok_or_else(unknown)?;
+        let address = view.issuer.issuer.clone();
+        let http =
+            issuer_client(view.issuer.ca.as_deref()).map_err(|cause| OAuthError::Unreachable { address, cause })?;
+        let provider = Provider::discover(http, &view.issuer.issuer, &id, secret.as_ref()).await?;
+        view.issuer.audiences = vec![id];
+        Ok((view, provider))
     }
 
-    async fn exchange(
+    /// A grant must not be used up for a token that cannot be checked.
+    async fn provider_with_keys(&self, name: &str) -> Result<(IssuerView, Provider), PageLoginError> {
+        let (view, provider) = self.provider(name).await?;
+        self.verifier.prefetch_keys(&view).await.map_err(token_error)?;
+        Ok((view, provider))
+    }
+
+    async fn verify(
         &self,
-        issuer: &str,
-        form: &[(&str, &str)],
+        view: &IssuerView,
+        tokens: Tokens,
         nonce: Option<&str>,
     ) -> Result<ProviderPerson, PageLoginError> {
-        let (mut view, client) = self.provider(issuer).await?;
-        let metadata = discover(&view).await?;
-        // The grant must not be used up for a token that cannot be checked.
-        self.verifier.prefetch_keys(&view).await.map_err(token_error)?;
-        let tokens = request_tokens(&view, &metadata.token_endpoint, &client, form).await?;
-        if let Some(error) = &tokens.error {
-            return Err(refused(error, tokens.error_description.as_deref()));
-        }
         let text = tokens.id_token.ok_or(PageLoginError::NoIdToken)?;
-        // The token is for the pages, and for nobody else.
-        view.issuer.audiences = vec![client.id];
-        let token = self.verifier.verify_for_pages(&view, &text, self.index.time()).await.map_err(token_error)?;
+        let token = self.verifier.verify_for_pages(view, &text, self.index.time()).await.map_err(token_error)?;
         let claims = unverified_claims(&text).unwrap_or_default();
         if nonce.is_some() && claims.get("nonce").and_then(Value::as_str) != nonce {
             return Err(PageLoginError::State);
@@ -282,66 +232,11 @@ impl PageLogin<'_> {
     }
 }
 
-fn refused(error: &str, why: Option<&str>) -> PageLoginError {
-    PageLoginError::Refused(ProviderRefusal::new(error, why))
-}
-
 fn token_error(error: ExternalError) -> PageLoginError {
     match error {
         ExternalError::Keys { .. } => PageLoginError::Provider { reason: error.to_string() },
         error => PageLoginError::Token(error),
     }
-}
-
-fn failed(address: &str, error: &reqwest::Error) -> PageLoginError {
-    PageLoginError::Provider { reason: format!("{address}: {}", last_cause(error)) }
-}
-
-async fn read<T: serde::de::DeserializeOwned>(
-    request: reqwest::RequestBuilder,
-    address: &str,
-) -> Result<T, PageLoginError> {
-    let answer = request.send().await.map_err(|error| failed(address, &error))?;
-    let status = answer.status();
-    // The body of such an answer can look like a refusal: Dex says `invalid_request` when its database fails.
-    if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {
-        return Err(PageLoginError::Provider { reason: format!("{address} answers {status}") });
-    }
-    let text = read_response_text(answer, address).await.map_err(|reason| PageLoginError::Provider { reason })?;
-    // It may contain tokens, so the error does not.
-    let unexpected = |_| PageLoginError::Provider { reason: format!("{address} answers {status} with something else") };
-    serde_json::from_str(&text).map_err(unexpected)
-}
-
-async fn discover(view: &IssuerView) -> Result<Metadata, PageLoginError> {
-    let address = format!("{}/.well-known/openid-configuration", view.issuer.issuer.trim_end_matches('/'));
-    let client = issuer_client(view.issuer.ca.as_deref()).map_err(|error| failed(&address, &error))?;
-    let metadata: Metadata = read(client.get(&address), &address).await?;
-    if metadata.issuer != view.issuer.issuer {
-        return Err(PageLoginError::Provider { reason: format!("{address} describes another issuer") });
-    }
-    Ok(metadata)
-}
-
-async fn request_tokens(
-    view: &IssuerView,
-    endpoint: &str,
-    client: &Client,
-    form: &[(&str, &str)],
-) -> Result<Tokens, PageLoginError> {
-    let http = issuer_client(view.issuer.ca.as_deref()).map_err(|error| failed(endpoint, &error))?;
-    let request = http.post(endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    let own = client.secret.is_none().then_some(("client_id", client.id.as_str()));
-    let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form.iter().copied().chain(own)).finish();
-    let request = match &client.secret {
-        // Both parts are encoded as in a form (RFC 6749, section 2.3.1).
-        Some(secret) => {
-            let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-            request.basic_auth(encode(&client.id), Some(encode(secret)))
-        }
-        None => request,
-    };
-    read(request.body(body), endpoint).await
 }
 
 #[cfg(test)]
@@ -352,8 +247,7 @@ mod tests {
     fn what_the_browser_keeps_is_read_back() {
         let pending = PendingLogin {
             issuer: "google".into(),
-            state: "s".into(),
-            verifier: "v".into(),
+            login: BrowserLogin::begin(),
             next: "/team/app:1?platform=linux/arm64".into(),
         };
         assert_eq!(PendingLogin::parse(&pending.to_text()), Some(pending));

@@ -86,7 +86,7 @@ impl Pair {
     fn delay(&self) -> Duration {
         match self.wrong.load(Ordering::Relaxed).checked_sub(UNDELAYED_WRONG_PASSWORDS) {
             None => Duration::ZERO,
-            Some(more) => FIRST_LOGIN_DELAY.saturating_mul(1 << more.min(10)).min(MAX_LOGIN_DELAY),
+            Some(more) => roadstead_types::backoff::backoff(FIRST_LOGIN_DELAY, MAX_LOGIN_DELAY, more),
         }
     }
 }

@@ -26,6 +26,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::push::PushError;
+use crate::workers::{Job, log_failure, repeat};
 pub use metrics::ReclaimMetrics;
 use roadstead_config::Config;
 use roadstead_config::telemetry::LogDedup;
@@ -86,62 +87,62 @@ impl Reclaimer {
     /// Starts the work. It ends when `stop` is cancelled.
     pub fn start(self, config: &Config, stop: &CancellationToken) -> Vec<JoinHandle<()>> {
         let interval = Duration::from_secs(config.reclaim.interval_seconds.max(1));
-        let (reclaimer, token, policy) = (self.clone(), stop.clone(), retention_settings(config));
-        let periodic = tokio::spawn(async move {
-            let (mut sweep, mut orphans) = (sweep::Sweep::default(), orphans::Orphans::default());
-            let log = LogDedup::new();
-            let work = async {
-                loop {
-                    if reclaimer.index.is_leader() {
-                        reclaimer.run_due_tasks(&policy, &mut sweep, &mut orphans, &log).await;
-                    } else {
-                        reclaimer.metrics.set_mirrors(&[]);
-                    }
-                    tokio::time::sleep(interval).await;
-                }
-            };
-            token.run_until_cancelled(work).await;
-        });
-        let mut tasks = vec![periodic];
+        let (index, token) = (self.index.clone(), stop.clone());
+        let tasks = DueTasks {
+            reclaimer: self.clone(),
+            policy: retention_settings(config),
+            sweep: sweep::Sweep::default(),
+            orphans: orphans::Orphans::default(),
+            log: LogDedup::new(),
+        };
+        let mut started = vec![tokio::spawn(async move {
+            token.run_until_cancelled(repeat(&index, interval, tasks)).await;
+        })];
         if config.blobs.scrub_days > 0 {
             let (token, days) = (stop.clone(), config.blobs.scrub_days);
-            tasks.push(tokio::spawn(async move {
+            started.push(tokio::spawn(async move {
                 token.run_until_cancelled(scrub::run_periodically(self, days)).await;
             }));
         }
-        tasks
+        started
     }
+}
 
-    /// Runs the tasks that are due.
-    async fn run_due_tasks(
-        &self,
-        policy: &RetentionSettings,
-        sweep: &mut sweep::Sweep,
-        orphans: &mut orphans::Orphans,
-        log: &LogDedup,
-    ) {
-        if self.index.is_clock_in_doubt() {
-            return; // a wrong clock would expire recent content
+/// All tasks but the scrub, with their state between two runs.
+struct DueTasks {
+    reclaimer: Reclaimer,
+    policy: RetentionSettings,
+    sweep: sweep::Sweep,
+    orphans: orphans::Orphans,
+    log: LogDedup,
+}
+
+impl Job for DueTasks {
+    const NAME: &str = "reclaiming";
+
+    async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
+        if index.is_clock_in_doubt() {
+            return Ok(()); // a wrong clock would expire recent content
         }
-        let backups = Backups::new(self.index.clone(), Arc::clone(&self.store));
+        let Self { reclaimer, policy, sweep, orphans, log } = self;
+        let backups = Backups::new(index.clone(), Arc::clone(&reclaimer.store));
         for (work, result) in [
             // Some settings take effect only when the feature level is raised.
-            (
-                "applying the retention settings",
-                self.index.set_policy(policy.clone()).await.map_err(ReclaimError::from),
-            ),
+            ("applying the retention settings", index.set_policy(policy.clone()).await.map_err(ReclaimError::from)),
             ("maintaining backups", Box::pin(backups.run_maintenance()).await.map_err(ReclaimError::from)),
-            ("evicting from mirrors", eviction::run(self).await),
-            ("expiring and deleting", sweep.run(self).await),
-            ("deleting orphans", orphans.run(self).await),
+            ("evicting from mirrors", eviction::run(reclaimer).await),
+            ("expiring and deleting", sweep.run(reclaimer).await),
+            ("deleting orphans", orphans.run(reclaimer).await),
         ] {
             if let Err(error) = result {
-                self.metrics.failures.inc();
-                let error = format!("{:#}", anyhow::Error::from(error));
-                if log.is_due(&format!("{work}: {error}")) {
-                    tracing::warn!(work, error, "reclaiming did not finish; it continues in the next run");
-                }
+                reclaimer.metrics.failures.inc();
+                log_failure(log, work, error);
             }
         }
+        Ok(())
+    }
+
+    fn stand_by(&mut self) {
+        self.reclaimer.metrics.set_mirrors(&[]);
     }
 }

@@ -7,8 +7,9 @@ use futures::StreamExt;
 
 use super::{ReclaimError, Reclaimer};
 use crate::push::merge_segments;
-use roadstead_index::IndexError;
+use crate::workers::{Job, repeat};
 use roadstead_index::archive::owner;
+use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Command, MarkDamaged};
 use roadstead_protocol::query::{GetStatus, ListBlobs, StoredBlob};
 use roadstead_store::StoreError;
@@ -40,27 +41,28 @@ pub struct ScrubReport {
 /// Scrubs continuously, with one round in `days` days.
 pub async fn run_periodically(reclaimer: Reclaimer, days: u32) {
     let round = Duration::from_secs(u64::from(days) * 24 * 3600);
-    loop {
-        tokio::time::sleep(SCRUB_RETRY_DELAY).await;
-        if !reclaimer.index.is_leader() {
-            continue;
-        }
+    tokio::time::sleep(SCRUB_RETRY_DELAY).await;
+    repeat(&reclaimer.index.clone(), SCRUB_RETRY_DELAY, Rounds { reclaimer, round }).await;
+}
+
+struct Rounds {
+    reclaimer: Reclaimer,
+    round: Duration,
+}
+
+impl Job for Rounds {
+    const NAME: &str = "scrubbing";
+
+    async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
         let began = tokio::time::Instant::now();
         let result = async {
-            let bytes = reclaimer.index.query(GetStatus).await?.counts.blob_bytes;
-            run(&reclaimer, Some((bytes / round.as_secs().max(1)).max(MIN_SCRUB_BYTES_PER_SECOND))).await
+            let bytes = index.query(GetStatus).await?.counts.blob_bytes;
+            run(&self.reclaimer, Some((bytes / self.round.as_secs().max(1)).max(MIN_SCRUB_BYTES_PER_SECOND))).await
         };
-        match result.await {
-            Ok(report) => {
-                tracing::info!(blobs = report.blobs, bytes = report.bytes, damaged = report.damaged.len(), "scrubbed");
-                tokio::time::sleep_until(began + round).await;
-            }
-            Err(error) => {
-                reclaimer.metrics.failures.inc();
-                let error = anyhow::Error::from(error);
-                tracing::warn!(error = format!("{error:#}"), "scrubbing did not finish; it starts again later");
-            }
-        }
+        let report = result.await.inspect_err(|_| self.reclaimer.metrics.failures.inc())?;
+        tracing::info!(blobs = report.blobs, bytes = report.bytes, damaged = report.damaged.len(), "scrubbed");
+        tokio::time::sleep_until(began + self.round).await;
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame};
-use super::texts::Texts;
+use super::texts::{Language, Texts};
 use super::{PageError, PageResult, Visit, Visitor, page};
 use crate::api::{ResourceHandler, changed_meanwhile};
 use crate::api_error::{ApiError, Code, internal_error};
@@ -22,7 +22,7 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
     /// The beginning of a new document.
     const EXAMPLE: &str;
 
-    fn title(t: &Texts) -> &'static str;
+    fn title(language: Language) -> &'static str;
     /// The description in the list.
     fn summary(object: Self::Object) -> String;
 
@@ -34,7 +34,14 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
         let frame = Frame::new(visit);
         let t = frame.language.texts();
         let rows = objects.into_iter().map(|object| (Self::name(&object).to_owned(), Self::summary(object))).collect();
-        page(&DocumentsPage { title: Self::title(t), path: Self::PLURAL, rows, example: Self::EXAMPLE, t, frame })
+        page(&DocumentsPage {
+            title: Self::title(frame.language),
+            path: Self::PLURAL,
+            rows,
+            example: Self::EXAMPLE,
+            t,
+            frame,
+        })
     }
 
     fn object_page(visit: &Visit, object: Self::Object) -> impl Future<Output = PageResult> + Send {

@@ -11,6 +11,8 @@ use super::forms::own_path;
 use super::texts::{Language, fill};
 use super::{Visit, assets};
 use crate::api::open_registry::CLOSING_SETTING;
+use roadstead_api::StoredKinds;
+use roadstead_api::stored::KindList;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
@@ -55,7 +57,8 @@ pub struct Notice {
 }
 
 /// What a notice says. It is passed on in a cookie, which no other site can set.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::EnumString)]
+#[strum(serialize_all = "lowercase", const_into_str)]
 pub enum Done {
     Moved,
     Deleted,
@@ -67,18 +70,9 @@ pub enum Done {
 }
 
 impl Done {
-    const ALL: [(&'static str, Self); 6] = [
-        ("moved", Self::Moved),
-        ("deleted", Self::Deleted),
-        ("undone", Self::Undone),
-        ("saved", Self::Saved),
-        ("gone", Self::Gone),
-        ("lifted", Self::Lifted),
-    ];
-
     /// The cookie that makes the next page say this.
     pub fn cookie(self, image: &str, undo: Option<u64>) -> Option<HeaderValue> {
-        let (word, _) = Self::ALL.into_iter().find(|(_, done)| *done == self)?;
+        let word = self.into_str();
         let undo = undo.map(|position| position.to_string()).unwrap_or_default();
         let image = utf8_percent_encode(image, NON_ALPHANUMERIC);
         set_cookie(NOTICE_COOKIE, &format!("{word}/{undo}/{image}"), 60)
@@ -97,8 +91,7 @@ impl Done {
 impl Notice {
     fn parse(value: &str, language: Language) -> Option<Self> {
         let mut parts = value.splitn(3, '/');
-        let word = parts.next()?;
-        let (_, done) = Done::ALL.into_iter().find(|(known, _)| *known == word)?;
+        let done: Done = parts.next()?.parse().ok()?;
         let undo = parts.next()?.parse().ok();
         let image = percent_decode_str(parts.next()?).decode_utf8_lossy();
         let t = language.texts();
@@ -115,6 +108,12 @@ impl Notice {
 }
 
 impl Frame {
+    /// The address and the title of the editor of each stored kind.
+    pub fn stored_kinds(&self) -> Vec<(String, &'static str)> {
+        let link = |(plural, title)| (format!("/-/{plural}"), self.language.choose(title));
+        StoredKinds::titles().into_iter().map(link).collect()
+    }
+
     pub fn new(visit: &Visit) -> Self {
         let (headers, uri) = (&*visit.headers, &visit.request.uri);
         let accepted = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()).unwrap_or_default();

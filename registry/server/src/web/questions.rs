@@ -54,7 +54,7 @@ impl Question {
         let line = |protection: &Protection<'_>| {
             let (text, what) = match protection {
                 Protection::Deny { subject, repositories, verb } => {
-                    (t.lifts_deny, format!("{subject} · {} · {repositories}", verb.as_str()))
+                    (t.lifts_deny, format!("{subject} · {} · {repositories}", verb.into_str()))
                 }
                 Protection::WriteOnce { repositories, tags } => (t.lifts_write_once, format!("{repositories}:{tags}")),
             };

@@ -4,6 +4,8 @@
 mod english;
 mod traditional_chinese;
 
+use roadstead_api::stored::Title;
+
 /// A language of the pages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Language {
@@ -26,6 +28,13 @@ impl Language {
         match self {
             Self::English => &english::TEXTS,
             Self::TraditionalChinese => &traditional_chinese::TEXTS,
+        }
+    }
+
+    pub const fn choose(self, title: Title) -> &'static str {
+        match self {
+            Self::English => title.english,
+            Self::TraditionalChinese => title.traditional_chinese,
         }
     }
 

@@ -1,9 +1,16 @@
 //! The metrics of retention and webhooks.
 
+use std::time::Duration;
+
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
-use roadstead_protocol::retention::RetentionView;
-use roadstead_protocol::webhook::WebhookRecord;
+use super::{Job, repeat};
+use roadstead_index::Index;
+use roadstead_protocol::retention::{ListRetentions, RetentionView};
+use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
+use roadstead_protocol::worker::GetUpkeep;
+
+const GAUGE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Clones share the same counters.
 #[derive(Clone, Debug)]
@@ -52,13 +59,18 @@ impl WorkerMetrics {
             failures: gauge(
                 "roadstead_webhook_given_up_events",
                 "webhook",
-                "Events that were given up and not sent again",
+                "Events that have failed for good and were not sent again",
             )?,
             failing: gauge("roadstead_webhook_failing", "webhook", "1 if deliveries fail or the webhook is disabled")?,
         })
     }
 
-    pub(super) fn set_gauges(&self, retentions: &[RetentionView], webhooks: &[(String, WebhookRecord)]) {
+    /// Keeps the gauges up to date. Only the leader has them.
+    pub(crate) async fn report(&self, index: &Index) {
+        repeat(index, GAUGE_INTERVAL, self.clone()).await;
+    }
+
+    fn set_gauges(&self, retentions: &[RetentionView], webhooks: &[(String, WebhookRecord)]) {
         for gauge in [&self.braked, &self.paused, &self.pending, &self.failures, &self.failing] {
             gauge.reset();
         }
@@ -71,5 +83,26 @@ impl WorkerMetrics {
             self.failures.with_label_values(&[name]).set(*failures as i64);
             self.failing.with_label_values(&[name]).set((state.error.is_some() || state.disabled.is_some()).into());
         }
+    }
+}
+
+impl Job for WorkerMetrics {
+    const NAME: &str = "updating metrics";
+
+    async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
+        let revisions = index.query_allow_stale(GetUpkeep).await?.answer;
+        let (mut retentions, mut webhooks) = (Vec::new(), Vec::new());
+        if revisions.retentions > 0 {
+            retentions = index.query(ListRetentions { now: index.time() }).await?;
+        }
+        if revisions.webhooks > 0 {
+            webhooks = index.query(ListWebhooks).await?;
+        }
+        self.set_gauges(&retentions, &webhooks);
+        Ok(())
+    }
+
+    fn stand_by(&mut self) {
+        self.set_gauges(&[], &[]);
     }
 }

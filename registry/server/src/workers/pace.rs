@@ -1,4 +1,4 @@
-//! Limits retention to a small share of the time, so that it does not slow down clients. Pure.
+//! Limits a job to a small share of the time, so that it does not slow down clients.
 
 use std::time::Duration;
 
@@ -24,8 +24,23 @@ impl Pace {
         Self { earned_at: now }
     }
 
-    /// Records a step that has judged or changed at most so many tags and manifests, and returns the pause before the next one.
-    pub fn charge(&mut self, began: Instant, now: Instant, records: usize) -> Duration {
+    /// Runs a step, and pauses if the work is ahead of its share. `records` says how many tags and manifests it has read or changed.
+    pub async fn step<T, E>(
+        &mut self,
+        records: impl FnOnce(&T) -> usize,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let began = Instant::now();
+        let result = step.await?;
+        let pause = self.charge(began, Instant::now(), records(&result));
+        if pause > Duration::ZERO {
+            tokio::time::sleep(pause).await;
+        }
+        Ok(result)
+    }
+
+    /// Returns the pause before the next step.
+    fn charge(&mut self, began: Instant, now: Instant, records: usize) -> Duration {
         let most = MAX_WORK_PER_RECORD * u32::try_from(records).unwrap_or(u32::MAX).saturating_add(RECORDS_PER_STEP);
         self.earned_at = self.earned_at.max(began) + (now - began).min(most) * TIME_PER_WORK;
         self.earned_at.saturating_duration_since(now + MAX_LEAD)

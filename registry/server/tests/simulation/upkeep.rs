@@ -19,7 +19,7 @@ use roadstead_index::Index;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::{Event, EventChange, EventCursor, EventOrder, EventPage, ListEvents};
 use roadstead_protocol::command::{Command, Outcome, PutManifest};
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_protocol::uses::{ImageUse, ListClusters, ReportUses, UsedImage};
 use roadstead_types::digest::Digest;
 use tokio::time::sleep;

@@ -23,7 +23,7 @@ pub enum Kind {
 
 impl Kind {
     /// The `kind` of the objects that have such a definition.
-    fn of_object(self) -> &'static str {
+    pub const fn of_object(self) -> &'static str {
         match self {
             Self::Spec(kind) => kind,
             Self::Release => "RegistryRelease",

@@ -58,7 +58,7 @@ impl Account {
 
     /// The subject of the account in policies.
     pub fn subject(&self, name: &str) -> String {
-        format!("{}:{name}", self.kind.as_str())
+        format!("{}:{name}", self.kind.into_str())
     }
 }
 

@@ -13,7 +13,7 @@ use roadstead_protocol::changes::Promote;
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_protocol::mirror::MirrorCommand;
-use roadstead_protocol::upkeep::UpkeepCommand;
+use roadstead_protocol::worker::UpkeepCommand;
 use roadstead_types::time::Time;
 
 /// How long records are kept, in milliseconds, and how many expired ones are removed with each new one.

@@ -1,4 +1,4 @@
-//! The authors of robots, webhooks, retentions and policies. Nothing is recorded below [`DRAFT_LEVEL`].
+//! The authors of robots, webhooks, retentions, policies and stored resources. Nothing is recorded below [`DRAFT_LEVEL`].
 //!
 //! An author has an ID: the log position of its first object. So a new account with the name of a deleted one is another author.
 
@@ -21,6 +21,7 @@ use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
 /// The most objects of one manager: a fifth of what a registry can have, and a hundredth of its accounts.
 const MAX_WEBHOOKS_OF_MANAGER: usize = 20;
+const MAX_RESOURCES_OF_MANAGER: usize = 20;
 const MAX_RETENTIONS_OF_MANAGER: usize = 100;
 const MAX_POLICIES_OF_MANAGER: usize = 1000;
 const MAX_ROBOTS_OF_MANAGER: usize = 1000;
@@ -70,11 +71,11 @@ fn subject_key(subject: &str) -> Vec<u8> {
 }
 
 pub fn object_key(kind: ObjectKind, name: &str) -> Vec<u8> {
-    format!("authors/object/{}/{name}", kind.as_str()).into_bytes()
+    format!("authors/object/{}/{name}", kind.into_str()).into_bytes()
 }
 
 fn list_key(id: u64, object: &ObjectName) -> Vec<u8> {
-    format!("authors/list/{id}/{}/{}", object.kind.as_str(), object.name).into_bytes()
+    format!("authors/list/{id}/{}/{}", object.kind.into_str(), object.name).into_bytes()
 }
 
 pub fn get(records: &dyn Records, id: u64) -> Result<Arc<Author>, RecordsError> {
@@ -99,7 +100,7 @@ pub fn managers_of(records: &dyn Records, kind: ObjectKind, name: &str) -> Resul
 
 /// The objects of an author and of its robots, of one kind or of all.
 pub fn objects(records: &dyn Records, id: u64, kind: Option<ObjectKind>) -> Result<Vec<ObjectName>, RecordsError> {
-    let prefix = format!("authors/list/{id}/{}", kind.map_or("", ObjectKind::as_str));
+    let prefix = format!("authors/list/{id}/{}", kind.map_or("", <&str>::from));
     let found = scan_prefix_decoded(records, Table::Settings, prefix.as_bytes(), usize::MAX)?;
     Ok(found.into_iter().map(|(_, object)| object).collect())
 }
@@ -180,7 +181,7 @@ pub fn record(
         && put.is_new
     {
         // An account of this name may have been deleted below the feature level.
-        uses::disown(transaction, &format!("{}:{}", put.kind.as_str(), put.name))?;
+        uses::disown(transaction, &format!("{}:{}", put.kind.into_str(), put.name))?;
     } else if let AccessChange::DeletePerson { subject } = change {
         retire(transaction, subject)?;
     } else if let AccessChange::PutSession(put) = change {
@@ -201,6 +202,7 @@ fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectN
     }
     let (most, what) = match object.kind {
         ObjectKind::Policy => (MAX_POLICIES_OF_MANAGER, "policies"),
+        ObjectKind::Resource => (MAX_RESOURCES_OF_MANAGER, "resources"),
         ObjectKind::Retention => (MAX_RETENTIONS_OF_MANAGER, "retentions"),
         ObjectKind::Robot => (MAX_ROBOTS_OF_MANAGER, "robots"),
         ObjectKind::Webhook => (MAX_WEBHOOKS_OF_MANAGER, "webhooks"),

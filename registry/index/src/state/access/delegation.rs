@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
-use super::super::{repositories, settings, upkeep, uses};
+use super::super::{repositories, retention, settings, stored, uses, webhooks};
 use super::guard::ResolvedCaller;
 use super::guard::bounds::Bound;
 use super::{MAX_LOOKUP_NAME_BYTES, accounts, authors, policies};
@@ -17,7 +17,7 @@ use roadstead_protocol::access::messages::{AccessChange, AccountKind};
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::access::policy::{Grant, Policy, Rule, Verb, Verbs};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 
 /// What a change does with an object.
 #[derive(Debug)]
@@ -29,12 +29,12 @@ pub enum Action {
     Operate,
 }
 
-/// The verbs that a webhook or a retention needs in its repositories. Robots and policies name their own.
+/// The verbs that a webhook or a retention needs in its repositories. The other kinds name their own.
 pub fn verbs_of(kind: ObjectKind) -> Verbs {
     match kind {
         ObjectKind::Webhook => Verbs::of([Verb::Pull]),
         ObjectKind::Retention => Verbs::of([Verb::Pull, Verb::Delete, Verb::Admin]),
-        ObjectKind::Robot | ObjectKind::Policy => Verbs::NONE,
+        ObjectKind::Robot | ObjectKind::Policy | ObjectKind::Resource => Verbs::NONE,
     }
 }
 
@@ -55,7 +55,7 @@ fn grants_of_policy(policy: &Policy, verbs: impl Fn(&Rule) -> Verbs) -> Vec<Gran
 
 /// The object that a change is about.
 pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
-    use ObjectKind::{Retention, Robot, Webhook};
+    use ObjectKind::{Resource, Retention, Robot, Webhook};
     let policy = |after: Option<&Policy>| {
         after.map_or(Action::Delete, |policy| Action::Define(grants_of_policy(policy, Rule::allows)))
     };
@@ -82,6 +82,10 @@ pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
             }
             UpkeepChange::DeleteWebhook { name } => (Webhook, name, Action::Delete),
             UpkeepChange::ResendWebhook { name, .. } => (Webhook, name, Action::Operate),
+            UpkeepChange::PutResource { name, resource, .. } => {
+                (Resource, name, Action::Define(resource.grants.clone()))
+            }
+            UpkeepChange::DeleteResource { name } => (Resource, name, Action::Delete),
             UpkeepChange::Describe { .. } | UpkeepChange::Deprecate { .. } => return None,
         },
         AccessChange::SetPassword { .. }
@@ -115,11 +119,10 @@ pub fn stored_grants(records: &dyn Records, object: &ObjectName) -> Result<Optio
             all.extend(found.write_once.iter().flat_map(|entry| grants(&entry.repositories, write_once_verbs())));
             all
         }),
-        ObjectKind::Retention => upkeep::retention::get(records, name)?.map(|found| grants(&found.repositories, verbs)),
+        ObjectKind::Retention => retention::get(records, name)?.map(|found| grants(&found.repositories, verbs)),
+        ObjectKind::Resource => stored::get(records, name)?.map(|found| found.resource.grants),
         ObjectKind::Robot => accounts::get(records, name)?.map(|found| found.grants),
-        ObjectKind::Webhook => {
-            upkeep::webhooks::get(records, name)?.map(|found| grants(&found.webhook.repositories, verbs))
-        }
+        ObjectKind::Webhook => webhooks::get(records, name)?.map(|found| grants(&found.webhook.repositories, verbs)),
     })
 }
 
@@ -165,7 +168,7 @@ pub fn allows(records: &dyn Records, caller: &ResolvedCaller, change: &AccessCha
 }
 
 fn robot(name: &str) -> String {
-    format!("{}:{name}", AccountKind::Robot.as_str())
+    format!("{}:{name}", AccountKind::Robot.into_str())
 }
 
 /// Whether a pattern with `{user}` would give a robot of this name repositories that exist and that the caller cannot use in that way,

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use super::super::query::Query;
-use super::super::upkeep;
+use super::super::retention;
 use super::accounts::Account;
 use super::delegation::{self, grants, verbs_of};
 use super::{authors, guard, policies};
@@ -13,7 +13,8 @@ use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,
 };
 use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::access::policy::Grant;
+use roadstead_protocol::access::policy::{Grant, Verbs};
+use roadstead_protocol::resource::is_stored_name;
 use roadstead_protocol::retention::matches_any;
 use roadstead_protocol::webhook::ListWebhooks;
 
@@ -77,7 +78,7 @@ impl Query for ListAuthorless {
             }
             Ok::<_, RecordsError>(found.len() < self.limit)
         };
-        for (name, retention) in upkeep::retention::all(records)?.iter() {
+        for (name, retention) in retention::all(records)?.iter() {
             add(ObjectKind::Retention, name, &grants(&retention.repositories, verbs_of(ObjectKind::Retention)))?;
         }
         for (name, record) in ListWebhooks.answer(records)? {
@@ -111,7 +112,7 @@ impl Query for CheckDelegation {
 
 impl Query for WebhookReaches {
     type Answer = bool;
-    const NAME: &'static str = "webhook_reaches";
+    const NAME: &'static str = "follower_reaches";
 
     /// The leader asks, whose state has every rule that is older than the event.
     fn accepts_stale(&self) -> bool {
@@ -119,9 +120,11 @@ impl Query for WebhookReaches {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let repository = self.repository.as_str();
-        let found = upkeep::webhooks::get(records, &self.name)?;
-        Ok(found.is_some_and(|found| matches_any(&found.webhook.repositories, repository))
-            && guard::bounds::reaches(records, ObjectKind::Webhook, &self.name, repository)?)
+        let (name, repository) = (self.name.clone(), self.repository.as_str());
+        let kind = if is_stored_name(&name) { ObjectKind::Resource } else { ObjectKind::Webhook };
+        let mut grants = delegation::stored_grants(records, &ObjectName { kind, name })?.unwrap_or_default();
+        grants.retain(|grant| matches_any(std::slice::from_ref(&grant.repositories), repository));
+        let verbs = grants.iter().map(|grant| grant.verbs).fold(Verbs::NONE, Verbs::union);
+        Ok(!verbs.is_empty() && guard::bounds::have(records, kind, &self.name, verbs, repository)?)
     }
 }

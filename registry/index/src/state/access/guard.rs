@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::super::manifests::MAX_TAGS_PER_DELETION;
 use super::super::uses::{self, ClusterRecord};
-use super::super::{images, mirrors, settings, tags, undo, upkeep};
+use super::super::{images, mirrors, resources, settings, tags, undo};
 use super::policies::PoliciesInForce;
 use super::{accounts, authors, delegation, issuers, managed, people, policies, sessions, tokens};
 use crate::db::records::{Records, RecordsError};
@@ -477,7 +477,7 @@ fn may_change(
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
-        AccessChange::Upkeep(change) => return upkeep::authorize(records, resolved, change),
+        AccessChange::Upkeep(change) => return resources::authorize(records, resolved, change),
         // Only processes submit these, without a caller.
         AccessChange::NoteUse { .. }
         | AccessChange::PutKey { .. }

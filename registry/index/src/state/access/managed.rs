@@ -81,6 +81,6 @@ fn are_in(area: &ManagedArea, grants: &[Grant]) -> bool {
 
 /// Whether the manager has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get more.
 fn covers_robot_permissions(manager: &ResolvedCaller, name: &str) -> bool {
-    let allowed = manager.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.as_str()));
+    let allowed = manager.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.into_str()));
     allowed.iter().all(|(verbs, pattern)| verbs.iter().all(|verb| manager.area(verb).contains(pattern)))
 }

@@ -4,18 +4,18 @@
 use super::super::Entry;
 use super::super::query::Query;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, ManagedKind, SetManagedBy};
+use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, SetManagedBy};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 
-fn key(kind: ManagedKind, name: &str) -> Vec<u8> {
-    format!("{}/{name}", kind.as_str()).into_bytes()
+fn key(kind: &str, name: &str) -> Vec<u8> {
+    format!("{kind}/{name}").into_bytes()
 }
 
 pub fn set(transaction: &mut Transaction<'_>, set: &SetManagedBy) -> Result<Outcome, RecordsError> {
-    let key = key(set.kind, &set.name);
+    let key = key(&set.kind, &set.name);
     match &set.by {
         Some(by) => transaction.save(Table::ManagedBy, &key, by),
         None => transaction.remove_existing(Table::ManagedBy, &key)?,
@@ -30,20 +30,22 @@ pub fn remove_deleted(
     change: &AccessChange,
 ) -> Result<(), RecordsError> {
     let Some((kinds, name)) = deleted(change).filter(|_| entry.level >= DRAFT_LEVEL) else { return Ok(()) };
-    kinds.iter().try_for_each(|kind| transaction.remove_existing(Table::ManagedBy, &key(*kind, name)))
+    kinds.iter().try_for_each(|kind| transaction.remove_existing(Table::ManagedBy, &key(kind, name)))
 }
 
-fn deleted(change: &AccessChange) -> Option<(&'static [ManagedKind], &String)> {
+fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
     match change {
-        AccessChange::DeleteAccount { name } => Some((&[ManagedKind::Users, ManagedKind::Robots], name)),
-        AccessChange::DeletePolicy { name } => Some((&[ManagedKind::Policies], name)),
-        AccessChange::EditPolicy(edit) if edit.after.is_none() => Some((&[ManagedKind::Policies], &edit.name)),
-        AccessChange::DeleteQuota { name } => Some((&[ManagedKind::Quotas], name)),
-        AccessChange::DeleteIssuer { name } => Some((&[ManagedKind::Issuers], name)),
+        AccessChange::DeleteAccount { name } => Some((vec!["users", "robots"], name)),
+        AccessChange::DeletePolicy { name } => Some((vec!["policies"], name)),
+        AccessChange::EditPolicy(edit) if edit.after.is_none() => Some((vec!["policies"], &edit.name)),
+        AccessChange::DeleteQuota { name } => Some((vec!["quotas"], name)),
+        AccessChange::DeleteIssuer { name } => Some((vec!["issuers"], name)),
         AccessChange::Upkeep(change) => match &**change {
-            UpkeepChange::DeleteRetention { name } => Some((&[ManagedKind::Retentions], name)),
-            UpkeepChange::DeleteWebhook { name } => Some((&[ManagedKind::Webhooks], name)),
+            UpkeepChange::DeleteRetention { name } => Some((vec!["retentions"], name)),
+            UpkeepChange::DeleteWebhook { name } => Some((vec!["webhooks"], name)),
+            UpkeepChange::DeleteResource { name } => name.split_once('/').map(|(kind, name)| (vec![kind], name)),
             UpkeepChange::PutRetention { .. }
+            | UpkeepChange::PutResource { .. }
             | UpkeepChange::ConfirmRetention { .. }
             | UpkeepChange::PutWebhook { .. }
             | UpkeepChange::ResendWebhook { .. }
@@ -79,6 +81,6 @@ impl Query for GetManagedBy {
     const NAME: &'static str = "get_managed_by";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        load(records, Table::ManagedBy, &key(self.kind, &self.name))
+        load(records, Table::ManagedBy, &key(&self.kind, &self.name))
     }
 }

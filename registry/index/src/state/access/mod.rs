@@ -25,7 +25,7 @@ pub mod tokens;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, mirrors, upkeep};
+use super::{Entry, mirrors, resources};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::unknown_names::is_account_name;
@@ -129,7 +129,7 @@ pub fn change(
             mirrors::definitions::put(transaction, entry, name, mirror, keeper)
         }
         AccessChange::DeleteMirror { name, keeper } => mirrors::definitions::delete(transaction, entry, name, keeper),
-        AccessChange::Upkeep(change) => upkeep::change(transaction, entry, change),
+        AccessChange::Upkeep(change) => resources::change(transaction, entry, change),
         AccessChange::DeletePerson { subject } => {
             sessions::end_all(transaction, subject, entry.time)?;
             people::delete(transaction, subject)

@@ -233,7 +233,7 @@ impl Query for Explain {
             caller.subject = Some(subject.clone());
             if matches!(kind, "user" | "robot") {
                 let account = match accounts::get(records, name)? {
-                    Some(account) if account.kind.as_str() == kind => account,
+                    Some(account) if account.kind.into_str() == kind => account,
                     found => {
                         let other = found.map(|account| format!(", but {}", account.subject(name))).unwrap_or_default();
                         return Ok(Explanation {

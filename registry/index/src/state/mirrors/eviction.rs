@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::super::upkeep::knowledge;
+use super::super::retention::knowledge;
 use super::super::{Entry, images, manifests, settings, tags, use_queries};
 use super::{Kind, definitions, fetched, mirror_of, usage};
 use crate::db::keys;

@@ -2,6 +2,7 @@
 
 mod delegation;
 mod never_widens;
+mod stored;
 
 use super::*;
 use roadstead_config::AnonymousAccess;

@@ -17,9 +17,10 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
 use roadstead_protocol::query::ListRepositories;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_protocol::retention::{ApplyRetention, DAY_MS as DAY, Retention, Survey, SurveyCursor, SurveyPage};
-use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
 use roadstead_protocol::uses::{ImageUse, ListClusters, ListUsedImages, RecordPulls, ReportUses, UsedImage};
+use roadstead_protocol::worker::UpkeepCommand;
 
 fn world() -> World {
     world_at(UPKEEP_LEVEL)

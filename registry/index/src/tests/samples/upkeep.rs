@@ -7,19 +7,19 @@ use super::{TIME, check, followed, header, snapshots};
 use crate::raft::types::StoredEntry;
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::policy::{Grant, Role};
 use roadstead_protocol::changes::{Event, EventChange, EventCursor};
 use roadstead_protocol::command::{Command, PutManifest, RaiseLevel};
 use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::follower::{DeliveryState, Failure, ListFailures, Progress, RecordDeliveries, Resend};
 use roadstead_protocol::query::GetManifest;
+use roadstead_protocol::resource::{StoredRecord, StoredResource, UpkeepChange};
 use roadstead_protocol::retention::{
     ApplyRetention, Brake, Count, ListRetentions, Mode, OrderBy, Ranking, RemoveRule, Retention, Rules, SurveyBasis,
     TagPush, Target,
 };
-use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
-use roadstead_protocol::webhook::{
-    DeliveryState, EventType, Failure, Format, ListFailures, ListWebhooks, Progress, RecordDeliveries, Resend,
-    StoredSecrets, Webhook,
-};
+use roadstead_protocol::webhook::{EventType, Format, ListWebhooks, StoredSecrets, Webhook};
+use roadstead_protocol::worker::UpkeepCommand;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
@@ -182,6 +182,19 @@ fn rules_for_images_and_versions_and_gaps_in_uses_of_all_released_versions_can_b
 
 #[test]
 fn reports_of_caches_of_all_released_versions_can_be_read() {
-    let traffic = roadstead_protocol::upkeep::CacheTraffic { sent: 5 << 30, fetched: 1 << 20 };
+    let traffic = roadstead_protocol::worker::CacheTraffic { sent: 5 << 30, fetched: 1 << 20 };
     check("cache-traffic", &Command::Upkeep(Box::new(UpkeepCommand::AddCacheTraffic(traffic))));
+}
+
+#[test]
+fn stored_resources_of_all_released_versions_can_be_read() {
+    let grant = Grant { repositories: "team/**".parse().unwrap(), verbs: Role::Push.verbs() };
+    let (name, resource) = ("examples/team".to_owned(), StoredResource { spec: "{}".into(), grants: vec![grant] });
+    check(
+        "stored-record",
+        &StoredRecord { resource: resource.clone(), revision: 7, state: deliveries(0).state, failures: 1 },
+    );
+    let put = UpkeepChange::PutResource { name: name.clone(), resource, expected: Some(7) };
+    check("command-put-resource", &AccessChange::Upkeep(Box::new(put)));
+    check("command-delete-resource", &AccessChange::Upkeep(Box::new(UpkeepChange::DeleteResource { name })));
 }

@@ -9,6 +9,7 @@ use crate::access::compiled::CompiledRules;
 use crate::access::pattern::PatternVariables;
 use crate::access::policy::{Role, anonymous_verbs};
 use roadstead_config::AnonymousAccess;
+use strum::VariantArray;
 
 fn rules(text: &str) -> Rules {
     let policy: Policy = serde_json::from_str(text).unwrap();
@@ -116,7 +117,8 @@ fn the_role_create_does_not_allow_moving_a_tag() {
     let text = r#"{"rules":[{"subjects":["user:bob"],"repositories":["**"],"role":"create"}]}"#;
     let (rules, none) = (rules(text), BTreeSet::new());
     let bob = principal(Some("user:bob"), &none);
-    let verbs: Vec<_> = Verb::ALL.into_iter().filter(|verb| decide(&rules, &bob, *verb, "a").is_allowed).collect();
+    let verbs: Vec<_> =
+        Verb::VARIANTS.iter().copied().filter(|verb| decide(&rules, &bob, *verb, "a").is_allowed).collect();
     assert_eq!(verbs, [Verb::Pull, Verb::Push]);
 }
 
@@ -130,8 +132,11 @@ fn each_level_of_anonymous_access_allows_more() {
         (AnonymousAccess::Delete, &[Verb::Pull, Verb::Push, Verb::Overwrite, Verb::Delete]),
     ] {
         let anonymous = Principal { everyone: anonymous_verbs(level), ..principal(None, &none) };
-        let may: Vec<_> =
-            Verb::ALL.into_iter().filter(|verb| decide(&Rules::default(), &anonymous, *verb, "a").is_allowed).collect();
+        let may: Vec<_> = Verb::VARIANTS
+            .iter()
+            .copied()
+            .filter(|verb| decide(&Rules::default(), &anonymous, *verb, "a").is_allowed)
+            .collect();
         assert_eq!(may, verbs, "{level:?}");
     }
 }

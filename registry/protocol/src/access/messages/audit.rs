@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::AccessChange;
 use crate::access::caller::Denial;
 use crate::access::secret::PasswordHash;
-use crate::upkeep::UpkeepChange;
+use crate::resource::UpkeepChange;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;

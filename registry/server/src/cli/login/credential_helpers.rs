@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::super::Failure;
 use super::host_of;
-use super::provider::{self, Client, Provider};
+use super::provider;
 use super::store::{Login, Logins};
 
 /// Docker recognizes this exact text as "no credentials".
@@ -77,17 +77,20 @@ fn list() -> anyhow::Result<String> {
 fn renew(host: &str, login: Login) -> anyhow::Result<String> {
     let expired = || format!("the login to {host} has expired; run `roadstead login {host}` again");
     let refresh = login.refresh_token.clone().with_context(expired)?;
-    let client = Client { id: login.client_id.clone(), secret: login.client_secret.clone(), scope: String::new() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let tokens = runtime.block_on(async {
-        let provider = Provider::discover(provider::http(login.ca.as_deref())?, &login.issuer).await?;
-        provider.refresh(&client, &refresh).await
+        let provider = provider::discover(
+            provider::http(login.ca.as_deref())?,
+            &login.issuer,
+            &login.client_id,
+            login.client_secret.as_ref(),
+        )
+        .await?;
+        provider.refresh(&refresh).await.map_err(provider::explain)
     });
     let tokens = tokens.with_context(expired)?;
     let token = tokens.id_token.with_context(expired)?;
-    // Many providers accept a refresh token only once.
-    let refresh_token = tokens.refresh_token.or(Some(refresh));
-    let renewed = Login { id_token: token.clone(), refresh_token, ..login };
+    let renewed = Login { id_token: token.clone(), refresh_token: tokens.refresh_token, ..login };
     Logins::update(|logins| logins.put(host, renewed))?;
     Ok(token)
 }

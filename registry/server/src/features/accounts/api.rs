@@ -176,7 +176,7 @@ async fn add_authors(context: ApiContext<'_>, accounts: &mut [Account]) -> Resul
 pub async fn find_account(context: ApiContext<'_>, kind: AccountKind, name: &str) -> Result<AccountView, ApiError> {
     let account = context.index.query(GetAccount { name: name.to_owned() }).await?;
     let account = account.filter(|account| account.kind == kind && context.shows_account(account));
-    account.ok_or_else(|| missing(format!("there is no {} {name}", kind.as_str())))
+    account.ok_or_else(|| missing(format!("there is no {} {name}", kind.into_str())))
 }
 
 fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields) -> Result<PutAccount, ApiError> {

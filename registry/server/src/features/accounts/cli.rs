@@ -405,7 +405,7 @@ async fn find_account(client: &ApiClient, account: Option<String>) -> anyhow::Re
     let Some(name) = account else {
         let Identity { subject, account, .. } = client.call(WhoAmI {}).await?;
         let account = account.ok_or_else(|| without_account(subject.as_deref()))?;
-        return Ok((if account.kind == User.as_str() { User } else { Robot }, account.name));
+        return Ok((if account.kind == User.into_str() { User } else { Robot }, account.name));
     };
     Ok(match name.split_once(':') {
         Some(("user", name)) => (User, name.to_owned()),

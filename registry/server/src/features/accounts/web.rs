@@ -284,7 +284,7 @@ async fn set_password(Extension(visit): Visitor, Path(name): Path<String>, Form(
 }
 
 async fn delete(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
-    let left = objects_left_by(visit, format!("{}:{name}", kind.as_str())).await?;
+    let left = objects_left_by(visit, format!("{}:{name}", kind.into_str())).await?;
     visit.call(DeleteAccount { kind, name: name.clone() }).await?;
     go_to(&format!("/-/{}", plural(kind)), Done::Gone.cookie_with(&name, &left))
 }

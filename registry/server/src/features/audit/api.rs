@@ -16,7 +16,7 @@ pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, Api
         return Ok(who);
     }
     let account = context.index.query(GetAccount { name: who.clone() }).await?;
-    Ok(format!("{}:{who}", account.map_or(AccountKind::User, |account| account.kind).as_str()))
+    Ok(format!("{}:{who}", account.map_or(AccountKind::User, |account| account.kind).into_str()))
 }
 
 /// Whether a change of access is about nothing but the repositories of a manager, as far as the record and the present robots tell.

@@ -16,7 +16,6 @@ use roadstead_api::browse::{
     RepositoryBody, Search, SearchHitBody, SelectedImage, SummaryBody, TagBody,
 };
 use roadstead_api::parameters::Limit;
-use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::ListOrder;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -95,7 +94,7 @@ pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
         }
         RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
             let verbs: Vec<_> =
-                client.call(GetPermissions { repository }).await?.verbs.into_iter().map(Verb::as_str).collect();
+                client.call(GetPermissions { repository }).await?.verbs.into_iter().map(<&str>::from).collect();
             if api.json {
                 return print_json(&verbs);
             }

@@ -3,7 +3,7 @@
 use axum::Router;
 
 use crate::web::documents::{self, ResourcePages};
-use crate::web::texts::Texts;
+use crate::web::texts::Language;
 use roadstead_api::issuers::{Issuers, NamedIssuer};
 
 pub fn routes() -> Router {
@@ -14,8 +14,8 @@ impl ResourcePages for Issuers {
     const EXAMPLE: &str =
         "issuer: https://login.example.com\naudiences: [registry.example.com]\nrules:\n  - claims: {}\n";
 
-    fn title(t: &Texts) -> &'static str {
-        t.issuers
+    fn title(language: Language) -> &'static str {
+        language.texts().issuers
     }
 
     fn summary(named: NamedIssuer) -> String {

@@ -12,22 +12,22 @@ const MAX_TEXT_BYTES: usize = 320;
 
 impl Handler for api::GetManagedBy {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ManagedBy> {
-        let Self { kind, name } = self;
+        let (kind, name) = (self.kind.0, self.name);
         context.check_level(DRAFT_LEVEL).await?;
-        let by = context.index.query(GetManagedBy { kind, name: name.clone() }).await?;
-        by.ok_or_else(|| missing(format!("no object manages {}/{name}", kind.as_str())))
+        let by = context.index.query(GetManagedBy { kind: kind.to_owned(), name: name.clone() }).await?;
+        by.ok_or_else(|| missing(format!("no object manages {kind}/{name}")))
     }
 }
 
 impl Handler for api::PutManagedBy {
     async fn handle(self, context: ApiContext<'_>, by: ManagedBy) -> ApiResult {
-        set(context, SetManagedBy { kind: self.kind, name: self.name, by: Some(by) }).await
+        set(context, SetManagedBy { kind: self.kind.0.to_owned(), name: self.name, by: Some(by) }).await
     }
 }
 
 impl Handler for api::DeleteManagedBy {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
-        set(context, SetManagedBy { kind: self.kind, name: self.name, by: None }).await
+        set(context, SetManagedBy { kind: self.kind.0.to_owned(), name: self.name, by: None }).await
     }
 }
 

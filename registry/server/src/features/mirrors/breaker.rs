@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use roadstead_types::backoff::backoff;
+
 const FAILURES_TO_OPEN: u32 = 3;
 /// The pause doubles with each failed trial.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -28,7 +30,7 @@ impl Breaker {
             None => true,
             Some((_, end)) if now < end => false,
             Some((length, _)) => {
-                let length = (length * 2).min(MAX_PAUSE);
+                let length = backoff(length, MAX_PAUSE, 1);
                 self.pause = Some((length, now + length));
                 true
             }

@@ -7,7 +7,7 @@ use crate::display_size::display_size;
 use crate::web::documents::{self, DocumentForm, ResourcePages};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
-use crate::web::texts::Texts;
+use crate::web::texts::{Language, Texts};
 use crate::web::{PageResult, Visit, page};
 use roadstead_api::mirrors::{Mirrors, NamedMirror};
 
@@ -18,8 +18,8 @@ pub fn routes() -> Router {
 impl ResourcePages for Mirrors {
     const EXAMPLE: &str = "fresh: 5m\nunused: 30d\n";
 
-    fn title(t: &Texts) -> &'static str {
-        t.mirrors
+    fn title(language: Language) -> &'static str {
+        language.texts().mirrors
     }
 
     fn summary(mirror: NamedMirror) -> String {

@@ -8,7 +8,8 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::feature_level::UPKEEP_LEVEL;
-use roadstead_protocol::upkeep::{GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, UpkeepChange};
+use roadstead_protocol::notes::{GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES};
+use roadstead_protocol::resource::UpkeepChange;
 
 impl Handler for api::GetNotes {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<NotesBody> {

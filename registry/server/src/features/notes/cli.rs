@@ -8,7 +8,7 @@ use crate::cli::api::{ApiArgs, print_json};
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::features::retention::cli::fate_text;
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
-use roadstead_protocol::upkeep::Deprecation;
+use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
 
 #[derive(Debug, Args)]

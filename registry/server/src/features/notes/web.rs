@@ -10,7 +10,7 @@ use crate::web::frame::{Done, Frame, repository_address};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PageResult, Visit, Visitor, not_found, page};
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
-use roadstead_protocol::upkeep::Deprecation;
+use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
 

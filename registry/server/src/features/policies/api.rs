@@ -132,7 +132,7 @@ async fn missing_accounts<'a>(context: ApiContext<'_>, subjects: &BTreeSet<&'a s
     let mut missing_accounts = Vec::new();
     for (subject, kind, name) in accounts.take(MAX_ACCOUNT_LOOKUPS) {
         let account = context.index.query(GetAccount { name: name.to_owned() }).await?;
-        if account.is_none_or(|account| account.kind.as_str() != kind) {
+        if account.is_none_or(|account| account.kind.into_str() != kind) {
             missing_accounts.push(subject);
         }
     }

@@ -8,7 +8,7 @@ use super::api::{NO_RULES, edit};
 use crate::web::documents::{self, DocumentForm, ResourcePages};
 use crate::web::forms::invalid_field;
 use crate::web::questions::Question;
-use crate::web::texts::Texts;
+use crate::web::texts::Language;
 use crate::web::{PageError, PageResult, Visit};
 use roadstead_api::policies::{NamedPolicy, Policies};
 use roadstead_api::resource::Resource;
@@ -21,8 +21,8 @@ pub fn routes() -> Router {
 impl ResourcePages for Policies {
     const EXAMPLE: &str = "rules:\n  - subjects: [group:developers]\n    repositories: [team/**]\n    role: push\n";
 
-    fn title(t: &Texts) -> &'static str {
-        t.policies
+    fn title(language: Language) -> &'static str {
+        language.texts().policies
     }
 
     fn summary(NamedPolicy { policy, .. }: NamedPolicy) -> String {

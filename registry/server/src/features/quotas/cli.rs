@@ -97,10 +97,7 @@ fn print(quota: &NamedQuota) {
 
 /// Parses a number of bytes, or a size with a unit.
 fn size(text: &str) -> Result<u64, String> {
-    let number = text.trim().parse().ok();
-    number
-        .or_else(|| quantities::parse_bytes(text))
-        .ok_or_else(|| format!("{text:?} is not a size; write it as 500MB or 10GiB"))
+    quantities::parse_bytes(text).ok_or_else(|| format!("{text:?} is not a size; write it as 500MB or 10GiB"))
 }
 
 #[cfg(test)]
@@ -113,6 +110,7 @@ mod tests {
             ("0", 0),
             ("12", 12),
             ("5kB", 5000),
+            ("1.5GB", 1_500_000_000),
             ("2MB", 2_000_000),
             ("10GiB", 10 << 30),
             ("1Ti", 1 << 40),
@@ -120,7 +118,7 @@ mod tests {
         ] {
             assert_eq!(size(text), Ok(bytes), "{text}");
         }
-        for text in ["", "GiB", "1.5GB", "-1", "5 apples", "99999999999TB"] {
+        for text in ["", "GiB", "1.500GB", "-1", "5 apples", "99999999999TB"] {
             assert!(size(text).is_err(), "{text}");
         }
     }

@@ -10,8 +10,9 @@ use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
-use roadstead_protocol::upkeep::{GetUpkeep, UpkeepChange};
+use roadstead_protocol::worker::GetUpkeep;
 use roadstead_types::time::{Time, rfc3339};
 
 /// How far back a replay can begin.

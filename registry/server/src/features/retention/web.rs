@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::web::documents::{self, ResourcePages, fingerprint, yaml};
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame, Moment, address, query};
-use crate::web::texts::Texts;
+use crate::web::texts::{Language, Texts};
 use crate::web::{PageResult, Visit, Visitor, page};
 use roadstead_api::resource::Resource;
 use roadstead_api::retention::{
@@ -27,8 +27,8 @@ pub fn routes() -> Router {
 impl ResourcePages for Retentions {
     const EXAMPLE: &str = "repositories: [\"team/**\"]\nkeep: [\"v*\", latest]\nremove:\n  - {tags: [\"pr-*\"], idleFor: 14d}\nuntaggedFor: 7d\nmode: Report\n";
 
-    fn title(t: &Texts) -> &'static str {
-        t.retentions
+    fn title(language: Language) -> &'static str {
+        language.texts().retentions
     }
 
     fn summary(named: NamedRetention) -> String {

@@ -7,16 +7,15 @@ use tokio::time::Instant;
 
 use crate::app::pull_recorder::SEND_INTERVAL;
 use crate::workers::pace::Pace;
-use crate::workers::{WORKER_POLL_INTERVAL, WorkerContext, log_failure};
-use roadstead_config::telemetry::LogDedup;
-use roadstead_index::IndexError;
+use crate::workers::{Job, WORKER_POLL_INTERVAL, WorkerContext, repeat};
+use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::UPKEEP_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
     Action, ApplyRetention, Brake, Judged, MAX_RETENTION_BATCH, Survey, SurveyCursor, SurveyPage, Verdict,
 };
-use roadstead_protocol::upkeep::UpkeepCommand;
+use roadstead_protocol::worker::{GetUpkeep, UpkeepCommand};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -38,41 +37,57 @@ const CATCH_UP_TIME: Duration = SEND_INTERVAL.saturating_mul(3);
 
 /// Runs the passes while this node leads.
 pub(crate) async fn run(context: &WorkerContext, config: &roadstead_config::Retention) {
-    let (index, log, interval) = (&context.index, LogDedup::new(), config.interval_seconds.saturating_mul(1000));
-    let (mut pace, mut last_pass) = (Pace::new(Instant::now()), None);
-    let mut caught_up = Instant::now();
-    loop {
-        tokio::time::sleep(WORKER_POLL_INTERVAL).await;
-        // A wrong clock would make every tag old.
+    let (now, interval) = (Instant::now(), config.interval_seconds.saturating_mul(1000));
+    tokio::time::sleep(WORKER_POLL_INTERVAL).await; // a registry of one process elects itself first
+    let passes = Passes { context, interval, pace: Pace::new(now), last: None, caught_up: now };
+    repeat(&context.index, WORKER_POLL_INTERVAL, passes).await;
+}
+
+struct Passes<'p> {
+    context: &'p WorkerContext,
+    interval: u64,
+    pace: Pace,
+    /// The revision of the retentions in the last pass, and when the next one is due.
+    last: Option<(u64, Time)>,
+    caught_up: Instant,
+}
+
+impl Job for Passes<'_> {
+    const NAME: &'static str = "retention";
+
+    async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
         let can_record = index.local().is_some_and(|local| local.has_reserve() && !local.has_lost_quorum());
-        let Some(revisions) = context.revisions().await.filter(|_| can_record && !index.is_clock_in_doubt()) else {
-            (last_pass, caught_up) = (None, Instant::now() + CATCH_UP_TIME);
-            continue;
-        };
-        if revisions.level >= UPKEEP_LEVEL
-            && revisions.uses_known_since.is_none()
-            && let Err(error) = context.submit(None, UpkeepCommand::ResumeUses).await
-        {
-            log_failure(&log, "retention", error);
+        // A wrong clock would make every tag old.
+        if !can_record || index.is_clock_in_doubt() {
+            self.stand_by();
+            return Ok(());
+        }
+        Ok(self.run_if_due(index).await.inspect_err(|_| self.caught_up = Instant::now() + CATCH_UP_TIME)?)
+    }
+
+    fn stand_by(&mut self) {
+        (self.last, self.caught_up) = (None, Instant::now() + CATCH_UP_TIME);
+    }
+}
+
+impl Passes<'_> {
+    async fn run_if_due(&mut self, index: &Index) -> Result<(), IndexError> {
+        let revisions = index.query_allow_stale(GetUpkeep).await?.answer;
+        if revisions.level >= UPKEEP_LEVEL && revisions.uses_known_since.is_none() {
+            self.context.submit(None, UpkeepCommand::ResumeUses).await?;
         }
         let began = index.time();
         if revisions.retentions == 0
-            || Instant::now() < caught_up
-            || last_pass.is_some_and(|(revision, next)| revision == revisions.retentions && began < next)
+            || Instant::now() < self.caught_up
+            || self.last.is_some_and(|(revision, next)| revision == revisions.retentions && began < next)
         {
-            continue;
+            return Ok(());
         }
-        let mut pass = Pass { context, pace: &mut pace, next: began.after(interval) };
-        match pass.run().await {
-            Ok(()) => {
-                let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
-                last_pass = Some((revisions.retentions, pass.next.max(rested).min(began.after(interval))));
-            }
-            Err(error) => {
-                caught_up = Instant::now() + CATCH_UP_TIME;
-                log_failure(&log, "retention", error);
-            }
-        }
+        let mut pass = Pass { context: self.context, pace: &mut self.pace, next: began.after(self.interval) };
+        pass.run().await?;
+        let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
+        self.last = Some((revisions.retentions, pass.next.max(rested).min(began.after(self.interval))));
+        Ok(())
     }
 }
 
@@ -111,20 +126,6 @@ struct Pass<'p> {
 }
 
 impl Pass<'_> {
-    async fn paced<T>(
-        &mut self,
-        records: impl FnOnce(&T) -> usize,
-        step: impl Future<Output = Result<T, IndexError>>,
-    ) -> Result<T, IndexError> {
-        let began = Instant::now();
-        let result = step.await?;
-        let pause = self.pace.charge(began, Instant::now(), records(&result));
-        if pause > Duration::ZERO {
-            tokio::time::sleep(pause).await;
-        }
-        Ok(result)
-    }
-
     fn visit_within(&mut self, milliseconds: u64) {
         self.next = self.next.min(self.context.index.time().after(milliseconds));
     }
@@ -132,7 +133,8 @@ impl Pass<'_> {
     async fn run(&mut self) -> Result<(), IndexError> {
         let (index, mut last) = (&self.context.index, None);
         loop {
-            let page = self.paced(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
+            let page =
+                self.pace.step(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
             for repository in &page.items {
                 if !index.is_leader() || index.is_clock_in_doubt() {
                     self.visit_within(0);
@@ -184,7 +186,7 @@ impl Pass<'_> {
             from,
             only_actions: true,
         };
-        let page = self.paced(|page: &SurveyPage| page.examined, index.query(survey)).await?;
+        let page = self.pace.step(|page: &SurveyPage| page.examined, index.query(survey)).await?;
         self.next = page.next_action.map_or(self.next, |next| next.min(self.next));
         Ok(page)
     }
@@ -207,7 +209,8 @@ impl Pass<'_> {
                 tracing::warn!(retention = by, %repository, tags, of, "retention would delete too many tags, and waits for a confirmation");
             }
             let (repository, revision, brake) = (repository.clone(), first.basis.revision, brake.clone());
-            self.paced(|_| 0, self.context.submit(None, UpkeepCommand::SetBrake { repository, revision, brake }))
+            self.pace
+                .step(|_| 0, self.context.submit(None, UpkeepCommand::SetBrake { repository, revision, brake }))
                 .await?;
         }
         if first.hold.is_some() && has_work {
@@ -235,7 +238,8 @@ impl Pass<'_> {
         let (context, repository) = (self.context, apply.repository.clone());
         let records = apply.targets.len() * RECORDS_PER_TARGET;
         let outcome = self
-            .paced(|_| records, context.submit(Some(RETENTION_SUBJECT), UpkeepCommand::ApplyRetention(apply)))
+            .pace
+            .step(|_| records, context.submit(Some(RETENTION_SUBJECT), UpkeepCommand::ApplyRetention(apply)))
             .await?;
         if let Outcome::Changed(changed) = outcome
             && changed.tags + changed.manifests > 0

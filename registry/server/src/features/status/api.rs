@@ -6,7 +6,7 @@ use roadstead_api::status::{self as api, BackupBody, CacheBody, NodeBody, Status
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, risks_at};
 use roadstead_protocol::query::{GetStatus, ListBackups};
 use roadstead_protocol::rpc::messages::NodeStatus;
-use roadstead_protocol::upkeep::{CacheTraffic, GetCacheTraffic};
+use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::time::rfc3339;
 
 impl Handler for api::GetStatus {

@@ -3,7 +3,7 @@
 use http::HeaderValue;
 use reqwest::Url;
 
-use super::worker::secrets::{Secrets, generate_secret};
+use super::secrets::{Secrets, generate_secret};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use crate::api_error::{ApiError, bad_request, internal_error};
 use crate::login::secret_encryption::SecretCipher;
@@ -14,8 +14,9 @@ use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
-use roadstead_protocol::upkeep::UpkeepChange;
-use roadstead_protocol::webhook::{ListFailures, ListWebhooks, Resend, WebhookRecord};
+use roadstead_protocol::follower::{ListFailures, Resend};
+use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
 
 const FAILURES_PER_PAGE: usize = 1000;
 

@@ -18,7 +18,7 @@ use roadstead_protocol::changes::EventCursor;
 pub(crate) enum WebhookCommand {
     #[command(flatten)]
     Common(ResourceCommand<Webhooks>),
-    /// List the events whose delivery was given up.
+    /// List the events whose delivery has failed.
     Failures {
         name: String,
         #[command(flatten)]
@@ -49,13 +49,8 @@ impl ResourceCommands for Webhooks {
     }
 
     fn print_list(objects: &[NamedWebhook]) {
-        for named @ NamedWebhook { name, receiver, delivered, pending, failures, authored, .. } in objects {
-            let problem =
-                named.problem().map(|problem| format!("; {}", escape_invisible(&problem))).unwrap_or_default();
-            let author = by_author(authored);
-            print_line(&format!(
-                "{name} {receiver}: {delivered} delivered, {pending} pending, {failures} given up{problem}{author}"
-            ));
+        for NamedWebhook { name, receiver, status, authored, .. } in objects {
+            print_line(&format!("{name} {receiver}: {}{}", escape_invisible(&status.to_string()), by_author(authored)));
         }
     }
 

@@ -2,5 +2,7 @@
 
 mod api;
 pub(crate) mod cli;
+mod message;
+pub mod secrets;
 pub(crate) mod web;
-pub mod worker;
+pub(crate) mod worker;

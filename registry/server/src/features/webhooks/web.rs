@@ -8,7 +8,7 @@ use axum::{Extension, Router};
 use crate::web::documents::{self, DocumentForm, ResourcePages, fingerprint, yaml};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
-use crate::web::texts::Texts;
+use crate::web::texts::{Language, Texts};
 use crate::web::{PageResult, Visit, Visitor, page};
 use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, Webhooks};
 
@@ -20,13 +20,13 @@ impl ResourcePages for Webhooks {
     const EXAMPLE: &str =
         "url: https://hooks.example.com/registry\nrepositories: [\"team/**\"]\nevents: [tag.set]\nformat: standard\n";
 
-    fn title(t: &Texts) -> &'static str {
-        t.webhooks
+    fn title(language: Language) -> &'static str {
+        language.texts().webhooks
     }
 
     fn summary(named: NamedWebhook) -> String {
         let summary = format!("{} → {}", named.definition.repositories.join(", "), named.receiver);
-        std::iter::once(summary).chain(named.problem()).collect::<Vec<_>>().join("; ")
+        std::iter::once(summary).chain(named.status.problem()).collect::<Vec<_>>().join("; ")
     }
 
     async fn object_page(visit: &Visit, webhook: NamedWebhook) -> PageResult {

@@ -1,28 +1,45 @@
-//! Sends events to the receivers of webhooks: at least once, and in order for each repository.
-//!
-//! Each webhook has a task of its own (`sender`), so a receiver that hangs delays no other. `outbox` decides what is sent next,
-//! `message` has the formats, and `receiver` signs and sends.
+//! Signs the messages of webhooks and sends them, as Standard Webhooks says (github.com/standard-webhooks/standard-webhooks, `spec/`).
 
-mod message;
-mod outbox;
-mod receiver;
-pub mod secrets;
-mod sender;
-
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use tokio_util::task::AbortOnDropHandle;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use hmac::{Hmac, KeyInit, Mac};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
+use http::{HeaderMap, HeaderName, Method, StatusCode};
+use sha2::Sha256;
 
+use super::message::Message;
+use super::secrets::Secrets;
 use crate::login::secret_encryption::SecretCipher;
-use crate::upstream::transport::Network;
-use crate::workers::{WORKER_POLL_INTERVAL, WorkerContext, log_failure};
+use crate::upstream::transport::{Network, Transport};
+use crate::workers::WorkerContext;
+use crate::workers::follower::{Defined, Follower, Undelivered, follow};
 use roadstead_config::Config;
-use roadstead_config::telemetry::LogDedup;
-use roadstead_protocol::webhook::ListWebhooks;
+use roadstead_index::IndexError;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::changes::{Event, EventChange};
+use roadstead_protocol::query::GetManifest;
+use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
+use roadstead_protocol::worker::UpkeepRevisions;
+use roadstead_types::reference::Reference;
+use roadstead_types::time::Time;
 
-/// What all senders share.
-#[derive(Debug)]
+/// The longest pause that a receiver can ask for.
+const MAX_RETRY_AFTER_MS: u64 = 3_600_000;
+
+/// Sends events while this node leads.
+pub(crate) async fn run(context: &WorkerContext, config: &Config) {
+    let dispatcher = Dispatcher {
+        context: context.clone(),
+        config: config.webhooks.clone(),
+        network: Arc::new(Network::for_webhooks(&config.webhooks)),
+        cipher: SecretCipher::new(&config.access.encryption_keys),
+    };
+    follow::<Receiver>(&context.index, Arc::new(dispatcher)).await;
+}
+
+/// What all webhooks share.
 struct Dispatcher {
     context: WorkerContext,
     config: roadstead_config::Webhooks,
@@ -30,40 +47,168 @@ struct Dispatcher {
     cipher: SecretCipher,
 }
 
-/// Runs a sender for each webhook while this node leads.
-pub(crate) async fn run(context: &WorkerContext, config: &Config) {
-    let dispatcher = Arc::new(Dispatcher {
-        context: context.clone(),
-        config: config.webhooks.clone(),
-        network: Arc::new(Network::for_webhooks(&config.webhooks)),
-        cipher: SecretCipher::new(&config.access.encryption_keys),
-    });
-    // By the name and the revision of the webhook.
-    let mut senders: BTreeMap<(String, u64), AbortOnDropHandle<()>> = BTreeMap::new();
-    let (mut started, log) = (0, LogDedup::new());
-    loop {
-        tokio::time::sleep(WORKER_POLL_INTERVAL).await;
-        let Some(revisions) = context.revisions().await else {
-            (senders, started) = (BTreeMap::new(), 0);
-            continue;
+struct Receiver {
+    dispatcher: Arc<Dispatcher>,
+    name: String,
+    webhook: Webhook,
+    secrets: Result<Secrets, String>,
+    transport: Transport,
+}
+
+fn hmac(key: &[u8], content: &str) -> Vec<u8> {
+    let mac = Hmac::<Sha256>::new_from_slice(key).map(|mac| mac.chain_update(content).finalize().into_bytes().to_vec());
+    mac.unwrap_or_default() // HMAC takes keys of any length
+}
+
+/// `X-Signature` is for the receiver `generic-hmac` of Flux, whose key is the secret as it is written.
+fn headers(secrets: &Secrets, id: &str, now: Time, (content_type, body): (&str, &str)) -> Option<HeaderMap> {
+    let timestamp = (now.0 / 1000).to_string();
+    let signature = BASE64_STANDARD.encode(hmac(&secrets.signing_key()?, &format!("{id}.{timestamp}.{body}")));
+    let all = [
+        (CONTENT_TYPE, content_type.to_owned()),
+        (HeaderName::from_static("webhook-id"), id.to_owned()),
+        (HeaderName::from_static("webhook-timestamp"), timestamp),
+        (HeaderName::from_static("webhook-signature"), format!("v1,{signature}")),
+        (
+            HeaderName::from_static("x-signature"),
+            format!("sha256={}", hex::encode(hmac(secrets.secret.as_bytes(), body))),
+        ),
+    ];
+    let authorization = secrets.authorization.clone().map(|value| (AUTHORIZATION, value));
+    all.into_iter().chain(authorization).map(|(name, value)| Some((name, value.parse().ok()?))).collect()
+}
+
+/// Reads `Retry-After`: seconds or a date (RFC 9110 §10.2.3).
+fn retry_after(text: &str, now: Time) -> Option<Time> {
+    let date = || {
+        let date = jiff::fmt::rfc2822::DateTimeParser::new().relaxed_weekday(true).parse_timestamp(text).ok()?;
+        date.as_millisecond().try_into().ok().map(Time)
+    };
+    let time = text.trim().parse::<u64>().ok().map(|seconds| now.after(seconds.saturating_mul(1000))).or_else(date)?;
+    Some(time.min(now.after(MAX_RETRY_AFTER_MS)))
+}
+
+impl Follower for Receiver {
+    const PLURAL: &str = "webhooks";
+    type Shared = Arc<Dispatcher>;
+
+    fn revision(revisions: &UpkeepRevisions) -> u64 {
+        revisions.webhooks
+    }
+
+    async fn list(dispatcher: &Arc<Dispatcher>) -> Result<Vec<Defined<Self>>, IndexError> {
+        let define = |(name, WebhookRecord { webhook, revision, state, .. }): (String, WebhookRecord)| {
+            let transport = Transport::new(Arc::clone(&dispatcher.network), webhook.ca.clone(), Box::new(|_| {}));
+            let secrets = Secrets::load(&dispatcher.cipher, &name, &webhook.secrets);
+            let follower = Self { dispatcher: Arc::clone(dispatcher), name: name.clone(), webhook, secrets, transport };
+            Defined { name, revision, state, follower }
         };
-        if revisions.webhooks == started {
-            continue;
+        Ok(dispatcher.context.index.query(ListWebhooks).await?.into_iter().map(define).collect())
+    }
+
+    fn repositories(&self) -> Vec<Pattern> {
+        self.webhook.repositories.clone()
+    }
+
+    fn wants(&self, event: &Event) -> bool {
+        self.webhook.wants(event)
+    }
+
+    fn retry_seconds(&self) -> u64 {
+        self.dispatcher.config.retry_seconds
+    }
+
+    async fn handle(&self, event: &Event) -> Result<(), Undelivered> {
+        let result = self.attempt(event).await;
+        let label = if result.is_ok() { "delivered" } else { "failed" };
+        self.dispatcher.context.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
+        result
+    }
+}
+
+impl Receiver {
+    async fn manifest(&self, event: &Event) -> Option<(String, u64)> {
+        let (EventChange::TagSet { digest, .. } | EventChange::ManifestPushed { digest }) = event.change else {
+            return None;
+        };
+        let (repository, reference) = (event.repository.clone(), Reference::Digest(digest));
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: true };
+        let manifest = self.dispatcher.context.index.query_allow_stale(query).await.ok()?.answer.into_option()?;
+        Some((manifest.media_type, manifest.size))
+    }
+
+    /// The errors have nothing from the body of the response.
+    async fn attempt(&self, event: &Event) -> Result<(), Undelivered> {
+        let failed = |error: String| Undelivered::from(error);
+        let (secrets, index) =
+            (self.secrets.as_ref().map_err(|why| failed(why.clone()))?, &self.dispatcher.context.index);
+        let message = Message { event, registry_url: &self.webhook.registry_url, manifest: self.manifest(event).await };
+        let (content_type, body) = message.encode(self.webhook.format);
+        let headers = headers(secrets, &event.cursor.to_string(), index.time(), (content_type, &body));
+        let (url, headers) =
+            secrets.url.parse().ok().zip(headers).ok_or_else(|| failed("its URL or a secret is invalid".into()))?;
+        let seconds = self.dispatcher.config.timeout_seconds;
+        let response = tokio::time::timeout(
+            Duration::from_secs(seconds),
+            self.transport.send(Method::POST, url, headers, Some(body)),
+        );
+        let response = response
+            .await
+            .map_err(|_| failed(format!("no answer from {} within {seconds} s", self.webhook.receiver)))?;
+        // The body is never read, so an endless one costs nothing.
+        let response = response.map_err(|error| failed(error.to_string()))?;
+        let status = response.status();
+        if status.is_success() || self.webhook.success_codes.contains(&status.as_u16()) {
+            return Ok(());
         }
-        match context.index.query(ListWebhooks).await {
-            Ok(webhooks) => {
-                senders.retain(|(known, revision), _| {
-                    webhooks.iter().any(|(name, record)| name == known && record.revision == *revision)
-                });
-                for (name, record) in webhooks {
-                    let start = |key: &(String, u64)| {
-                        tokio::spawn(sender::run(Arc::clone(&dispatcher), key.0.clone(), record.clone()))
-                    };
-                    senders.entry((name, record.revision)).or_insert_with_key(|key| AbortOnDropHandle::new(start(key)));
-                }
-                started = revisions.webhooks;
-            }
-            Err(error) => log_failure(&log, "webhooks", error),
+        // A redirect is no success by default, because a login page answers with one, too.
+        let advice = if status.is_redirection() {
+            format!(
+                ", and redirects are not followed; change the URL, or set `successCodes: [{}]` if the receiver has done its work",
+                status.as_u16()
+            )
+        } else {
+            String::new()
+        };
+        Err(Undelivered {
+            error: format!("{} has answered {status}{advice}", self.webhook.receiver),
+            not_before: response
+                .headers()
+                .get(RETRY_AFTER)
+                .and_then(|value| retry_after(value.to_str().ok()?, index.time())),
+            is_gone: status == StatusCode::GONE,
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// The values are the test vector of the libraries of Standard Webhooks.
+    #[test]
+    fn the_signature_is_that_of_standard_webhooks() {
+        let secrets = Secrets {
+            url: String::new(),
+            secret: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".into(),
+            authorization: None,
+        };
+        let message = ("application/json", r#"{"test": 2432232314}"#);
+        let headers = headers(&secrets, "msg_p5jXN8AQM9LWM0D4loKWxJek", Time(1_614_265_330_000), message).unwrap();
+        assert_eq!(headers["webhook-signature"], "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+    }
+
+    #[test]
+    fn a_receiver_can_ask_for_a_pause_of_at_most_an_hour() {
+        let now = Time(784_111_770_000);
+        for (text, seconds) in [
+            ("120", Some(120)),
+            ("Sun, 06 Nov 1994 08:49:37 GMT", Some(7)),
+            ("99999999999", Some(3600)),
+            ("soon", None),
+        ] {
+            assert_eq!(retry_after(text, now), seconds.map(|seconds| now.after(seconds * 1000)), "{text}");
         }
     }
 }

@@ -48,7 +48,7 @@ impl Authenticator {
     ) -> Result<Authentication, AuthError> {
         let identified = |version, cache_key| Authentication {
             caller: Caller {
-                subject: Some(format!("{}:{name}", AccountKind::User.as_str())),
+                subject: Some(format!("{}:{name}", AccountKind::User.into_str())),
                 name: Some(name.to_owned()),
                 proof: Some(AccountCredentials { account: name.to_owned(), by: CredentialKind::Password(version) }),
                 ..Caller::anonymous(everyone, Some(from), index.time())

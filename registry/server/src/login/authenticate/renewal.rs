@@ -122,10 +122,9 @@ impl SessionRenewal {
             | PageLoginError::Token(_)
             | PageLoginError::NoIdToken
             | PageLoginError::State => Meaning::ClientRefused,
-            PageLoginError::Provider { .. }
-            | PageLoginError::Client { .. }
-            | PageLoginError::Index(_)
-            | PageLoginError::Random(_) => Meaning::Outage,
+            PageLoginError::Provider { .. } | PageLoginError::Client { .. } | PageLoginError::Index(_) => {
+                Meaning::Outage
+            }
         };
         tracing::info!(issuer = vouched.issuer, ?meaning, %error, "could not renew a session at its provider");
         if meaning == Meaning::Outage {

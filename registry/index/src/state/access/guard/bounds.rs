@@ -50,9 +50,19 @@ impl Bound {
     }
 }
 
-/// Whether a webhook or a retention may act in a repository.
+/// Whether a retention may act in a repository.
 pub fn reaches(records: &dyn Records, kind: ObjectKind, name: &str, repository: &str) -> Result<bool, RecordsError> {
-    let verbs = super::super::delegation::verbs_of(kind);
+    have(records, kind, name, super::super::delegation::verbs_of(kind), repository)
+}
+
+/// Whether all managers behind an object have some verbs in a repository.
+pub fn have(
+    records: &dyn Records,
+    kind: ObjectKind,
+    name: &str,
+    verbs: Verbs,
+    repository: &str,
+) -> Result<bool, RecordsError> {
     let has_all = |bound: &Bound| verbs.iter().all(|verb| bound.ruling(verb, repository) == Some(true));
     Ok(Bound::of(records, kind, name)?.iter().all(has_all))
 }

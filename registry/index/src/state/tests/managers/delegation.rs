@@ -10,7 +10,7 @@ use roadstead_protocol::access::delegation::{
 use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
-use roadstead_protocol::upkeep::UpkeepChange;
+use roadstead_protocol::resource::UpkeepChange;
 use roadstead_protocol::uses::{ForgetUses, GetUses, ImageUse, ListClusters, ReportUses, UsedImage};
 use roadstead_protocol::webhook::{EventType, Format, StoredSecrets, Webhook};
 
@@ -18,7 +18,7 @@ pub(super) fn rules(name: &str, rules: &Value) -> Command {
     access(put_policy(name, serde_json::from_value(json!({ "rules": rules })).unwrap()))
 }
 
-fn deny(subject: &str, verb: &str) -> Command {
+pub(super) fn deny(subject: &str, verb: &str) -> Command {
     rules("deny", &json!([{ "subjects": [subject], "repositories": ["team/secret/**"], "deny": [verb] }]))
 }
 

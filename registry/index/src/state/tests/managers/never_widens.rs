@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
+use strum::VariantArray;
 
 use super::super::changes::{move_tags, tag_move, target, undo};
 use super::super::dice::{Dice, seeds};
 use super::super::refusals::promote;
 use super::super::retention::{put_retention, retention};
 use super::delegation::{caller, new_robot, report, rules, team, webhook};
+use super::stored::resource;
 use super::*;
 use crate::state::access::authors;
 use roadstead_protocol::access::delegation::ObjectKind;
@@ -43,7 +45,7 @@ fn rights(world: &World, user: &str) -> Option<Rights> {
 }
 
 fn everything() -> impl Iterator<Item = (Verb, &'static str)> {
-    Verb::ALL.into_iter().flat_map(|verb| REPOSITORIES.map(|repository| (verb, repository)))
+    Verb::VARIANTS.iter().copied().flat_map(|verb| REPOSITORIES.map(|repository| (verb, repository)))
 }
 
 fn tags(world: &World) -> BTreeMap<(&'static str, &'static str), Option<Digest>> {
@@ -57,11 +59,11 @@ fn administer(dice: &mut Dice, world: &mut World) {
     let command = match dice.below(12) {
         0..6 => rules(
             &policy,
-            &json!([{ "subjects": [subject], "repositories": [pattern], "deny": [dice.pick(&Verb::ALL)] }]),
+            &json!([{ "subjects": [subject], "repositories": [pattern], "deny": [dice.pick(Verb::VARIANTS)] }]),
         ),
         6 | 7 => rules(
             &policy,
-            &json!([{ "subjects": [subject], "repositories": [pattern], "role": dice.pick(&Role::ALL) }]),
+            &json!([{ "subjects": [subject], "repositories": [pattern], "role": dice.pick(Role::VARIANTS) }]),
         ),
         8 => access(AccessChange::DeletePolicy { name: policy }),
         9 => access(AccessChange::ChangeGroup { group: "leads".into(), add: Vec::new(), remove: olga }),
@@ -83,7 +85,7 @@ impl World {
 
 /// An operation of the manager. A token has the ID `step`.
 fn operation(dice: &mut Dice, world: &World, step: usize) -> Command {
-    let (object, pattern, role) = (dice.pick(&NAMES), dice.pick(&PATTERNS), dice.pick(&Role::ALL));
+    let (object, pattern, role) = (dice.pick(&NAMES), dice.pick(&PATTERNS), dice.pick(Role::VARIANTS));
     let (from, to, text) = (dice.pick(&REPOSITORIES), dice.pick(&REPOSITORIES), dice.pick(&TAGS));
     match dice.below(13) {
         0 | 1 => {
@@ -91,7 +93,8 @@ fn operation(dice: &mut Dice, world: &World, step: usize) -> Command {
             access(AccessChange::PutAccount(PutAccount { is_new, ..new_robot(object, pattern, role) }))
         }
         2..5 => access(token(object, &step.to_string())),
-        5 => webhook(object, pattern),
+        5 if step.is_multiple_of(2) => webhook(object, pattern),
+        5 => resource(&format!("examples/{object}"), &[pattern]),
         6 => put_retention(
             object,
             retention(&format!("repositories: ['{pattern}'], remove: [{{tags: ['*'], beyondNewest: 1}}]")),
@@ -126,13 +129,18 @@ fn start() -> World {
     world
 }
 
-/// A token or a webhook that has one of these permissions.
+/// A token, a webhook or a stored resource that has one of these permissions.
 fn reaching(world: &World, tokens: &[String], lacking: &[(Verb, &str)]) -> Option<String> {
     let wanted: Vec<_> = lacking.iter().map(|(verb, repository)| (name(repository), Verbs::of([*verb]))).collect();
     for token in tokens {
         let allowed = world.ask(Allowed { caller: caller(token), wanted: wanted.clone() }).unwrap_or_default();
         if let Some(found) = allowed.iter().find(|(_, verbs)| !verbs.is_empty()) {
             return Some(format!("the token {token} has {found:?}"));
+        }
+    }
+    for (_, repository) in lacking.iter().filter(|(verb, _)| Role::Push.verbs().has(*verb)) {
+        if let Some(found) = NAMES.into_iter().find(|object| world.sends(&format!("examples/{object}"), repository)) {
+            return Some(format!("the resource {found} acts in {repository}"));
         }
     }
     lacking.iter().filter(|(verb, _)| *verb == Verb::Pull).find_map(|(_, repository)| {
@@ -172,7 +180,9 @@ fn run(seed: u64, forgets: Option<ObjectKind>) -> Result<(), String> {
             _ => {}
         }
         if let Some(kind) = forgets {
-            world.records.write(NAMES.map(|object| ((Table::Settings, authors::object_key(kind, object)), None)));
+            let prefix = if kind == ObjectKind::Resource { "examples/" } else { "" };
+            let key = |object| authors::object_key(kind, &format!("{prefix}{object}"));
+            world.records.write(NAMES.map(|object| ((Table::Settings, key(object)), None)));
         }
         let gained = rights(&world, "bob").unwrap().into_iter().filter(|right| !bob.contains(right));
         let now = rights(&world, "olga").unwrap_or_else(|| olga.clone());
@@ -216,7 +226,7 @@ fn nothing_of_a_manager_reaches_a_repository_or_a_verb_that_the_manager_lacks() 
 
 #[test]
 fn an_index_that_forgets_authors_is_caught() {
-    for kind in [ObjectKind::Webhook, ObjectKind::Retention] {
+    for kind in [ObjectKind::Webhook, ObjectKind::Retention, ObjectKind::Resource] {
         assert!((0..4 * SEEDS).any(|seed| run(seed, Some(kind)).is_err()), "{kind:?}");
     }
 }

@@ -3,8 +3,8 @@
 use super::*;
 use roadstead_protocol::command::PinBackup;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::upkeep::UpkeepCommand;
 use roadstead_protocol::uses::{ImageUse, ReportUses, UsedImage};
+use roadstead_protocol::worker::UpkeepCommand;
 
 impl World {
     /// Does what the leader does.

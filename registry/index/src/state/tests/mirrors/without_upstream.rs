@@ -4,7 +4,7 @@ use super::*;
 use crate::state::mirrors::restore::unpinned_blobs;
 use roadstead_protocol::changes::DeleteImages;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::upkeep::UpkeepCommand;
+use roadstead_protocol::worker::UpkeepCommand;
 
 fn delete_mirror() -> Command {
     Command::Access(Box::new(AccessChange::DeleteMirror { name: "a.io".into(), keeper: MirrorKeeper::Administrator }))

@@ -181,7 +181,7 @@ impl History {
     /// Does what the leader does. `Err` names what it should have kept.
     fn retain(&mut self) -> Result<(), String> {
         let before = self.content();
-        if crate::state::upkeep::knowledge::known_since(&self.world.records).unwrap().is_none() {
+        if crate::state::retention::knowledge::known_since(&self.world.records).unwrap().is_none() {
             self.propose(upkeep(UpkeepCommand::ResumeUses));
         }
         for _ in 0..4 {

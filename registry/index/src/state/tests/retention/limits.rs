@@ -6,8 +6,9 @@ use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind};
 use roadstead_protocol::access::messages::{AccountKind, OnBehalf, PutAccount};
 use roadstead_protocol::feature_level::MIRRORS_LEVEL;
+use roadstead_protocol::follower::Resend;
 use roadstead_protocol::retention::{Brake, Hold};
-use roadstead_protocol::webhook::{Resend, StoredSecrets};
+use roadstead_protocol::webhook::StoredSecrets;
 
 fn numbers(count: usize) -> String {
     (0..count).map(|number| number.to_string()).collect::<Vec<_>>().join(" ")

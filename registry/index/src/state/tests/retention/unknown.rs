@@ -1,7 +1,7 @@
 //! What the registry does not know, or could not record, is a reason to keep.
 
 use super::*;
-use crate::state::upkeep::usage::UsageReader;
+use crate::state::retention::usage::UsageReader;
 use roadstead_protocol::retention::{Stay, Verdict};
 use roadstead_protocol::uses::{ForgetUses, GetUses};
 

@@ -127,7 +127,7 @@ impl Confirmation {
         let lifted = lifted(&before, after);
         let line = |protection: &Protection<'_>| match protection {
             Protection::Deny { subject, repositories, verb } => {
-                format!("the policy {name} would no longer deny {} on {repositories} to {subject}", verb.as_str())
+                format!("the policy {name} would no longer deny {} on {repositories} to {subject}", verb.into_str())
             }
             Protection::WriteOnce { repositories, tags } => {
                 format!("the policy {name} would no longer make the tags {tags} in {repositories} write-once")

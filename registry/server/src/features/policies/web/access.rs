@@ -1,6 +1,7 @@
 //! Who can do what in a repository. Managers give and take access here, and make robots for CI systems.
 
 use std::collections::BTreeSet;
+use strum::VariantArray;
 
 use askama::Template;
 use axum::extract::{Path, Query};
@@ -64,12 +65,12 @@ impl Texts {
 
     /// The roles of a form, with their names.
     pub fn roles(&self) -> Vec<(&'static str, &'static str)> {
-        Role::ALL.into_iter().map(|role| (role.as_str(), self.role_name(role))).collect()
+        Role::VARIANTS.iter().copied().map(|role| (role.into_str(), self.role_name(role))).collect()
     }
 }
 
 fn verbs_text(verbs: Verbs) -> String {
-    verbs.iter().map(Verb::as_str).collect::<Vec<_>>().join(", ")
+    verbs.iter().map(<&str>::from).collect::<Vec<_>>().join(", ")
 }
 
 /// What a rule allows or denies, for people.
@@ -130,7 +131,7 @@ struct AccessPage {
 
 impl AccessPage {
     fn is_asked(&self, verb: &str) -> bool {
-        self.verdict.as_ref().is_some_and(|verdict| verdict.verb.as_str() == verb)
+        self.verdict.as_ref().is_some_and(|verdict| verdict.verb.into_str() == verb)
     }
 }
 
@@ -220,7 +221,7 @@ async fn access_page(visit: &Visit, text: &str, subject: String, verdict: Option
         subject,
         repositories: text.to_owned(),
         repository: repository.map(|name| name.to_string()),
-        verbs: Verb::ALL.into_iter().map(|verb| (verb.as_str(), t.verb_name(verb))).collect(),
+        verbs: Verb::VARIANTS.iter().copied().map(|verb| (verb.into_str(), t.verb_name(verb))).collect(),
         rows,
         verdict,
         t,

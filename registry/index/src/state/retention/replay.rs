@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::super::queries::parse_key_text;
 use super::super::query::Query;
+use super::super::retention;
 use super::super::tag_history::Change;
 use super::super::{tags, undo};
-use super::judgement::Judge;
-use super::retention;
+use super::evaluation::Judge;
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;

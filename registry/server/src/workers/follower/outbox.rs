@@ -1,9 +1,11 @@
-//! The events that one webhook has yet to deliver, in one queue for each repository. A repository whose event fails delays no other. Pure.
+//! The events that wait for their delivery to one follower, in one queue for each repository. A repository whose event fails delays no other. Pure.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use roadstead_protocol::changes::{Event, EventCursor};
-use roadstead_protocol::webhook::Progress;
+use roadstead_protocol::follower::Progress;
+use roadstead_types::backoff::backoff;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -11,9 +13,9 @@ use roadstead_types::time::Time;
 const MAX_PENDING_EVENTS: usize = 10_000;
 const MAX_WAITING_REPOSITORIES: usize = 256;
 
-/// The pause after a failure doubles from the first to the longest, in milliseconds.
-const FIRST_PAUSE_MS: u64 = 1000;
-const LONGEST_PAUSE_MS: u64 = 15 * 60_000;
+/// The pauses after failures.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_mins(15);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -27,7 +29,7 @@ struct Queue {
 
 #[derive(Debug)]
 pub struct Outbox {
-    /// What an earlier sender has recorded.
+    /// What an earlier leader has recorded.
     resumed: Progress,
     /// All events up to this one were offered.
     read: EventCursor,
@@ -78,7 +80,7 @@ impl Outbox {
         queue.events.front().cloned()
     }
 
-    /// Removes the event of a repository that was delivered or given up.
+    /// Removes the event of a repository that was delivered or has failed for good.
     pub fn finish(&mut self, repository: &RepositoryName) {
         let Some(Queue { mut events, .. }) = self.queues.remove(repository) else { return };
         events.pop_front();
@@ -91,7 +93,7 @@ impl Outbox {
     /// Schedules another attempt, at `latest` or before. `random` shortens the pause by up to a quarter.
     pub fn retry(&mut self, repository: &RepositoryName, error: String, (now, latest): (Time, Time), random: u8) {
         let Some(queue) = self.queues.get_mut(repository) else { return };
-        let pause = (FIRST_PAUSE_MS << queue.failures.min(20)).min(LONGEST_PAUSE_MS);
+        let pause = backoff(FIRST_PAUSE, LONGEST_PAUSE, queue.failures).as_millis() as u64;
         queue.not_before = now.after(pause - pause * u64::from(random) / 1024).min(latest);
         (queue.is_sending, queue.failures, queue.error) = (false, queue.failures + 1, Some(error));
     }
@@ -103,7 +105,7 @@ impl Outbox {
     }
 
     pub fn progress(&self) -> Progress {
-        // Until the events that the earlier sender had read are read again, its repositories may have more.
+        // Until the events that the earlier leader had read are read again, its repositories may have more.
         let unread = self.resumed.waiting.iter().filter(|_| self.read < self.resumed.read);
         let unread = unread.map(|(repository, done)| (repository.clone(), self.read.max(*done)));
         let heads = self.queues.values().filter_map(|queue| queue.events.front());
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_that_resumes_at_any_step_delivers_each_remaining_event_once_and_in_order() {
+    fn a_leader_that_resumes_at_any_step_delivers_each_remaining_event_once_and_in_order() {
         for seed in 1..300_u64 {
             let mut state = seed;
             let mut random = |below: u64| {

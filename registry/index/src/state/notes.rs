@@ -1,16 +1,16 @@
 //! Notes: descriptions of repositories and deprecations of tags. They belong to names, so they outlast a deletion and its undo.
 
-use super::super::access::invalid;
-use super::super::query::{Query, RepositoryQuery};
-use super::super::{repositories, tags};
-use super::judgement::Judge;
+use super::access::invalid;
+use super::query::{Query, RepositoryQuery};
 use super::retention;
+use super::retention::evaluation::Judge;
+use super::{repositories, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::notes::{Deprecation, GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, Notes};
 use roadstead_protocol::retention::{Newest, Notice};
-use roadstead_protocol::upkeep::{Deprecation, GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, Notes};
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 

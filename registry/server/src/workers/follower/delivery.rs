@@ -1,4 +1,4 @@
-//! The task of one webhook: reads events, attempts their delivery, and records in the index how far it has come.
+//! The task of one follower: reads events, attempts their delivery, and records in the index how far it has come.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,27 +9,27 @@ use futures::stream::FuturesUnordered;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::Dispatcher;
 use super::outbox::Outbox;
-use super::receiver::{Receiver, Undelivered};
+use super::{Defined, Follower, Undelivered};
 use crate::workers::{WORKER_POLL_INTERVAL, log_failure};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::delegation::WebhookReaches;
 use roadstead_protocol::changes::{Event, EventCursor, EventOrder, EventPage, ListEvents};
-use roadstead_protocol::upkeep::UpkeepCommand;
-use roadstead_protocol::webhook::{
-    DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, Progress, RecordDeliveries, Resend, WebhookRecord,
+use roadstead_protocol::command::Command;
+use roadstead_protocol::follower::{
+    DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, Progress, RecordDeliveries, Resend,
 };
+use roadstead_protocol::worker::UpkeepCommand;
 use roadstead_types::random;
 use roadstead_types::time::Time;
 
-/// Requests to one receiver at once, each for another repository.
+/// Attempts of one follower at once, each for another repository.
 const MAX_ATTEMPTS_AT_ONCE: usize = 16;
 const EVENTS_PER_READ: usize = 500;
 const READS_PER_POLL: usize = 10;
 
-/// How often progress is recorded, in milliseconds. A new leader repeats what was delivered since. Progress past events that the webhook
+/// How often progress is recorded, in milliseconds. A new leader repeats what was delivered since. Progress past events that the follower
 /// does not want only saves reading them again.
 const RECORD_INTERVAL_MS: u64 = 1000;
 const IDLE_RECORD_INTERVAL_MS: u64 = 60_000;
@@ -39,25 +39,26 @@ const MAX_RESEND_FAILURES: usize = 5;
 
 const COPY_DISABLED: &str = "this registry is a restored copy, and the original sends the events";
 
-struct Sender {
-    dispatcher: Arc<Dispatcher>,
+struct Delivery<F> {
+    index: Index,
     name: String,
+    revision: u64,
     /// As the index has it.
-    record: WebhookRecord,
+    recorded: DeliveryState,
     recorded_at: Time,
     /// What is not recorded yet.
     state: DeliveryState,
     failed: Vec<Failure>,
     resent: Vec<EventCursor>,
-    receiver: Arc<Receiver>,
+    follower: Arc<F>,
     outbox: Outbox,
     not_before: Time,
     log: LogDedup,
 }
 
-/// Runs until the webhook is disabled or the task is aborted.
-pub(super) async fn run(dispatcher: Arc<Dispatcher>, name: String, record: WebhookRecord) {
-    let (cluster, mut state) = (dispatcher.context.index.cluster(), record.state.clone());
+/// Runs until the follower is disabled or the task is aborted.
+pub(super) async fn run<F: Follower>(index: Index, Defined { name, revision, state: recorded, follower }: Defined<F>) {
+    let (cluster, mut state) = (index.cluster(), recorded.clone());
     // A restore begins another epoch at the same log position.
     if state.progress.read.epoch != cluster.epoch {
         if cluster.claim.is_some() {
@@ -67,50 +68,47 @@ pub(super) async fn run(dispatcher: Arc<Dispatcher>, name: String, record: Webho
             waiting.values_mut().chain([read]).for_each(|cursor| cursor.epoch = cluster.epoch);
         }
     }
-    let mut sender = Sender {
-        receiver: Arc::new(Receiver::new(Arc::clone(&dispatcher), name.clone(), record.webhook.clone())),
+    let mut delivery = Delivery {
+        follower: Arc::new(follower),
         outbox: Outbox::resume(state.progress.clone()),
         recorded_at: Time::default(),
         failed: Vec::new(),
         resent: Vec::new(),
         not_before: Time::default(),
         log: LogDedup::new(),
-        dispatcher,
+        index,
         name,
-        record,
+        revision,
+        recorded,
         state,
     };
-    while let Err(error) = sender.resend().await {
-        sender.pause_after(error).await;
+    while let Err(error) = delivery.resend().await {
+        delivery.pause_after(error).await;
     }
-    sender.deliver().await;
-    while let Err(error) = sender.record().await {
-        sender.pause_after(error).await;
+    delivery.deliver().await;
+    while let Err(error) = delivery.record().await {
+        delivery.pause_after(error).await;
     }
 }
 
-impl Sender {
-    fn index(&self) -> &Index {
-        &self.dispatcher.context.index
-    }
-
+impl<F: Follower> Delivery<F> {
     async fn pause_after(&self, error: IndexError) {
-        log_failure(&self.log, "webhooks", error);
+        log_failure(&self.log, F::PLURAL, error);
         tokio::time::sleep(Duration::from_millis(RECORD_INTERVAL_MS)).await;
     }
 
-    /// Whether the webhook may get an event now. Its definition and the permissions of its author may have changed since the event.
+    /// Whether the follower may get an event now. Its definition and the permissions of its author may have changed since the event.
     async fn may_send(&self, event: &Event) -> Result<bool, IndexError> {
         let query = WebhookReaches { name: self.name.clone(), repository: event.repository.clone() };
-        Ok(self.record.webhook.wants(event) && self.index().query_allow_stale(query).await?.answer)
+        Ok(self.follower.wants(event) && self.index.query_allow_stale(query).await?.answer)
     }
 
-    /// Delivers events until the webhook is disabled.
+    /// Delivers events until the follower is disabled.
     async fn deliver(&mut self) {
         let (mut attempts, mut poll) = (FuturesUnordered::new(), interval(WORKER_POLL_INTERVAL));
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while self.state.disabled.is_none() {
-            let now = self.index().time();
+            let now = self.index.time();
             // Each running attempt may become a failure, and all failures must fit into one entry.
             while attempts.len() < MAX_ATTEMPTS_AT_ONCE.min(MAX_RECORDED_FAILURES - self.failed.len())
                 && self.not_before <= now
@@ -126,15 +124,15 @@ impl Sender {
                     self.outbox.finish(&event.repository);
                     continue;
                 }
-                let receiver = Arc::clone(&self.receiver);
+                let follower = Arc::clone(&self.follower);
                 attempts
-                    .push(AbortOnDropHandle::new(tokio::spawn(async move { (receiver.send(&event).await, event) })));
+                    .push(AbortOnDropHandle::new(tokio::spawn(async move { (follower.handle(&event).await, event) })));
             }
             tokio::select! {
                 biased;
                 _ = poll.tick() => {
                     if let Err(error) = self.poll().await {
-                        log_failure(&self.log, "webhooks", error);
+                        log_failure(&self.log, F::PLURAL, error);
                     }
                 }
                 Some(Ok((result, event))) = attempts.next() => self.settle(event, result),
@@ -148,14 +146,13 @@ impl Sender {
             return self.outbox.finish(&event.repository);
         };
         if self.log.is_due(&error) {
-            tracing::warn!(webhook = self.name, error, "could not deliver an event");
+            tracing::warn!(work = F::PLURAL, name = self.name, error, "could not deliver an event");
         }
         self.not_before = self.not_before.max(not_before.unwrap_or_default());
-        let (now, last) =
-            (self.index().time(), event.time.after(self.dispatcher.config.retry_seconds.saturating_mul(1000)));
+        let (now, last) = (self.index.time(), event.time.after(self.follower.retry_seconds().saturating_mul(1000)));
         if is_gone {
             self.state.disabled = Some(error);
-        } else if now >= last && !self.index().is_clock_in_doubt() {
+        } else if now >= last && !self.index.is_clock_in_doubt() {
             self.outbox.finish(&event.repository);
             self.failed.push(Failure { event, error });
         } else {
@@ -172,31 +169,31 @@ impl Sender {
             }
         }
         self.update_state();
-        let recorded = &self.record.state;
+        let recorded = &self.recorded;
         let progress = Progress { read: recorded.progress.read, ..self.state.progress.clone() };
         let is_idle = self.failed.is_empty() && *recorded == DeliveryState { progress, ..self.state.clone() };
         let due = self.recorded_at.after(if is_idle { IDLE_RECORD_INTERVAL_MS } else { RECORD_INTERVAL_MS });
-        if due <= self.index().time() { self.record().await } else { Ok(()) }
+        if due <= self.index.time() { self.record().await } else { Ok(()) }
     }
 
     /// Reads a page of events. Returns whether more can be read now.
     async fn read(&mut self) -> Result<bool, IndexError> {
-        let (webhook, order) = (&self.record.webhook, EventOrder::After(self.outbox.read()));
-        let query =
-            ListEvents { caller: None, order, repositories: webhook.repositories.clone(), limit: EVENTS_PER_READ };
-        match self.index().query_allow_stale(query).await?.answer {
+        let (follower, order) = (&self.follower, EventOrder::After(self.outbox.read()));
+        let query = ListEvents { caller: None, order, repositories: follower.repositories(), limit: EVENTS_PER_READ };
+        match self.index.query_allow_stale(query).await?.answer {
             Ok(EventPage::Events { items, next, more }) => {
                 let has_room =
-                    items.into_iter().filter(|event| webhook.wants(event)).all(|event| self.outbox.offer(event));
+                    items.into_iter().filter(|event| follower.wants(event)).all(|event| self.outbox.offer(event));
                 next.filter(|_| has_room).into_iter().for_each(|next| self.outbox.skip_to(next));
                 Ok(has_room && more)
             }
             Ok(EventPage::Gone { oldest, .. }) => {
                 tracing::error!(
-                    webhook = self.name,
+                    work = F::PLURAL,
+                    name = self.name,
                     "events have expired before they were sent; see history.event_days"
                 );
-                self.state.lost_events = Some(self.index().time());
+                self.state.lost_events = Some(self.index.time());
                 self.outbox.skip_to(oldest);
                 Ok(true)
             }
@@ -212,14 +209,14 @@ impl Sender {
     /// Records the state, in one entry with the failures that it has passed.
     async fn record(&mut self) -> Result<(), IndexError> {
         self.update_state();
-        if self.state == self.record.state && self.failed.is_empty() {
+        if self.state == self.recorded && self.failed.is_empty() {
             return Ok(());
         }
-        let (name, revision, state) = (self.name.clone(), self.record.revision, self.state.clone());
+        let (name, revision, state) = (self.name.clone(), self.revision, self.state.clone());
         let deliveries =
             RecordDeliveries { name, revision, state, failed: self.failed.clone(), resent: self.resent.clone() };
-        self.dispatcher.context.submit(None, UpkeepCommand::RecordDeliveries(deliveries)).await?;
-        (self.record.state, self.recorded_at) = (self.state.clone(), self.index().time());
+        self.index.submit(None, Command::Upkeep(Box::new(UpkeepCommand::RecordDeliveries(deliveries)))).await?;
+        (self.recorded, self.recorded_at) = (self.state.clone(), self.index.time());
         (self.failed, self.resent) = (Vec::new(), Vec::new());
         Ok(())
     }
@@ -229,10 +226,8 @@ impl Sender {
         let (mut after, mut failing) = (None, BTreeSet::new());
         while let Some(request) = self.state.resend.filter(|_| self.state.disabled.is_none()) {
             self.record().await?;
-            let page = self
-                .index()
-                .query(ListFailures { name: self.name.clone(), after, limit: MAX_RECORDED_FAILURES })
-                .await?;
+            let page =
+                self.index.query(ListFailures { name: self.name.clone(), after, limit: MAX_RECORDED_FAILURES }).await?;
             for Failure { event, .. } in page.items {
                 after = Some(event.cursor);
                 let is_wanted = request == Resend::All || request == Resend::One(event.cursor);
@@ -244,7 +239,7 @@ impl Sender {
                     self.resent.push(event.cursor);
                     continue;
                 }
-                match self.receiver.send(&event).await {
+                match self.follower.handle(&event).await {
                     Ok(()) => {
                         self.state.delivered += 1;
                         self.resent.push(event.cursor);

@@ -1,49 +1,44 @@
-//! Retentions, webhooks and notes in the state of the index.
-
-mod deletions;
-mod judgement;
-pub mod knowledge;
-pub mod notes;
-mod queries;
-mod replay;
-pub mod retention;
-pub mod usage;
-pub mod webhooks;
+//! Applies and authorizes the commands about retentions, webhooks, notes and stored resources, and keeps their revisions.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Entry;
 use super::access::guard::ResolvedCaller;
 use super::access::invalid;
+use super::query::Query;
+use super::retention::{self, deletions, knowledge};
+use super::{Entry, cache_traffic, notes, settings, stored, webhooks};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::Reply;
-use roadstead_protocol::upkeep::{UpkeepChange, UpkeepCommand};
+use roadstead_protocol::resource::{StoredResource, UpkeepChange, is_stored_name};
+use roadstead_protocol::worker::{GetUpkeep, UpkeepCommand, UpkeepRevisions};
 
 const SUMMARY_KEY: &[u8] = b"upkeep";
 
-/// The most bytes of one retention or webhook.
+/// The most bytes of one definition.
 const MAX_DEFINITION_BYTES: usize = 32 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Summary {
+pub struct Summary {
     /// The log positions of the last changes by users. A confirmation is a change.
-    retentions: u64,
-    webhooks: u64,
+    pub retentions: u64,
+    pub webhooks: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<u64>,
     /// A hash of all changes of retentions.
-    retention_sum: Bytes,
+    pub retention_sum: Bytes,
 }
 
 impl Summary {
-    fn load(records: &dyn Records) -> Result<Self, RecordsError> {
+    pub fn load(records: &dyn Records) -> Result<Self, RecordsError> {
         Ok(load(records, Table::Settings, SUMMARY_KEY)?.unwrap_or_default())
     }
 
-    fn update(transaction: &mut Transaction<'_>, change: impl FnOnce(&mut Self)) -> Result<(), RecordsError> {
+    pub fn update(transaction: &mut Transaction<'_>, change: impl FnOnce(&mut Self)) -> Result<(), RecordsError> {
         let mut summary = Self::load(transaction)?;
         change(&mut summary);
         transaction.save(Table::Settings, SUMMARY_KEY, &summary);
@@ -74,6 +69,10 @@ pub fn change(
         UpkeepChange::ResendWebhook { name, resend } => webhooks::resend(transaction, entry, name, *resend),
         UpkeepChange::Describe { repository, text } => notes::describe(transaction, repository, text),
         UpkeepChange::Deprecate { repository, tags, text } => notes::deprecate(transaction, repository, tags, text),
+        UpkeepChange::PutResource { name, resource, expected } => {
+            stored::put(transaction, entry, name, resource, *expected)
+        }
+        UpkeepChange::DeleteResource { name } => stored::delete(transaction, entry, name),
     }
 }
 
@@ -89,12 +88,13 @@ pub fn apply(
         }
         UpkeepCommand::ResumeUses => knowledge::resume(transaction, entry.time),
         UpkeepCommand::RecordUseGap { until } => knowledge::record_gap(transaction, entry.time.min(*until)),
+        UpkeepCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
         UpkeepCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
-        UpkeepCommand::AddCacheTraffic(traffic) => super::cache_traffic::add(transaction, entry.time, *traffic),
+        UpkeepCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
     }
 }
 
-/// Authorizes a change. A manager needs `admin` on all repositories of a retention or a webhook, before the change and after it.
+/// Authorizes a change. A manager needs `admin` on all repositories of a definition, before the change and after it.
 pub fn authorize(
     records: &dyn Records,
     caller: &ResolvedCaller,
@@ -112,8 +112,53 @@ pub fn authorize(
         }
         UpkeepChange::PutWebhook { name, webhook } => (of_webhook(name)?, &webhook.repositories),
         UpkeepChange::DeleteWebhook { name } | UpkeepChange::ResendWebhook { name, .. } => (of_webhook(name)?, &[]),
+        UpkeepChange::PutResource { name, resource, .. } => {
+            return authorize_stored(records, caller, name, Some(resource));
+        }
+        UpkeepChange::DeleteResource { name } => return authorize_stored(records, caller, name, None),
     };
+    Ok(check_managed(caller, before.iter().flatten().chain(after)))
+}
+
+fn authorize_stored(
+    records: &dyn Records,
+    caller: &ResolvedCaller,
+    name: &str,
+    after: Option<&StoredResource>,
+) -> Result<Result<(), Denial>, RecordsError> {
+    let before = stored::get(records, name)?.map(|found| found.resource);
+    let both = || before.iter().chain(after);
+    if both().any(|resource| resource.grants.is_empty()) {
+        return Ok(caller.check_administrator());
+    }
+    Ok(check_managed(caller, both().flat_map(|resource| &resource.grants).map(|grant| &grant.repositories)))
+}
+
+fn check_managed<'p>(caller: &ResolvedCaller, mut patterns: impl Iterator<Item = &'p Pattern>) -> Result<(), Denial> {
     let area = caller.managed_area();
-    let is_managed = !area.is_empty() && before.iter().flatten().chain(after).all(|pattern| area.contains(pattern));
-    Ok(if is_managed { Ok(()) } else { caller.check_administrator() })
+    if !area.is_empty() && patterns.all(|pattern| area.contains(pattern)) {
+        Ok(())
+    } else {
+        caller.check_administrator()
+    }
+}
+
+impl Query for GetUpkeep {
+    type Answer = UpkeepRevisions;
+    const NAME: &'static str = "get_upkeep";
+
+    fn accepts_stale(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let Summary { retentions, webhooks, stored, .. } = Summary::load(records)?;
+        Ok(UpkeepRevisions {
+            level: settings::level(records)?,
+            retentions,
+            webhooks,
+            stored: stored.unwrap_or_default(),
+            uses_known_since: knowledge::known_since(records)?,
+        })
+    }
 }

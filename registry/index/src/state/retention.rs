@@ -1,17 +1,24 @@
 //! The table of retentions, and what retention remembers about each repository. The first byte of a key is its kind.
 
+pub mod deletions;
+pub mod evaluation;
+pub mod knowledge;
+mod queries;
+mod replay;
+pub mod usage;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::access::content_hash::{ContentHash, HashCache};
-use super::super::access::guard::bounds;
-use super::super::access::invalid;
-use super::super::queries::parse_key_text;
-use super::super::{Entry, repositories};
-use super::{Summary, usage};
+use super::access::content_hash::{ContentHash, HashCache};
+use super::access::guard::bounds;
+use super::access::invalid;
+use super::queries::parse_key_text;
+use super::resources::Summary;
+use super::{Entry, repositories};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::ObjectKind;

@@ -2,41 +2,23 @@
 
 use super::super::queries::{list_page, parse_key_text};
 use super::super::query::Query;
+use super::super::resources::Summary;
 use super::super::tags::TagRecord;
 use super::super::{settings, uses};
-use super::judgement::Judge;
-use super::{Summary, knowledge, retention, usage};
+use super::evaluation::Judge;
+use super::usage;
 use crate::db::keys;
 use crate::db::read_ahead::ReadAhead;
 use crate::db::records::{Records, RecordsError, Table, decode};
+use crate::state::retention;
 use roadstead_protocol::retention::{
     Action, Hold, Judged, ListRetentions, Mode, RetentionView, Survey, SurveyBasis, SurveyCursor, SurveyPage, Target,
 };
-use roadstead_protocol::upkeep::{GetUpkeep, UpkeepRevisions};
 use roadstead_types::reference::Tag;
 
 /// The tags or manifests that one page of a survey examines.
 const SURVEY_PAGE_RECORDS: usize = if cfg!(test) { 7 } else { 1000 };
 const MAX_LISTED_BRAKES: usize = 100;
-
-impl Query for GetUpkeep {
-    type Answer = UpkeepRevisions;
-    const NAME: &'static str = "get_upkeep";
-
-    fn accepts_stale(&self) -> bool {
-        true
-    }
-
-    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let Summary { retentions, webhooks, .. } = Summary::load(records)?;
-        Ok(UpkeepRevisions {
-            level: settings::level(records)?,
-            retentions,
-            webhooks,
-            uses_known_since: knowledge::known_since(records)?,
-        })
-    }
-}
 
 impl Query for ListRetentions {
     type Answer = Vec<RetentionView>;

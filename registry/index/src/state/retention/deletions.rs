@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use super::super::resources::Summary;
+use super::super::retention::{self, CAUSE_PREFIX, RepositoryState};
 use super::super::tags::TagRecord;
 use super::super::{Entry, images, manifests, tag_moves, tags};
-use super::Summary;
-use super::judgement::Judge;
-use super::retention::{self, CAUSE_PREFIX, RepositoryState};
+use super::evaluation::Judge;
 use crate::db::keys;
 use crate::db::records::{RecordsError, Table, Transaction};
 use roadstead_protocol::changes::{Changed, MoveTags, TagMove};

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use super::super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
+use super::super::retention::RAN_KIND;
 use super::super::use_queries::{self, MAX_RELATED_MANIFESTS};
 use super::super::uses::{self, CLUSTER_KEY, ClusterRecord, IMAGE_KEY};
 use super::super::{Entry, images, manifests, mirrors, pulls, referrers, tags};
 use super::knowledge::{self, Silences};
-use super::retention::RAN_KIND;
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};

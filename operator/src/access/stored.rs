@@ -1,0 +1,53 @@
+//! Reconciles the custom resources of all stored kinds. The condition tells when their events fail.
+
+use kube::ResourceExt;
+use roadstead_api::resource::Resource;
+use roadstead_api::stored::{Stored, StoredKind};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+
+use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, read_spec, refused};
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{Context, ReconcileError, Reconciled, run_controller};
+use crate::crd::document::Document;
+
+impl<K: StoredKind> ReconciledKind for Stored<K> {
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, Document<Self>>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        let (name, wanted) = (reconciliation.object.name_any(), read_spec::<K>(&reconciliation.object.spec, &[])?);
+        wanted.validate().map_err(refused)?;
+        if admin_client.level < DRAFT_LEVEL {
+            let why = format!(
+                "this needs feature level {DRAFT_LEVEL}; upgrade the Registry, and see spec.index.featureLevel"
+            );
+            return Err(refused(why));
+        }
+        let before = admin_client.call(Self::get(&name)).await?;
+        let found = Found::compare(before.as_ref().map(|before| &before.spec), &wanted);
+        reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
+        if reconciliation.take_request(RESEND_ANNOTATION).await? {
+            admin_client.send(Self::put(&name), &wanted).await?;
+        } else if let Some(before) = before.filter(|_| found == Found::Same) {
+            reconciliation.check_deliveries(&before.status, "the cause")?;
+        }
+        Ok(Reconciled::new(format!("the {} {name} is applied", K::NOUN)))
+    }
+}
+
+/// A list of stored kinds.
+pub(super) trait Controlled {
+    async fn run(context: &Context, namespace: Option<&String>);
+}
+
+impl Controlled for () {
+    async fn run(_: &Context, _: Option<&String>) {}
+}
+
+impl<K: StoredKind, Rest: Controlled> Controlled for (K, Rest) {
+    async fn run(context: &Context, namespace: Option<&String>) {
+        let own = Box::pin(run_controller::<Document<Stored<K>>>(context, namespace, std::convert::identity));
+        tokio::join!(own, Rest::run(context, namespace));
+    }
+}

@@ -1,0 +1,94 @@
+//! The table of webhooks.
+
+use super::access::invalid;
+use super::query::Query;
+use super::resources::Summary;
+use super::{Entry, followers};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::follower::{RecordDeliveries, Resend};
+use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
+
+const MAX_WEBHOOKS: usize = 100;
+
+pub fn get(records: &dyn Records, name: &str) -> Result<Option<WebhookRecord>, RecordsError> {
+    load(records, Table::Webhooks, &followers::key(name))
+}
+
+fn unknown(name: &str) -> Reply {
+    Err(Refusal::WebhookUnknown { name: name.to_owned() })
+}
+
+/// Stores a change by a user, which enables the webhook and restarts its follower.
+fn restart(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    webhook: Webhook,
+    before: Option<WebhookRecord>,
+) -> Result<Reply, RecordsError> {
+    let failures = before.as_ref().map_or(0, |before| before.failures);
+    let state = followers::restarted(transaction, entry, before.map(|before| before.state))?;
+    let record = WebhookRecord { webhook, revision: entry.position, state, failures };
+    transaction.save(Table::Webhooks, &followers::key(name), &record);
+    Summary::update(transaction, |summary| summary.webhooks = entry.position)?;
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn put(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    webhook: &Webhook,
+) -> Result<Reply, RecordsError> {
+    let before = get(transaction, name)?;
+    if before.is_none() && ListWebhooks.answer(transaction)?.len() >= MAX_WEBHOOKS {
+        return Ok(invalid(format!("there can be at most {MAX_WEBHOOKS} webhooks")));
+    }
+    restart(transaction, entry, name, webhook.clone(), before)
+}
+
+pub fn resend(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    resend: Resend,
+) -> Result<Reply, RecordsError> {
+    let Some(mut record) = get(transaction, name)? else { return Ok(unknown(name)) };
+    if let Resend::One(cursor) = resend
+        && !followers::has_failure(transaction, name, cursor)?
+    {
+        return Ok(invalid(format!("the webhook {name} has no failure {cursor}")));
+    }
+    // An earlier request may not be done yet.
+    record.state.resend =
+        Some(if record.state.resend.is_some_and(|earlier| earlier != resend) { Resend::All } else { resend });
+    restart(transaction, entry, name, record.webhook.clone(), Some(record))
+}
+
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
+    if get(transaction, name)?.is_none() {
+        return Ok(unknown(name));
+    }
+    followers::remove(transaction, name)?;
+    Summary::update(transaction, |summary| summary.webhooks = entry.position)?;
+    Ok(Ok(Outcome::Done))
+}
+
+pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) -> Result<Reply, RecordsError> {
+    let record = get(transaction, &deliveries.name)?;
+    followers::record(transaction, deliveries, record, |it| (it.revision, &mut it.state, &mut it.failures))
+}
+
+impl Query for ListWebhooks {
+    type Answer = Vec<(String, WebhookRecord)>;
+    const NAME: &'static str = "list_webhooks";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        followers::list(records, "")
+    }
+}

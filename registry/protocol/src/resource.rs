@@ -1,0 +1,133 @@
+//! The commands with which users change retentions, webhooks, notes and stored resources.
+//!
+//! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
+//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::policy::Grant;
+use crate::follower::{DeliveryState, Resend};
+use crate::retention::Retention;
+use crate::webhook::Webhook;
+use roadstead_types::repository_name::RepositoryName;
+
+/// A change by a user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpkeepChange {
+    PutRetention {
+        name: String,
+        retention: Retention,
+    },
+    DeleteRetention {
+        name: String,
+    },
+    /// Releases the brakes of a retention, in one repository or in all.
+    ConfirmRetention {
+        name: String,
+        repository: Option<RepositoryName>,
+    },
+    /// Creates a webhook, which gets the events from now on, or changes and enables it.
+    PutWebhook {
+        name: String,
+        webhook: Webhook,
+    },
+    DeleteWebhook {
+        name: String,
+    },
+    /// Enables a webhook, and sends failures again.
+    ResendWebhook {
+        name: String,
+        resend: Resend,
+    },
+    /// Sets the description of a repository. An empty text removes it.
+    Describe {
+        repository: RepositoryName,
+        text: String,
+    },
+    /// Deprecates the tags that match a pattern. An empty text ends that.
+    Deprecate {
+        repository: RepositoryName,
+        tags: String,
+        text: String,
+    },
+    /// Creates or replaces a stored resource. Its follower starts again, and attempts its failures again.
+    PutResource {
+        /// See [`stored_name`].
+        name: String,
+        resource: StoredResource,
+        /// Refuses the change unless the resource has this revision. 0 means that it must not exist.
+        expected: Option<u64>,
+    },
+    DeleteResource {
+        name: String,
+    },
+}
+
+impl UpkeepChange {
+    /// The repository of a note.
+    pub const fn repository(&self) -> Option<&RepositoryName> {
+        match self {
+            Self::Describe { repository, .. } | Self::Deprecate { repository, .. } => Some(repository),
+            Self::PutRetention { .. }
+            | Self::DeleteRetention { .. }
+            | Self::ConfirmRetention { .. }
+            | Self::PutWebhook { .. }
+            | Self::DeleteWebhook { .. }
+            | Self::ResendWebhook { .. }
+            | Self::PutResource { .. }
+            | Self::DeleteResource { .. } => None,
+        }
+    }
+
+    /// The name of the retention, the webhook or the stored resource.
+    pub const fn subject(&self) -> Option<&String> {
+        match self {
+            Self::PutRetention { name, .. }
+            | Self::DeleteRetention { name }
+            | Self::ConfirmRetention { name, .. }
+            | Self::PutWebhook { name, .. }
+            | Self::DeleteWebhook { name }
+            | Self::ResendWebhook { name, .. }
+            | Self::PutResource { name, .. }
+            | Self::DeleteResource { name } => Some(name),
+            Self::Describe { .. } | Self::Deprecate { .. } => None,
+        }
+    }
+}
+
+/// A resource of a kind that has no commands of its own. The index does not know the kinds, so a new one changes no format. Needs
+/// [`crate::feature_level::DRAFT_LEVEL`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredResource {
+    /// What the user has written, as JSON. The audit log shows it.
+    pub spec: String,
+    /// What it does in which repositories. Without any, only administrators can manage it.
+    pub grants: Vec<Grant>,
+}
+
+/// The name of a stored resource in the index, such as `examples/team`. `kind` is a plural.
+pub fn stored_name(kind: &str, name: &str) -> String {
+    format!("{kind}/{name}")
+}
+
+/// Tells a [`stored_name`] from the name of a webhook, which has no slash.
+pub fn is_stored_name(name: &str) -> bool {
+    name.contains('/')
+}
+
+/// A stored resource with its state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredRecord {
+    pub resource: StoredResource,
+    /// The log position of the last change by a user.
+    pub revision: u64,
+    pub state: DeliveryState,
+    /// The number of stored failures.
+    pub failures: u64,
+}
+
+/// Lists the stored resources of a kind, sorted by their names within it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListStored {
+    pub kind: String,
+}

@@ -1,0 +1,70 @@
+//! The commands and queries of background work.
+//!
+//! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
+//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+
+use serde::{Deserialize, Serialize};
+
+use crate::follower::RecordDeliveries;
+use crate::retention::{ApplyRetention, Brake};
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// Work of the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpkeepCommand {
+    ApplyRetention(ApplyRetention),
+    /// Puts on the brake of a repository or takes it off, unless a retention has changed since `revision`.
+    SetBrake {
+        repository: RepositoryName,
+        revision: u64,
+        brake: Option<Brake>,
+    },
+    /// Records that uses are known again from now on, after a restore has lost some.
+    ResumeUses,
+    /// Records that uses up to this time may be lost. A registry process can send it, too.
+    RecordUseGap {
+        until: Time,
+    },
+    RecordDeliveries(RecordDeliveries),
+    /// Adds what the cache of a registry process has done since its last report. That process sends it.
+    AddCacheTraffic(CacheTraffic),
+}
+
+/// The bytes that downloads got through caches, and those that were read from the store for them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CacheTraffic {
+    pub sent: u64,
+    pub fetched: u64,
+}
+
+impl CacheTraffic {
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self { sent: self.sent.saturating_add(other.sent), fetched: self.fetched.saturating_add(other.fetched) }
+    }
+}
+
+/// Returns the traffic of all caches on the day of `now` and the day before, in UTC.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetCacheTraffic {
+    pub now: Time,
+}
+
+/// Returns when the definitions of background work were changed, from the local state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetUpkeep;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpkeepRevisions {
+    pub level: u32,
+    /// Log positions. 0 means never.
+    pub retentions: u64,
+    pub webhooks: u64,
+    /// Of all [`crate::resource::StoredResource`]s.
+    #[serde(default)]
+    pub stored: u64,
+    /// Since when uses are recorded without a gap. `None` below the feature level, and after a restore until
+    /// [`UpkeepCommand::ResumeUses`].
+    pub uses_known_since: Option<Time>,
+}

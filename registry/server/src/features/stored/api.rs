@@ -1,0 +1,62 @@
+//! API operations on stored resources.
+
+use crate::api::{ApiContext, ApiResult, ResourceHandler, changed_meanwhile, check_name};
+use crate::api_error::{bad_request, internal_error};
+use roadstead_api::stored::{FollowerStatus, Named, Stored, StoredKind};
+use roadstead_index::IndexError;
+use roadstead_protocol::access::delegation::{Authored, ObjectKind};
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::command::{Command, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::resource::{ListStored, StoredRecord, StoredResource, UpkeepChange, stored_name};
+
+impl<K: StoredKind> ResourceHandler for Stored<K> {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<Named<K>>> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let mut all = Vec::new();
+        for (name, record) in context.index.query(ListStored { kind: K::PLURAL.to_owned() }).await? {
+            let StoredRecord { resource: StoredResource { spec, grants }, revision, state, failures } = record;
+            let is_managed = !grants.is_empty() && grants.iter().all(|grant| context.shows(&grant.repositories));
+            if context.area.is_none() || is_managed {
+                let spec = serde_json::from_str(&spec).map_err(|error| internal_error().cause(error))?;
+                let status = FollowerStatus::of(state, failures);
+                all.push(Named { name, spec, revision, authored: Authored::default(), status });
+            }
+        }
+        let names: Vec<_> = all.iter().map(|named| stored_name(K::PLURAL, &named.name)).collect();
+        let places = names.iter().zip(all.iter_mut().map(|named| &mut named.authored)).collect();
+        context.add_authors(ObjectKind::Resource, places).await?;
+        Ok(all)
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, spec: K) -> ApiResult<Named<K>> {
+        put(context, name, &spec, None).await?;
+        Self::find(context, name).await
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        context.check_level(DRAFT_LEVEL).await?;
+        context.change_upkeep(UpkeepChange::DeleteResource { name: stored_name(K::PLURAL, &name) }).await
+    }
+}
+
+/// Stores a spec. With `expected`, only if the resource has that revision.
+pub(super) async fn put<K: StoredKind>(
+    context: ApiContext<'_>,
+    name: &str,
+    spec: &K,
+    expected: Option<u64>,
+) -> ApiResult {
+    check_name(K::NOUN, name)?;
+    let grants = spec.validate().map_err(bad_request)?;
+    let spec = serde_json::to_string(spec).map_err(|error| internal_error().cause(error))?;
+    // An index node of an older version could not read the command.
+    context.check_level(DRAFT_LEVEL).await?;
+    let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants });
+    let change = AccessChange::Upkeep(Box::new(UpkeepChange::PutResource { name, resource, expected }));
+    match context.submit(Command::Access(Box::new(change))).await {
+        Ok(_) => Ok(()),
+        Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
+        Err(error) => Err(context.change_error(error).await),
+    }
+}

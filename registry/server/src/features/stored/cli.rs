@@ -1,0 +1,42 @@
+//! The commands of stored resources.
+
+use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
+
+use crate::cli::Failure;
+use crate::cli::api::files::read_document;
+use crate::cli::authors::by_author;
+use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
+use crate::cli::terminal::{escape_invisible, print_line};
+use roadstead_api::stored::{Named, Stored, StoredKind};
+
+pub(super) fn command<K: StoredKind>() -> Command {
+    let command = ResourceCommand::<Stored<K>>::augment_subcommands(Command::new(K::NOUN));
+    command.about(K::ABOUT).subcommand_required(true).arg_required_else_help(true)
+}
+
+pub(super) fn run<K: StoredKind>(matches: &ArgMatches) -> Result<(), Failure> {
+    ResourceCommand::<Stored<K>>::from_arg_matches(matches).unwrap_or_else(|error| error.exit()).run()
+}
+
+impl<K: StoredKind> ResourceCommands for Stored<K> {
+    const LIST: &str = "List them, how far they have come, and why they fail";
+    const APPLY: &str =
+        "Create one, which gets the events from now on, or change it and attempt its failed events again";
+
+    type ApplyArgs = FileArg;
+    type DeleteArgs = NoArgs;
+
+    fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<K> {
+        read_document(file, Some(name), &format!("roadstead {} delete", K::NOUN))
+    }
+
+    fn print_list(objects: &[Named<K>]) {
+        for Named { name, status, authored, .. } in objects {
+            print_line(&format!("{name}: {}{}", escape_invisible(&status.to_string()), by_author(authored)));
+        }
+    }
+
+    fn print_applied(object: &Named<K>) {
+        print_line(&format!("{} {} is applied", K::NOUN, object.name));
+    }
+}

@@ -1,0 +1,29 @@
+//! The editor of stored resources.
+
+use super::api::put;
+use crate::web::documents::{DocumentForm, ResourcePages};
+use crate::web::texts::Language;
+use crate::web::{PageResult, Visit};
+use roadstead_api::endpoint::Endpoint;
+use roadstead_api::resource::Resource;
+use roadstead_api::stored::{Named, Stored, StoredKind};
+
+impl<K: StoredKind> ResourcePages for Stored<K> {
+    const EXAMPLE: &'static str = K::EXAMPLE;
+
+    fn title(language: Language) -> &'static str {
+        language.choose(K::TITLE)
+    }
+
+    fn summary(named: Named<K>) -> String {
+        named.status.to_string()
+    }
+
+    async fn save(visit: &Visit, form: DocumentForm, before: Option<Named<K>>) -> PageResult {
+        let (request, spec) = (Self::put(&form.name), form.read::<K>()?);
+        form.check(before.as_ref().map(|before| &before.spec))?;
+        let caller = visit.api().authorize(request.permission(), request.is_for_managers()).await?;
+        put(caller.context(), &form.name, &spec, Some(before.map_or(0, |before| before.revision))).await?;
+        form.saved::<Self>(&[])
+    }
+}
