@@ -44,7 +44,7 @@ torture:
 
 # Run all end-to-end tests of the operator on a kind cluster.
 e2e:
-	tests/kind/stories/run --all
+	tests/kind/e2e/run --all
 
 # Compare with other registries: docs/reference/benchmarks.md. ONLY=P9 runs a regression check instead.
 bench:

@@ -7,7 +7,7 @@ import (
 )
 
 // The roles of the operator are generated from operator/src/kubernetes/rbac.rs, and the end-to-end tests compare them with its requests
-// (tests/kind/stories/rights.py). These rules limit what the table may contain.
+// (tests/kind/e2e/rights.py). These rules limit what the table may contain.
 var permissionRules = []rule{
 	{"no permission contains a wildcard", func(c *chart, r *report) {
 		for set, objects := range c.rendered {

@@ -45,7 +45,7 @@ test_tree() { # DIRECTORY FILES
     cp -r "$2" "$1/opt/test" && cp "$root/tests/clients/checks.sh" "$1/opt/test/" && install -D -t "$1/opt/test/tools" "$TOOLS/crane"
 }
 
-# Runs a command in a tree, with a network of its own: the ports are those of the pages. All its processes end with it.
+# Runs a command in a tree, with a network of its own: the ports are those of the web UI. All its processes end with it.
 in_tree() { # DIRECTORY COMMAND…
     unshare --mount --net --pid --fork --kill-child sh -c 'ip link set lo up && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"' "$1" \
         env --ignore-environment HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "${@:2}"

@@ -31,7 +31,7 @@ kubeadmConfigPatches:
         default-unreachable-toleration-seconds: "15"
         # Enabled as in OpenShift: setting an owner that blocks deletion requires permission to update the owner's finalizers.
         enable-admission-plugins: NodeRestriction,OwnerReferencesPermissionEnforcement
-        # stories/rights.py reads the audit log. Full files are compressed to about a thirtieth.
+        # e2e/rights.py reads the audit log. Full files are compressed to about a thirtieth.
         audit-policy-file: /etc/kubernetes/audit.yaml
         audit-log-path: /var/log/kubernetes/audit/log
         audit-log-maxsize: "10"

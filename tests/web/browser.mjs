@@ -79,7 +79,7 @@ export async function look(page, name) {
   check(page.problems.length === 0, `${name}: ${page.problems.join("; ")}`);
   const wide = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
   check(wide <= 0, `${name}: the page is ${wide} px wider than the window`);
-  // As a string: the policy of the pages forbids to add scripts to them.
+  // As a string: the policy of the web UI forbids to add scripts to them.
   const found = await page.evaluate(
     `(async () => { ${axe}; return axe.run({ runOnly: ${JSON.stringify(tags)} }); })()`,
   );

@@ -15,7 +15,7 @@ use roadstead_protocol::rpc::paths::API_RPC_PATH;
 use super::ReconcileError;
 
 /// The time limit of a call. A call may have to hash a password.
-const ADMIN_API_TIMEOUT: Duration = Duration::from_secs(20);
+const API_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The transport of a call.
 pub type Transport = dyn Fn(ApiCall) -> BoxFuture<'static, Result<ApiReply, CallError>> + Send + Sync;
@@ -45,7 +45,7 @@ impl AdminClient {
     pub fn to_leader(leader: Peer, hostname: &str, level: u32) -> Self {
         let transport = move |call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
             let leader = leader.clone();
-            Box::pin(async move { leader.call(API_RPC_PATH, &call, ADMIN_API_TIMEOUT).await })
+            Box::pin(async move { leader.call(API_RPC_PATH, &call, API_TIMEOUT).await })
         };
         Self::new(Arc::new(transport), hostname, level)
     }

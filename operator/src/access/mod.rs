@@ -1,4 +1,4 @@
-//! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retentions,
+//! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retention policies,
 //! webhooks, releases and the stored kinds.
 //! There is one controller for each custom resource. The differences are in one file for each, behind the trait
 //! [`AccessResource`].

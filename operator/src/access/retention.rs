@@ -1,4 +1,4 @@
-//! Reconciles a RegistryRetention: a retention with the same name in the registry. Its condition tells when it has stopped.
+//! Reconciles a RegistryRetention: a retention policy with the same name in the registry. Its condition tells when it has stopped.
 
 use kube::ResourceExt;
 use roadstead_api::resource::Resource;
@@ -25,19 +25,19 @@ impl ReconciledKind for Retentions {
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
         if reconciliation.status.applied.is_none() {
-            // An object that is applied again may still have the confirmation of an earlier brake.
+            // An object that is applied again may still have the confirmation of an earlier deletion limit.
             reconciliation.status.request = reconciliation.object.annotations().get(CONFIRM_ANNOTATION).cloned();
         }
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         let is_confirmed = reconciliation.take_request(CONFIRM_ANNOTATION).await?;
-        // A brake from before a change is about other rules.
+        // A deletion limit from before a change is about other rules.
         let mut state = before.filter(|_| found == Found::Same);
-        if let Some(braked) = state.as_mut().filter(|state| is_confirmed && state.braked > 0) {
+        if let Some(over_limit) = state.as_mut().filter(|state| is_confirmed && state.over_limit > 0) {
             admin_client.send(ConfirmRetention { name: name.clone(), only: OnlyRepository(None) }, &()).await?;
-            reconciliation.publish_change("Confirmed", &braked.brake_text().unwrap_or_default()).await;
-            braked.brakes.clear();
+            reconciliation.publish_change("Confirmed", &over_limit.limit_text().unwrap_or_default()).await;
+            over_limit.exceeded_limits.clear();
         }
-        if let Some(why) = state.as_ref().and_then(NamedRetention::brake_text) {
+        if let Some(why) = state.as_ref().and_then(NamedRetention::limit_text) {
             let command = reconciliation.annotate_command(CONFIRM_ANNOTATION);
             return Err(ReconcileError::new(
                 "Braked",

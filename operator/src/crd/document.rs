@@ -152,8 +152,9 @@ fn spec<R: DocumentKind>() -> Value {
     spec
 }
 
-/// The schema of a type as the API server takes it (kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions,
-/// "Specifying a structural schema"). It forbids `uniqueItems`, and knows only signed integers.
+/// The schema of a type as the API server takes it
+/// (kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions, "Specifying a structural schema"). It forbids
+/// `uniqueItems`, and knows only signed integers.
 fn structural<T: JsonSchema>() -> Value {
     let restrict = |schema: &mut schemars::Schema| {
         schema.remove("uniqueItems");

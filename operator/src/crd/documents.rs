@@ -1,4 +1,4 @@
-//! Where the custom resources of policies, quotas, issuers, retentions and webhooks differ from their specs in the API.
+//! Where the custom resources of policies, quotas, issuers, retention policies and webhooks differ from their specs in the API.
 
 use roadstead_api::issuers::Issuers;
 use roadstead_api::policies::Policies;

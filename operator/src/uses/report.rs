@@ -9,7 +9,7 @@ use clap::Args;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use roadstead_api::call;
-use roadstead_api::uses::{ClusterReport, PutClusterUses};
+use roadstead_api::uses::{ClusterReport, PutClusterImageUsage};
 use roadstead_config::input::certificates::reqwest_certificates;
 
 use super::collect::collect;
@@ -79,7 +79,7 @@ async fn report_to_all(
         }
         let namespace = registry.namespace().unwrap_or_default();
         let result = match leader_lookup::connect(operator, admin_clients, &namespace, &name).await {
-            Ok(admin_client) => admin_client.send(PutClusterUses { cluster: cluster.to_owned() }, report).await,
+            Ok(admin_client) => admin_client.send(PutClusterImageUsage { cluster: cluster.to_owned() }, report).await,
             Err(Unavailable::Gone(_) | Unavailable::Unsupported(_)) => continue,
             Err(Unavailable::Temporary(error)) => Err(error),
         };
@@ -144,7 +144,7 @@ async fn send(args: &ReportUsesArgs, report: &ClusterReport) -> anyhow::Result<(
     }
     let token = std::fs::read_to_string(&args.token_file)
         .with_context(|| format!("could not read the token in {}", args.token_file.display()))?;
-    let call = call::encode(&PutClusterUses { cluster: args.cluster.clone() }, report)?;
+    let call = call::encode(&PutClusterImageUsage { cluster: args.cluster.clone() }, report)?;
     let client = builder.build().context("could not set up the client")?;
     let request = client.request(call.method.parse()?, call::url(&args.url, &call)).bearer_auth(token.trim());
     let answer = request

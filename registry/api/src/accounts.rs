@@ -22,31 +22,31 @@ endpoints! {
         name "api_offer_first", needs HostAccess, status CREATED, 409 "The registry already has an administrator";
 
     /// Creates the first administrator. The one-time token authorizes the request.
-    CreateFirstAdmin {} = POST "first-administrator" (TakeFirst) -> Account,
+    CreateFirstAdmin {} = POST "first-administrator" (FirstAdminBody) -> Account,
         name "api_take_first", needs Public, status CREATED,
         404 "The token is wrong or has expired", 409 "The registry already has an administrator";
 
     /// Lists users or robots, sorted by name.
     ListAccounts { kind: AccountKind, last: Option<String>, limit: Limit } = GET "{kind}" () -> AccountPage,
-        name "api_list_accounts", needs Administrator, managers *kind == AccountKind::Robot;
+        name "api_list_accounts", needs Administrator, repository_admins *kind == AccountKind::Robot;
 
     /// Creates a user or a robot.
     CreateAccount { kind: AccountKind } = POST "{kind}" (NewAccount) -> Account,
-        name "api_create_account", needs Administrator, managers *kind == AccountKind::Robot, status CREATED,
+        name "api_create_account", needs Administrator, repository_admins *kind == AccountKind::Robot, status CREATED,
         409 "An account with this name exists";
 
     /// Returns a user or a robot.
     GetAccount { kind: AccountKind, name: String } = GET "{kind}/{name}" () -> Account,
-        name "api_get_account", needs Owner(name), managers *kind == AccountKind::Robot, about name,
+        name "api_get_account", needs Owner(name), repository_admins *kind == AccountKind::Robot, about name,
         404 "The account does not exist";
 
     /// Changes a user or a robot. Fields that the request leaves out keep their values.
     ChangeAccount { kind: AccountKind, name: String } = PATCH "{kind}/{name}" (ChangeAccountFields) -> Account,
-        name "api_change_account", needs Administrator, managers *kind == AccountKind::Robot, about name;
+        name "api_change_account", needs Administrator, repository_admins *kind == AccountKind::Robot, about name;
 
     /// Deletes a user or a robot with its tokens.
     DeleteAccount { kind: AccountKind, name: String } = DELETE "{kind}/{name}" () -> (),
-        name "api_delete_account", needs Administrator, managers *kind == AccountKind::Robot, about name;
+        name "api_delete_account", needs Administrator, repository_admins *kind == AccountKind::Robot, about name;
 
     /// Sets the password of a user. The old one is rejected from then on.
     SetPassword { name: String } = PUT "users/{name}/password" (NewPassword) -> (),
@@ -248,7 +248,7 @@ pub struct FirstOffer {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct TakeFirst {
+pub struct FirstAdminBody {
     pub token: String,
     pub name: String,
     pub password: String,

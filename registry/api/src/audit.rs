@@ -20,7 +20,7 @@ endpoints! {
         /// Only records of this subject, or of `anonymous`
         who: Option<String>,
     } = GET "audit" () -> AuditPage,
-        name "api_audit", needs Administrator, managers true;
+        name "api_audit", needs Administrator, repository_admins true;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ pub trait Endpoint: Clone + Debug + Send + Sync + 'static {
     fn permission(&self) -> Permission<'_>;
 
     /// Whether those who administer only some repositories can use the endpoint for them, without [`Self::permission`].
-    fn is_for_managers(&self) -> bool {
+    fn is_for_repository_admins(&self) -> bool {
         false
     }
 
@@ -143,7 +143,7 @@ pub(crate) use list;
 /// | `= PUT "users/{name}" (Body) -> Response` | method, path and documents; `if "at"` after the path is [`Route::selected_by`] |
 /// | `name` | [`Route::name`] |
 /// | `needs` | the [`Permission`] |
-/// | `managers`, optional | [`Endpoint::is_for_managers`] |
+/// | `repository_admins`, optional | [`Endpoint::is_for_repository_admins`] |
 /// | `about`, optional | [`Endpoint::subject`] |
 /// | `status`, optional | [`Route::status`], unless it is 200 or 204 |
 /// | `404 "…"`, any number | [`Route::refusals`] |
@@ -153,7 +153,7 @@ macro_rules! endpoints {
         $type:ident { $($(#[doc = $field_doc:literal])* $field:ident: $field_type:ty),* $(,)? }
             = $method:ident $path:literal $(if $selector:literal)? ($($body:ty)?) -> $response:ty,
             name $name:literal, needs $permission:ident $(($owner:ident))?
-            $(, managers $managers:expr)? $(, about $about:expr)? $(, status $status:ident)? $(, $code:literal $refusal:literal)*;
+            $(, repository_admins $repository_admins:expr)? $(, about $about:expr)? $(, status $status:ident)? $(, $code:literal $refusal:literal)*;
     )+) => {
         pub type Endpoints = $crate::endpoint::list![$($crate::endpoint::One<$type>),+];
 
@@ -195,7 +195,7 @@ macro_rules! endpoints {
                         Permission::$permission $((&self.$owner))?
                     }
 
-                    $crate::endpoint::optional_methods!({ $($field),* } $(managers $managers,)? $(about $about,)?);
+                    $crate::endpoint::optional_methods!({ $($field),* } $(repository_admins $repository_admins,)? $(about $about,)?);
                 }
             };
         )+
@@ -205,10 +205,10 @@ pub(crate) use endpoints;
 
 /// The methods of the optional clauses, whose expressions can name the fields.
 macro_rules! optional_methods {
-    ($fields:tt $(managers $managers:expr,)? $(about $about:expr,)?) => {
-        $(fn is_for_managers(&self) -> bool {
+    ($fields:tt $(repository_admins $repository_admins:expr,)? $(about $about:expr,)?) => {
+        $(fn is_for_repository_admins(&self) -> bool {
             let Self $fields = self;
-            $managers
+            $repository_admins
         })?
 
         $(fn subject(&self) -> Option<&str> {

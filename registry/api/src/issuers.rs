@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::resource::{ManagerAccess, Resource};
+use crate::resource::{RepositoryAdminAccess, Resource};
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::IssuerView;
 
@@ -14,7 +14,7 @@ pub struct Issuers;
 impl Resource for Issuers {
     const NOUN: &str = "issuer";
     const PLURAL: &str = "issuers";
-    const MANAGERS: ManagerAccess = ManagerAccess::None;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::None;
     const PUT: &str = "Creates or replaces a trusted issuer.";
     const DELETE: &str = "Deletes an issuer. Its tokens are rejected from then on.";
 

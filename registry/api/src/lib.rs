@@ -30,8 +30,8 @@ pub mod tokens;
 pub mod uses;
 pub mod webhooks;
 
-/// The kinds that implement [`stored::StoredKind`]. Their endpoints, commands, editors, custom resources and background work all follow from
-/// this list.
+/// The kinds that implement [`stored::StoredKind`]. Their endpoints, commands, editors, custom resources and background work all follow
+/// from this list.
 pub type StoredKinds = endpoint::list![];
 
 /// All endpoints. The server does not compile without a handler for each.

@@ -7,7 +7,8 @@ use crate::stored::KindList;
 use roadstead_protocol::access::managed_by::ManagedBy;
 
 endpoints! {
-    /// Returns the Kubernetes object that manages a user, a robot, a policy, a quota, an issuer, a retention, a webhook or a release.
+    /// Returns the Kubernetes object that manages a user, a robot, a policy, a quota, an issuer, a retention policy, a webhook or a
+    /// release.
     GetManagedBy { kind: ManagedKind, name: String } = GET "managed-by/{kind}/{name}" () -> ManagedBy,
         name "api_get_managed_by", needs Administrator, about name;
 

@@ -11,7 +11,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::resource::{ManagerAccess, Resource};
+use crate::resource::{RepositoryAdminAccess, Resource};
 pub use address::check_name;
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::{pem, quantities};
@@ -28,7 +28,7 @@ pub struct Mirrors;
 impl Resource for Mirrors {
     const NOUN: &str = "mirror";
     const PLURAL: &str = "mirrors";
-    const MANAGERS: ManagerAccess = ManagerAccess::None;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::None;
     const PUT: &str = "Creates or replaces a mirror.";
     const DELETE: &str = "Deletes a mirror. Its images are evicted when they have not been used for a day.";
     const PUT_REFUSALS: &[(u16, &str)] = &[(409, "The configuration or a Registry manages the mirror")];
@@ -179,7 +179,7 @@ impl NamedMirror {
         let limits = defined.limits.into_iter().filter(|(_, limit)| limit.until > now);
         Self {
             name: defined.name,
-            managed_by: defined.keeper.to_string(),
+            managed_by: defined.managed_by.to_string(),
             deleted: defined.is_deleted,
             definition: MirrorBody::of(&defined.mirror),
             manifests: usage.manifests,

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::retention::FateBody;
+use crate::retention::RetentionDecisionBody;
 use roadstead_protocol::notes::{Deprecation, Notes};
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
@@ -42,12 +42,14 @@ pub struct NotesBody {
     pub deprecations: Vec<Deprecation>,
     /// What retention does with the requested tag. Absent if the repository has no retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retention: Option<FateBody>,
+    pub retention: Option<RetentionDecisionBody>,
 }
 
 impl From<Notes> for NotesBody {
     fn from(notes: Notes) -> Self {
-        let retention = notes.verdict.map(|verdict| FateBody::of(&verdict).held(notes.hold.as_ref(), notes.is_braked));
+        let retention = notes.decision.map(|decision| {
+            RetentionDecisionBody::of(&decision).with_pause(notes.pause_reason.as_ref(), notes.is_over_limit)
+        });
         Self { description: notes.description, deprecations: notes.deprecations, retention }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::parameters::Limit;
 use roadstead_protocol::access::delegation::ObjectName;
-use roadstead_protocol::access::messages::{PersonView, SessionView};
+use roadstead_protocol::access::messages::{ExternalUserView, SessionView};
 use roadstead_types::time;
 
 endpoints! {
@@ -24,20 +24,20 @@ endpoints! {
         name "api_delete_session", needs Authenticated;
 
     /// Lists the people from issuers who have logged in to the web UI in the last 30 days, sorted by subject.
-    ListPeople {
+    ListExternalUsers {
         /// The `next` of the previous page
         last: Option<String>,
         limit: Limit,
-    } = GET "people" () -> PersonPage,
+    } = GET "people" () -> ExternalUserPage,
         name "api_list_people", needs Administrator;
 
     /// Revokes all tokens and sessions of a person. Whether the person can log in again is up to the issuer.
-    DeletePerson { subject: String } = DELETE "people/{subject}" () -> (),
+    DeleteExternalUser { subject: String } = DELETE "people/{subject}" () -> (),
         name "api_delete_person", needs Administrator, about subject;
 
-    /// Lists the policies, retentions, robots and webhooks of an author. They stay when its account is deleted.
+    /// Lists the policies, retention policies, robots and webhooks of an author. They stay when its account is deleted.
     ListAuthored { subject: String } = GET "authors/{subject}" () -> AuthoredObjects,
-        name "api_list_authored", needs Administrator, managers true, about subject;
+        name "api_list_authored", needs Administrator, repository_admins true, about subject;
 }
 
 /// A browser in which somebody is logged in.
@@ -59,10 +59,10 @@ impl From<SessionView> for SessionBody {
     }
 }
 
-/// A person from an issuer who has logged in to the pages.
+/// A person from an issuer who has logged in to the web UI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct PersonBody {
+pub struct ExternalUserBody {
     /// Such as `corp:dora@example.com`.
     pub subject: String,
     pub groups: BTreeSet<String>,
@@ -74,9 +74,9 @@ pub struct PersonBody {
     pub suspended: bool,
 }
 
-impl From<PersonView> for PersonBody {
-    fn from(person: PersonView) -> Self {
-        let PersonView { subject, groups, seen, tokens, is_suspended } = person;
+impl From<ExternalUserView> for ExternalUserBody {
+    fn from(person: ExternalUserView) -> Self {
+        let ExternalUserView { subject, groups, seen, tokens, is_suspended } = person;
         Self { subject, groups, seen: time::rfc3339(seen), tokens, suspended: is_suspended }
     }
 }
@@ -87,8 +87,8 @@ pub struct SessionList {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct PersonPage {
-    pub people: Vec<PersonBody>,
+pub struct ExternalUserPage {
+    pub people: Vec<ExternalUserBody>,
     pub next: Option<String>,
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::parameters::{ParameterError, Value};
-use crate::resource::{ManagerAccess, Resource};
+use crate::resource::{RepositoryAdminAccess, Resource};
 use roadstead_protocol::access::policy::{Policy, Verb};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -17,7 +17,7 @@ pub struct Policies;
 impl Resource for Policies {
     const NOUN: &str = "policy";
     const PLURAL: &str = "policies";
-    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
     const PUT: &str = "Creates or replaces a policy. The response has warnings about likely mistakes.";
     const DELETE: &str = "Deletes a policy. Its rules are no longer in force.";
 
@@ -43,7 +43,7 @@ endpoints! {
         verb: Verb,
         repository: RepositoryName,
     } = GET "explain" () -> Explanation,
-        name "api_explain", needs Administrator, managers true;
+        name "api_explain", needs Administrator, repository_admins true;
 }
 
 impl Value for Verb {

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::resource::{ManagerAccess, Resource};
+use crate::resource::{RepositoryAdminAccess, Resource};
 use roadstead_protocol::access::messages::QuotaView;
 use roadstead_protocol::access::quota::{Quota, QuotaPatternError};
 
@@ -13,7 +13,7 @@ pub struct Quotas;
 impl Resource for Quotas {
     const NOUN: &str = "quota";
     const PLURAL: &str = "quotas";
-    const MANAGERS: ManagerAccess = ManagerAccess::Read;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Read;
     const PUT: &str = "Creates or replaces a quota.";
     const DELETE: &str = "Deletes a quota.";
 

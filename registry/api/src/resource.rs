@@ -15,7 +15,7 @@ pub trait Resource: Clone + Debug + Send + Sync + 'static {
     const NOUN: &'static str;
     /// The segment of the path, and the field of the list, such as `policies`.
     const PLURAL: &'static str;
-    const MANAGERS: ManagerAccess;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess;
     /// What `PUT` and `DELETE` do, for the description.
     const PUT: &'static str;
     const DELETE: &'static str;
@@ -49,7 +49,7 @@ pub trait Resource: Clone + Debug + Send + Sync + 'static {
 
 /// What those who administer only some repositories can do with the objects that are about them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ManagerAccess {
+pub enum RepositoryAdminAccess {
     None,
     Read,
     Write,
@@ -79,8 +79,8 @@ impl<R: Resource> Endpoint for List<R> {
         Permission::Administrator
     }
 
-    fn is_for_managers(&self) -> bool {
-        R::MANAGERS >= ManagerAccess::Read
+    fn is_for_repository_admins(&self) -> bool {
+        R::REPOSITORY_ADMINS >= RepositoryAdminAccess::Read
     }
 }
 
@@ -115,8 +115,8 @@ macro_rules! object_endpoint {
                 Permission::Administrator
             }
 
-            fn is_for_managers(&self) -> bool {
-                R::MANAGERS >= ManagerAccess::$access
+            fn is_for_repository_admins(&self) -> bool {
+                R::REPOSITORY_ADMINS >= RepositoryAdminAccess::$access
             }
 
             fn subject(&self) -> Option<&str> {

@@ -1,4 +1,4 @@
-//! Retentions as users write them in files, custom resources and requests. Pure.
+//! Retention policies as users write them in files, custom resources and requests. Pure.
 
 mod report;
 
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::parameters::{Parameter, ParameterError, ParameterInfo, Parameters, optional};
-use crate::resource::{ManagerAccess, Resource};
-pub use report::{BrakeBody, FateBody, NamedRetention, ReportItem, RetentionReport};
+use crate::resource::{RepositoryAdminAccess, Resource};
+pub use report::{ExceededLimitBody, NamedRetention, ReportItem, RetentionDecisionBody, RetentionReport};
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
 use roadstead_protocol::access::pattern::Pattern;
@@ -23,7 +23,7 @@ pub struct Retentions;
 impl Resource for Retentions {
     const NOUN: &str = "retention";
     const PLURAL: &str = "retentions";
-    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
     const PUT: &str = "Creates or replaces a retention.";
     const DELETE: &str =
         "Deletes a retention. The deletions that it has announced do not happen, and its `keep` no longer protects.";
@@ -42,15 +42,15 @@ impl Resource for Retentions {
 }
 
 endpoints! {
-    /// Reports what is deleted when, and what is kept, in the repositories of a retention. Changes nothing.
+    /// Reports what is deleted when, and what is kept, in the repositories of a retention policy. Changes nothing.
     ReportRetention {
         name: String,
         /// The `next` of the previous page
         last: Option<String>,
     } = GET "retentions/{name}/report" () -> RetentionReport,
-        name "api_report_retention", needs Administrator, managers true, about name;
+        name "api_report_retention", needs Administrator, repository_admins true, about name;
 
-    /// Reports on a retention as if it was applied under this name, or replays it over the history. Changes nothing.
+    /// Reports on a retention policy as if it was applied under this name, or replays it over the history. Changes nothing.
     TryRetention {
         name: String,
         /// Replay it from this time on
@@ -58,11 +58,11 @@ endpoints! {
         /// The `next` of the previous page
         last: Option<String>,
     } = POST "retentions/{name}/try" (RetentionBody) -> RetentionReport,
-        name "api_try_retention", needs Administrator, managers true, about name;
+        name "api_try_retention", needs Administrator, repository_admins true, about name;
 
-    /// Releases the brake of a retention, for as many tags as it has shown.
+    /// Raises the deletion limit of a retention policy, for as many tags as it has shown.
     ConfirmRetention { name: String, only: OnlyRepository } = POST "retentions/{name}/confirm" () -> (),
-        name "api_confirm_retention", needs Administrator, managers true, about name;
+        name "api_confirm_retention", needs Administrator, repository_admins true, about name;
 }
 
 /// `None` means all repositories.
@@ -240,7 +240,7 @@ impl RetentionBody {
             warn_for: duration("warnFor", self.warn_for.as_ref(), 0)?.unwrap_or(DAY_MS),
             readers: self.readers.clone(),
             mode: self.mode,
-            has_brake: self.brake.unwrap_or(true),
+            has_limit: self.brake.unwrap_or(true),
             ignore_running: self.ignore_running,
             is_in_kubernetes,
         })
@@ -263,13 +263,13 @@ impl RetentionBody {
             warn_for: Some(format_milliseconds(retention.warn_for)),
             readers: retention.readers.clone(),
             mode: retention.mode,
-            brake: (!retention.has_brake).then_some(false),
+            brake: (!retention.has_limit).then_some(false),
             ignore_running: retention.ignore_running,
         }
     }
 }
 
-/// What is valid in a retention, but probably not meant.
+/// What is valid in a retention policy, but probably not meant.
 pub fn doubts(retention: &Retention) -> Vec<String> {
     let idle = retention.remove.iter().filter_map(|rule| Some(("idleFor", rule.idle_for?)));
     let short = idle.chain(retention.untagged_for.map(|age| ("untaggedFor", age))).filter(|(_, age)| *age < DAY_MS);

@@ -31,7 +31,7 @@ pub struct StatusBody {
     pub cache: Option<CacheBody>,
     pub nodes: Vec<NodeBody>,
     pub backups: Vec<BackupBody>,
-    /// Robots, webhooks and retentions without an author that use a verb where a rule denies it to anyone. At most 1,000.
+    /// Robots, webhooks and retention policies without an author that use a verb where a rule denies it to anyone. At most 1,000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub authorless: Vec<ObjectName>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::Document;
-use crate::resource::{self, ManagerAccess, Resource};
+use crate::resource::{self, RepositoryAdminAccess, Resource};
 use crate::retention::repository_patterns;
 use roadstead_config::input::document::Definition;
 use roadstead_protocol::access::delegation::Authored;
@@ -28,8 +28,8 @@ pub trait StoredKind: Document + Definition + Clone + Debug + PartialEq {
     /// The YAML with which the editor begins.
     const EXAMPLE: &str;
 
-    /// Checks the spec, and returns what it does in which repositories: see [`grants`]. It gets their events, and their managers can
-    /// define it.
+    /// Checks the spec, and returns what it does in which repositories: see [`grants`]. It gets their events, and their repository
+    /// administrators can define it.
     fn validate(&self) -> Result<Vec<Grant>, String>;
 }
 
@@ -53,7 +53,7 @@ pub struct Stored<K>(PhantomData<K>);
 impl<K: StoredKind> Resource for Stored<K> {
     const NOUN: &str = K::NOUN;
     const PLURAL: &str = K::PLURAL;
-    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
     const PUT: &str =
         "Creates one, which gets the events from now on, or changes it and attempts its failed events again.";
     const DELETE: &str = "Deletes one with its pending and its failed events.";

@@ -11,15 +11,15 @@ use roadstead_types::time;
 endpoints! {
     /// Lists the tokens of an account, the oldest first, without their secrets.
     ListTokens { kind: AccountKind, name: String } = GET "{kind}/{name}/tokens" () -> TokenList,
-        name "api_list_tokens", needs Owner(name), managers *kind == AccountKind::Robot, about name;
+        name "api_list_tokens", needs Owner(name), repository_admins *kind == AccountKind::Robot, about name;
 
     /// Creates a token for an account.
     CreateToken { kind: AccountKind, name: String } = POST "{kind}/{name}/tokens" (NewToken) -> IssuedToken,
-        name "api_create_token", needs OwnerByPassword(name), managers *kind == AccountKind::Robot, about name, status CREATED;
+        name "api_create_token", needs OwnerByPassword(name), repository_admins *kind == AccountKind::Robot, about name, status CREATED;
 
     /// Revokes a token.
     DeleteToken { kind: AccountKind, name: String, id: String } = DELETE "{kind}/{name}/tokens/{id}" () -> (),
-        name "api_delete_token", needs OwnerByPassword(name), managers *kind == AccountKind::Robot, about name;
+        name "api_delete_token", needs OwnerByPassword(name), repository_admins *kind == AccountKind::Robot, about name;
 }
 
 /// A new token.
@@ -61,7 +61,7 @@ pub struct Token {
     /// Accurate to a few minutes.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub last_used: Option<String>,
-    /// The manager who has created it for a robot. The token can do only what that manager can.
+    /// The repository administrator who has created it for a robot. The token can do only what that repository administrator can.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub author: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -10,7 +10,7 @@ use roadstead_types::time;
 
 endpoints! {
     /// Returns what uses an image, or anything in a repository.
-    GetUses { image: ImageName } = GET "uses" () -> ImageUses,
+    GetImageUsage { image: ImageName } = GET "uses" () -> ImageUsage,
         name "api_get_uses", needs Index, about image.repository;
 
     /// Lists the clusters that report which images they use.
@@ -18,11 +18,11 @@ endpoints! {
         name "api_list_clusters", needs Authenticated;
 
     /// Replaces the list of images that a cluster uses. The list stays in force until the next report, however long that takes.
-    PutClusterUses { cluster: String } = PUT "clusters/{cluster}/uses" (ClusterReport) -> (),
+    PutClusterImageUsage { cluster: String } = PUT "clusters/{cluster}/uses" (ClusterReport) -> (),
         name "api_put_cluster_uses", needs Authenticated, about cluster;
 
     /// Forgets a cluster, so that what it uses is no longer protected.
-    DeleteClusterUses { cluster: String } = DELETE "clusters/{cluster}/uses" () -> (),
+    DeleteClusterImageUsage { cluster: String } = DELETE "clusters/{cluster}/uses" () -> (),
         name "api_delete_cluster_uses", needs Authenticated, about cluster;
 }
 
@@ -63,8 +63,8 @@ pub struct ReportingCluster {
     pub images: u64,
 }
 
-impl From<uses::ClusterUses> for ReportingCluster {
-    fn from(cluster: uses::ClusterUses) -> Self {
+impl From<uses::ClusterImageUsage> for ReportingCluster {
+    fn from(cluster: uses::ClusterImageUsage) -> Self {
         let reported = cluster.reported.map(time::rfc3339);
         Self { name: cluster.cluster, owner: cluster.owner, reported, images: cluster.images }
     }
@@ -73,7 +73,7 @@ impl From<uses::ClusterUses> for ReportingCluster {
 /// What uses an image, or anything in a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct ImageUses {
+pub struct ImageUsage {
     pub uses: Vec<ImageUseBody>,
     /// Whether there may be more than these: the list is full, or the registry has not examined everything. The image then counts as
     /// used, even if the list is empty.
@@ -102,7 +102,7 @@ pub struct ImageUseBody {
     pub more: u64,
 }
 
-impl From<uses::Uses> for ImageUses {
+impl From<uses::Uses> for ImageUsage {
     fn from(found: uses::Uses) -> Self {
         let uses = found.uses.into_iter().map(|found| ImageUseBody {
             cluster: found.cluster,

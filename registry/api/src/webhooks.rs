@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::events::EventBody;
-use crate::resource::{ManagerAccess, Resource};
+use crate::resource::{RepositoryAdminAccess, Resource};
 use crate::retention::{repository_patterns, tag_patterns};
 use crate::stored::FollowerStatus;
 use roadstead_config::input::document::{Definition, Kind};
@@ -24,7 +24,7 @@ pub struct Webhooks;
 impl Resource for Webhooks {
     const NOUN: &str = "webhook";
     const PLURAL: &str = "webhooks";
-    const MANAGERS: ManagerAccess = ManagerAccess::Write;
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
     const PUT: &str = "Creates a webhook, which gets the events from now on, or changes and enables it.";
     const DELETE: &str = "Deletes a webhook with its pending events and its failures.";
 
@@ -47,7 +47,7 @@ endpoints! {
         /// The `next` of the previous page
         last: Option<EventCursor>,
     } = GET "webhooks/{name}/failures" () -> FailurePage,
-        name "api_list_webhook_failures", needs Administrator, managers true, about name;
+        name "api_list_webhook_failures", needs Administrator, repository_admins true, about name;
 
     /// Enables a webhook, sends its failures again, and attempts its pending events at once.
     ResendWebhook {
@@ -55,7 +55,7 @@ endpoints! {
         /// Only this failure
         id: Option<EventCursor>,
     } = POST "webhooks/{name}/resend" () -> (),
-        name "api_resend_webhook", needs Administrator, managers true, about name;
+        name "api_resend_webhook", needs Administrator, repository_admins true, about name;
 }
 
 /// Sends pushes and deletions to a receiver. The API never returns `url`, `secret` and `authorization`.

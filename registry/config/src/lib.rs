@@ -15,9 +15,9 @@ mod reference_test;
 pub mod secrets;
 pub mod show;
 pub mod telemetry;
-mod upkeep;
 pub mod value;
 pub mod warnings;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use access::{Access, AnonymousAccess, EncryptionKeys, Kubernetes, Ldap};
 pub use cache::Cache;
 pub use mirrors::Mirrors;
-pub use upkeep::{Retention, Webhooks};
+pub use workers::{Retention, Webhooks};
 
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);

@@ -18,7 +18,7 @@ use super::raft::{Node, NodeError, NodeHealth, NodeOptions};
 use super::remote::RemoteIndex;
 use super::snapshot::SnapshotTotals;
 use super::state::query::Query;
-use roadstead_protocol::command::{Bootstrap, Command, Outcome, RequestId, RetentionSettings};
+use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Outcome, RequestId};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_protocol::rpc::messages::NodeStatus;
@@ -164,7 +164,7 @@ impl Index {
     }
 
     /// Whether work that depends on the time of day must wait, because the clocks of the members disagree.
-    pub fn is_clock_in_doubt(&self) -> bool {
+    pub fn has_clock_skew(&self) -> bool {
         self.local().is_some_and(|local| local.clock().is_unconfirmed())
     }
 
@@ -219,13 +219,13 @@ impl Index {
     }
 
     /// Sets the policy if a different one is in force.
-    pub async fn set_policy(&self, mut policy: RetentionSettings) -> Result<(), IndexError> {
+    pub async fn set_gc_settings(&self, mut policy: GcSettings) -> Result<(), IndexError> {
         let status = self.query(GetStatus).await?;
         if status.level < CHANGES_LEVEL {
             policy.undo = 0;
         }
         if status.policy != policy {
-            self.submit(None, Command::SetPolicy(policy)).await?;
+            self.submit(None, Command::SetGcSettings(policy)).await?;
         }
         Ok(())
     }
@@ -243,7 +243,8 @@ impl Index {
         // As a release with a higher level would do: propose a command that the previous release does not know.
         #[cfg(feature = "next-level")]
         if in_force == MAX_SUPPORTED_LEVEL {
-            self.submit(None, Command::Note(roadstead_protocol::command::Note { text: "here".into() })).await?;
+            self.submit(None, Command::UpgradeProbe(roadstead_protocol::command::UpgradeProbe { text: "here".into() }))
+                .await?;
         }
         Ok(())
     }

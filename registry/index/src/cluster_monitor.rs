@@ -1,5 +1,5 @@
 //! Monitors the cluster: every member compares checksums of the states, the progress of the volumes and, while the
-//! leader's clock is in doubt, the clocks. A node stops when its state differs from that of a majority, or when its
+//! leader's clock is skewed, the clocks. A node stops when its state differs from that of a majority, or when its
 //! volume is an older copy; its next start sets the volume aside. A leader hands over the leadership when its volume is
 //! full or its disk hangs.
 
@@ -12,13 +12,13 @@ use super::free_space::Shortage;
 use super::local::LocalIndex;
 use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection::{self, RollbackCheck};
-use crate::db::checksums::{self, Verdict};
+use crate::db::checksums::{self, RetentionDecision};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::volume_progress::VolumeProgress;
 use roadstead_types::time::Time;
 
 const MONITOR_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a leader checks whether its clock is in doubt: anything that is created before the clock is confirmed may
+/// How often a leader checks whether its clock is skewed: anything that is created before the clock is confirmed may
 /// expire at once.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A disk hangs if it has made nothing durable for this long, although entries wait for it.
@@ -76,8 +76,8 @@ pub async fn monitor_cluster(local: LocalIndex) {
     }
 }
 
-/// Returns whether this node's clock is in doubt. If it is, the clocks of the other members are compared once first.
-pub async fn is_clock_in_doubt(local: &LocalIndex) -> bool {
+/// Returns whether this node's clock is skewed. If it is, the clocks of the other members are compared once first.
+pub async fn has_clock_skew(local: &LocalIndex) -> bool {
     local.time();
     if local.clock().is_unconfirmed() {
         let members = local.node().members();
@@ -135,7 +135,8 @@ fn compare_states(local: &LocalIndex, members: &[Member], others: &[NodeStatus])
     let theirs: Vec<_> =
         others.iter().filter(|status| is_voter(members, status.id)).map(|status| status.sums.as_slice()).collect();
     let voters = members.iter().filter(|member| member.voter).count();
-    if let Verdict::OddOneOut { position, mine, theirs } = checksums::compare(&node.state_checksums(), &theirs, voters)
+    if let RetentionDecision::OddOneOut { position, mine, theirs } =
+        checksums::compare(&node.state_checksums(), &theirs, voters)
     {
         let detail =
             format!("at entry {position} its checksum is {mine:016x}, but that of a majority is {theirs:016x}");

@@ -33,7 +33,7 @@ impl CommandKind {
             Command::OnBehalf(on_behalf) => Self::of(&on_behalf.command),
             // `DeleteImages` is throttled anyway, as a large command.
             Command::Bootstrap(_)
-            | Command::SetPolicy(_)
+            | Command::SetGcSettings(_)
             | Command::CancelUpload(_)
             | Command::RenewLink(_)
             | Command::Expire(_)
@@ -51,12 +51,12 @@ impl CommandKind {
             | Command::DeleteImages(_)
             | Command::Undo(_)
             | Command::RecordPulls(_)
-            | Command::ReportUses(_)
-            | Command::ForgetUses(_)
+            | Command::ReportImageUsage(_)
+            | Command::ForgetImageUsage(_)
             | Command::Mirror(_)
-            | Command::Upkeep(_) => Self::Other,
+            | Command::Worker(_) => Self::Other,
             #[cfg(feature = "next-level")]
-            Command::Note(_) => Self::Other,
+            Command::UpgradeProbe(_) => Self::Other,
         }
     }
 }

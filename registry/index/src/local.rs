@@ -23,7 +23,7 @@ use roadstead_protocol::feature_level::{DRAFT_LEVEL, FIRST_LEVEL, MAX_SUPPORTED_
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::paths::STATUS_PATH;
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::time::Time;
 
 /// The maximum number of commands in flight, and their approximate maximum size; more commands wait.
@@ -285,7 +285,7 @@ impl LocalIndex {
         if self.node().level().map_err(IndexError::State)? < DRAFT_LEVEL {
             return Ok(Ok(()));
         }
-        let (time, command) = (self.time(), Command::Upkeep(Box::new(UpkeepCommand::RecordUseGap { until })));
+        let (time, command) = (self.time(), Command::Worker(Box::new(WorkerCommand::RecordUseGap { until })));
         let proposal = Proposal { time, request: new_request_id(time)?, who: None, command };
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, self.node().propose(proposal)).await {
             Ok(Ok(Ok(_))) => self.inner.gap.close(until),

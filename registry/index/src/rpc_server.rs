@@ -185,7 +185,7 @@ impl NodeRpcServer {
                     return Err(Fault::NotLeader { leader: Some(leader) }); // the leader does the rest
                 }
                 // The index time starts with the time of the first entry.
-                if self.local.node().is_leader() && !cluster_monitor::is_clock_in_doubt(&self.local).await {
+                if self.local.node().is_leader() && !cluster_monitor::has_clock_skew(&self.local).await {
                     bootstrap_cluster(&self.local, form.cluster.clone())
                         .await
                         .map_err(|error| Fault::Unavailable { reason: error.to_string() })?;

@@ -71,6 +71,6 @@ pub fn is_use(command: &Command) -> bool {
     if let Command::OnBehalf(on_behalf) = command {
         return is_use(&on_behalf.command);
     }
-    matches!(command, Command::RecordPulls(_) | Command::ReportUses(_))
+    matches!(command, Command::RecordPulls(_) | Command::ReportImageUsage(_))
         || matches!(command, Command::Mirror(command) if matches!(**command, MirrorCommand::RecordUse { .. }))
 }

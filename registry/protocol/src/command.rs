@@ -17,8 +17,8 @@ use super::access::messages::{AccessChange, OnBehalf};
 use super::changes::{Changed, DeleteImages, MountManifest, MoveTags, Promote, Undo};
 use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
-use super::uses::{ForgetUses, RecordPulls, ReportUses};
-use super::worker::UpkeepCommand;
+use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
+use super::worker::WorkerCommand;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::Tag;
@@ -111,7 +111,7 @@ pub enum Condition {
 /// Retention settings that must be the same on every member. The leader proposes them when its configuration differs from the settings
 /// in force. All durations are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RetentionSettings {
+pub struct GcSettings {
     /// The grace period: how long a blob stays linked to a repository without a manifest that references it.
     pub grace: u64,
     /// How long a condemned object (marked for deletion) stays in the store, for readers that already have its key.
@@ -136,7 +136,7 @@ const fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-impl Default for RetentionSettings {
+impl Default for GcSettings {
     fn default() -> Self {
         const HOUR: u64 = 3_600_000;
         Self {
@@ -156,7 +156,8 @@ impl Default for RetentionSettings {
 pub enum Command {
     /// Bootstraps a cluster; always its first command. It is idempotent, and refused with other arguments.
     Bootstrap(Bootstrap),
-    SetPolicy(RetentionSettings),
+    #[serde(rename = "SetPolicy")]
+    SetGcSettings(GcSettings),
     /// Appends a segment to an upload, if the upload is at the expected offset.
     RecordUpload(RecordUpload),
     CancelUpload(CancelUpload),
@@ -196,13 +197,17 @@ pub enum Command {
     DeleteImages(DeleteImages),
     Undo(Undo),
     RecordPulls(RecordPulls),
-    ReportUses(ReportUses),
-    ForgetUses(ForgetUses),
+    #[serde(rename = "ReportUses")]
+    ReportImageUsage(ReportImageUsage),
+    #[serde(rename = "ForgetUses")]
+    ForgetImageUsage(ForgetImageUsage),
     Mirror(Box<MirrorCommand>),
-    Upkeep(Box<UpkeepCommand>),
+    #[serde(rename = "Upkeep")]
+    Worker(Box<WorkerCommand>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
-    Note(Note),
+    #[serde(rename = "Note")]
+    UpgradeProbe(UpgradeProbe),
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -391,7 +396,7 @@ pub struct RaiseLevel {
 
 #[cfg(feature = "next-level")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Note {
+pub struct UpgradeProbe {
     pub text: String,
 }
 

@@ -27,7 +27,7 @@ pub const SCALE_LEVEL: u32 = 5;
 /// Moves of several tags in one entry, undo, events with their cause, and what uses an image.
 pub const CHANGES_LEVEL: u32 = 6;
 
-/// Sessions of browsers, managers of repositories, conditional edits of policies, and lists by the time of the last push.
+/// Sessions of browsers, repository administrators of repositories, conditional edits of policies, and lists by the time of the last push.
 pub const SESSIONS_LEVEL: u32 = 7;
 
 /// Permanent deletions keep what other deleted images need, signatures under tags are restored with their images, several moves of a tag
@@ -38,7 +38,7 @@ pub const RESTORE_LEVEL: u32 = 8;
 pub const MIRRORS_LEVEL: u32 = 9;
 
 /// Retention, webhooks and notes, and when images stopped running.
-pub const UPKEEP_LEVEL: u32 = 10;
+pub const RETENTION_LEVEL: u32 = 10;
 
 /// Everything since the last release. What its entries do may change until it is released.
 pub const DRAFT_LEVEL: u32 = 11;
@@ -55,8 +55,14 @@ pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { DRAFT_LEV
 
 /// What can go wrong until a level is in force, because only a change to `apply` prevents it.
 const RISKS_BELOW: [(u32, &str); 9] = [
-    (DRAFT_LEVEL, "a deny rule does not narrow the existing robots, webhooks and retentions of a manager"),
-    (DRAFT_LEVEL, "a manager's robot can do what everyone may, also where a rule denies that to the manager"),
+    (
+        DRAFT_LEVEL,
+        "a deny rule does not narrow the existing robots, webhooks and retentions of a repository administrator",
+    ),
+    (
+        DRAFT_LEVEL,
+        "the robot of a repository administrator can do what everyone may, also where a rule denies that to its author",
+    ),
     (DRAFT_LEVEL, "a new robot with the name of a deleted one owns the list of images that the old one reported"),
     (DRAFT_LEVEL, "a promotion takes several steps, so one that fails later can leave an image in the target"),
     (DRAFT_LEVEL, "a tag that was restored by a move can displace one of the newest tags in retention"),

@@ -2,7 +2,7 @@
 //! which of the two it is ([`crate::resource::is_stored_name`]).
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+//! [`crate::feature_level::RETENTION_LEVEL`] at least.
 
 use std::collections::BTreeMap;
 

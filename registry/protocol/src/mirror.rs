@@ -14,10 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::pattern::{Pattern, PatternVariables, matches_glob};
 pub use commands::{
-    CheckTag, ClaimFill, FetchedManifest, FillLease, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
+    CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
 };
 pub use queries::{
-    FetchedState, Fill, FillState, GetFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet, MirrorStatus, TagCheck,
+    CacheFill, CacheFillState, FetchedState, GetCacheFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet,
+    MirrorStatus, TagCheck,
 };
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -98,14 +99,14 @@ pub enum Vanished {
 
 /// What manages a definition. Changes from other places are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MirrorKeeper {
+pub enum MirrorManagedBy {
     Administrator,
     Configuration,
     /// A custom resource, as `namespace/name`.
     Registry(String),
 }
 
-impl fmt::Display for MirrorKeeper {
+impl fmt::Display for MirrorManagedBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Administrator => f.write_str("administrator"),
@@ -115,7 +116,7 @@ impl fmt::Display for MirrorKeeper {
     }
 }
 
-impl MirrorKeeper {
+impl MirrorManagedBy {
     /// Completes the sentence "the mirror is managed by …", with how to change it.
     pub fn advice(&self) -> String {
         match self {
@@ -131,7 +132,8 @@ impl MirrorKeeper {
 pub struct DefinedMirror {
     pub name: String,
     pub mirror: Mirror,
-    pub keeper: MirrorKeeper,
+    #[serde(rename = "keeper")]
+    pub managed_by: MirrorManagedBy,
     /// The mirror was deleted. It fetches nothing, and its record stays until all its content is evicted.
     pub is_deleted: bool,
     /// The pull limits of the upstreams, by their URLs.

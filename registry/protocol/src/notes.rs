@@ -1,11 +1,11 @@
 //! Notes: the description of a repository, and the deprecations of its tags.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+//! [`crate::feature_level::RETENTION_LEVEL`] at least.
 
 use serde::{Deserialize, Serialize};
 
-use crate::retention::{Hold, Verdict};
+use crate::retention::{PauseReason, RetentionDecision};
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -27,9 +27,12 @@ pub struct Notes {
     pub description: String,
     pub deprecations: Vec<Deprecation>,
     /// `None` if there is no such tag, or no retention of the repository.
-    pub verdict: Option<Verdict>,
-    pub hold: Option<Hold>,
-    pub is_braked: bool,
+    #[serde(rename = "verdict")]
+    pub decision: Option<RetentionDecision>,
+    #[serde(rename = "hold")]
+    pub pause_reason: Option<PauseReason>,
+    #[serde(rename = "is_braked")]
+    pub is_over_limit: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

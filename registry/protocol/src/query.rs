@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::command::{HashState, RetentionSettings, StoredSnapshot, UploadId};
+use super::command::{GcSettings, HashState, StoredSnapshot, UploadId};
 use super::mirror::FetchedState;
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
@@ -264,7 +264,7 @@ pub struct GetStatus;
 pub struct Status {
     /// `None` before the bootstrap.
     pub cluster: Option<Cluster>,
-    pub policy: RetentionSettings,
+    pub policy: GcSettings,
     /// The index time of the last entry.
     pub time: Time,
     /// When the head of the expiry queue is due; `None` when the queue is empty.

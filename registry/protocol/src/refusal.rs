@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::access::messages::AccountKind;
 use crate::access::caller::Denial;
 use crate::changes::Skipped;
-use crate::mirror::MirrorKeeper;
+use crate::mirror::MirrorManagedBy;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -101,8 +101,12 @@ pub enum Refusal {
     ClusterUnknown { name: String },
     #[error("there is no mirror {name}")]
     MirrorUnknown { name: String },
-    #[error("the mirror {name} is managed by {}", .keeper.advice())]
-    MirrorManaged { name: String, keeper: MirrorKeeper },
+    #[error("the mirror {name} is managed by {}", .managed_by.advice())]
+    MirrorManaged {
+        name: String,
+        #[serde(rename = "keeper")]
+        managed_by: MirrorManagedBy,
+    },
     #[error("{address} belongs to the mirror {other} already; remove it there first")]
     MirrorAddressTaken { address: String, other: String },
     #[error(
@@ -119,7 +123,7 @@ pub enum Refusal {
     NotFetched { digest: Digest },
     #[error("there is no retention {name}")]
     RetentionUnknown { name: String },
-    #[error("mode Remove is refused: {}", crate::retention::Hold::NoReport)]
+    #[error("mode Remove is refused: {}", crate::retention::PauseReason::NoReport)]
     RunningUnknown,
     #[error("there is no webhook {name}")]
     WebhookUnknown { name: String },

@@ -1,7 +1,7 @@
-//! The commands with which users change retentions, webhooks, notes and stored resources.
+//! The commands with which users change retention policies, webhooks, notes and stored resources.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+//! [`crate::feature_level::RETENTION_LEVEL`] at least.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// A change by a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum UpkeepChange {
+pub enum ResourceChange {
     PutRetention {
         name: String,
         retention: Retention,
@@ -21,7 +21,7 @@ pub enum UpkeepChange {
     DeleteRetention {
         name: String,
     },
-    /// Releases the brakes of a retention, in one repository or in all.
+    /// Raises the deletion limit of a retention policy, in one repository or in all.
     ConfirmRetention {
         name: String,
         repository: Option<RepositoryName>,
@@ -63,7 +63,7 @@ pub enum UpkeepChange {
     },
 }
 
-impl UpkeepChange {
+impl ResourceChange {
     /// The repository of a note.
     pub const fn repository(&self) -> Option<&RepositoryName> {
         match self {

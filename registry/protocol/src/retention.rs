@@ -1,13 +1,13 @@
-//! Retention: rules that say which tags and untagged images may be deleted, and the facts by which they are judged.
+//! Retention: rules that say which tags and untagged images may be deleted, and the facts by which they are evaluated.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`]. Durations are in milliseconds.
+//! [`crate::feature_level::RETENTION_LEVEL`]. Durations are in milliseconds.
 
-mod brake;
-mod judge;
+mod deletion_limit;
+mod evaluate;
 mod ranking;
 mod replay;
-mod survey;
+mod scan;
 mod version;
 
 use std::collections::BTreeSet;
@@ -15,15 +15,15 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::access::pattern::{Pattern, PatternVariables};
-use crate::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
-pub use brake::{Allowance, Brake};
-pub use judge::{Action, Removal, Rules, Stay, TagFacts, TagPush, Usage, Verdict, is_attachment};
+use crate::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
+pub use deletion_limit::{Allowance, ExceededLimit};
+pub use evaluate::{Action, KeepReason, Removal, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment};
 pub use ranking::{Newest, Ranking};
 pub use replay::{Replayed, TagLife, replay};
 use roadstead_types::time::{self, Time};
-pub use survey::{
-    ApplyRetention, Hold, Judged, ListRetentions, MAX_RETENTION_BATCH, ReplayRetention, RetentionView, Survey,
-    SurveyBasis, SurveyCursor, SurveyPage, Target,
+pub use scan::{
+    ApplyRetention, Evaluated, ListRetentions, MAX_RETENTION_BATCH, PauseReason, ReplayRetention, RetentionScan,
+    RetentionView, ScanBasis, ScanCursor, ScanPage, Target,
 };
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
@@ -45,7 +45,8 @@ pub struct Retention {
     /// Subjects whose pulls do not count as use.
     pub readers: Vec<String>,
     pub mode: Mode,
-    pub has_brake: bool,
+    #[serde(rename = "has_brake")]
+    pub has_limit: bool,
     pub ignore_running: bool,
     /// Whether the registry ran in Kubernetes when this was applied.
     pub is_in_kubernetes: bool,
@@ -111,7 +112,7 @@ pub fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
 impl Retention {
     pub fn required_level(&self) -> u32 {
         let is_plain = |rule: &RemoveRule| is_default(&rule.count) && is_default(&rule.order_by);
-        if self.remove.iter().all(is_plain) { UPKEEP_LEVEL } else { DRAFT_LEVEL }
+        if self.remove.iter().all(is_plain) { RETENTION_LEVEL } else { DRAFT_LEVEL }
     }
 
     /// Whether it deletes only while the operator reports what runs.

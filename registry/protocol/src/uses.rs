@@ -15,7 +15,7 @@ use roadstead_types::time::Time;
 pub struct RecordPulls {
     /// At most [`MAX_RECORDED_PULLS`].
     pub manifests: Vec<(RepositoryName, Digest)>,
-    /// Who has pulled them, if retentions name that subject in `readers`. Needs [`crate::feature_level::DRAFT_LEVEL`].
+    /// Who has pulled them, if retention policies name that subject in `readers`. Needs [`crate::feature_level::DRAFT_LEVEL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reader: Option<String>,
 }
@@ -33,7 +33,7 @@ pub const fn end_of_day(time: Time) -> Time {
 
 /// Changes the list of images that a cluster uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportUses {
+pub struct ReportImageUsage {
     pub cluster: String,
     /// The revision of the list to which these changes apply: the log position of its last change, or 0 for a new list.
     pub revision: u64,
@@ -55,7 +55,7 @@ pub const MAX_CLUSTERS_PER_ACCOUNT: u64 = 10;
 
 /// Removes the list of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ForgetUses {
+pub struct ForgetImageUsage {
     pub cluster: String,
 }
 
@@ -93,7 +93,7 @@ const fn is_zero(number: &u64) -> bool {
 pub struct ListClusters;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClusterUses {
+pub struct ClusterImageUsage {
     pub cluster: String,
     /// The subject of the caller that reported first. Only this subject and administrators can change the list.
     pub owner: Option<String>,
@@ -114,14 +114,14 @@ pub struct ListUsedImages {
 /// What uses an image, or anything in a repository. An image is used if it is pulled or run itself, or if that is so for an image index
 /// that lists it, a manifest that it lists, or the subject that it is attached to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetUses {
+pub struct GetImageUsage {
     pub repository: RepositoryName,
     /// `None` means everything in the repository.
     pub digest: Option<Digest>,
     pub limit: usize,
 }
 
-/// The answer to [`GetUses`].
+/// The answer to [`GetImageUsage`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uses {
     /// The repository does not have the image, or any image, not even as a deleted one.

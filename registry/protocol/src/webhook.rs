@@ -1,7 +1,7 @@
 //! Webhooks: which events are sent where, and in which form.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`].
+//! [`crate::feature_level::RETENTION_LEVEL`].
 
 use std::fmt;
 

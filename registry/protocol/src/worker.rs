@@ -1,27 +1,30 @@
 //! The commands and queries of background work.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
-//! [`crate::feature_level::UPKEEP_LEVEL`] at least.
+//! [`crate::feature_level::RETENTION_LEVEL`] at least.
 
 use serde::{Deserialize, Serialize};
 
 use crate::follower::RecordDeliveries;
-use crate::retention::{ApplyRetention, Brake};
+use crate::retention::{ApplyRetention, ExceededLimit};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 /// Work of the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum UpkeepCommand {
+pub enum WorkerCommand {
     ApplyRetention(ApplyRetention),
-    /// Puts on the brake of a repository or takes it off, unless a retention has changed since `revision`.
-    SetBrake {
+    /// Puts on the deletion limit of a repository or takes it off, unless a retention policy has changed since `revision`.
+    #[serde(rename = "SetBrake")]
+    SetExceededLimit {
         repository: RepositoryName,
         revision: u64,
-        brake: Option<Brake>,
+        #[serde(rename = "brake")]
+        exceeded_limit: Option<ExceededLimit>,
     },
     /// Records that uses are known again from now on, after a restore has lost some.
-    ResumeUses,
+    #[serde(rename = "ResumeUses")]
+    ResumeImageUsage,
     /// Records that uses up to this time may be lost. A registry process can send it, too.
     RecordUseGap {
         until: Time,
@@ -53,10 +56,10 @@ pub struct GetCacheTraffic {
 
 /// Returns when the definitions of background work were changed, from the local state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetUpkeep;
+pub struct GetRevisions;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UpkeepRevisions {
+pub struct Revisions {
     pub level: u32,
     /// Log positions. 0 means never.
     pub retentions: u64,
@@ -65,6 +68,6 @@ pub struct UpkeepRevisions {
     #[serde(default)]
     pub stored: u64,
     /// Since when uses are recorded without a gap. `None` below the feature level, and after a restore until
-    /// [`UpkeepCommand::ResumeUses`].
+    /// [`WorkerCommand::ResumeImageUsage`].
     pub uses_known_since: Option<Time>,
 }

@@ -17,7 +17,7 @@ use roadstead_index::db::records::Transaction;
 use roadstead_index::db::store::StateStore;
 use roadstead_index::state::apply;
 use roadstead_index::state::query::Query;
-use roadstead_protocol::command::{Bootstrap, Command, Proposal, PutManifest, RequestId, RetentionSettings};
+use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Proposal, PutManifest, RequestId};
 use roadstead_protocol::query::ListTags;
 use roadstead_types::checksum::ChecksumBuilder;
 use roadstead_types::digest::{Algorithm, Digest};
@@ -48,7 +48,7 @@ impl IndexState {
             upload_key: Bytes::from_static(&[7; 32]),
             level: None,
         }));
-        world.apply(Command::SetPolicy(RetentionSettings::default()));
+        world.apply(Command::SetGcSettings(GcSettings::default()));
         for first in (0..tags).step_by(50) {
             world.apply(tagged(first..tags.min(first + 50)));
         }

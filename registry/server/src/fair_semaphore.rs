@@ -226,11 +226,11 @@ mod tests {
         let semaphore = Arc::new(FairSemaphore::new(1, 10, 3));
         let mut running = pin!(semaphore.acquire(1));
         let Poll::Ready(Ok(permit)) = poll(running.as_mut()) else { panic!("the permit is free") };
-        let mut stays = pin!(semaphore.acquire(4));
+        let mut kept = pin!(semaphore.acquire(4));
         {
             let (mut served, mut waits) = (pin!(semaphore.acquire(2)), pin!(semaphore.acquire(3)));
             assert!(poll(served.as_mut()).is_pending() && poll(waits.as_mut()).is_pending());
-            assert!(poll(stays.as_mut()).is_pending());
+            assert!(poll(kept.as_mut()).is_pending());
             assert!(
                 matches!(poll(pin!(semaphore.acquire(5)).as_mut()), Poll::Ready(Err(QueueFull))),
                 "three may wait in total"
@@ -238,7 +238,7 @@ mod tests {
             drop(permit);
             // Both are dropped: one had received the permit without noticing, the other was still waiting.
         }
-        let Poll::Ready(Ok(permit)) = poll(stays.as_mut()) else { panic!("the permit was lost") };
+        let Poll::Ready(Ok(permit)) = poll(kept.as_mut()) else { panic!("the permit was lost") };
         drop(permit);
         let state = semaphore.lock();
         assert_eq!((state.free, state.waiting), (1, 0));

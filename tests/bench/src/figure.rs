@@ -93,7 +93,7 @@ impl CaseResult {
 
 /// The result of comparing figures with a target.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Verdict {
+pub struct RetentionDecision {
     pub ratio: f64,
     /// The product that the baseline comes from, unless it is roadstead.
     pub with: Option<Product>,
@@ -107,7 +107,7 @@ impl Target {
     }
 
     /// `None` means that roadstead or the baseline was not measured.
-    pub fn judge(&self, measured: &CaseResult) -> Option<Verdict> {
+    pub fn evaluate(&self, measured: &CaseResult) -> Option<RetentionDecision> {
         let ours = measured.spread(Product::Roadstead, self.figure)?.median;
         let of = |product: Product| measured.spread(product, self.figure).map(|spread| (product, spread.median));
         let better = |a: f64, b: f64| match self.better {
@@ -133,7 +133,7 @@ impl Target {
             Better::Higher => ratio >= self.ratio,
             Better::Lower => ratio <= self.ratio,
         };
-        Some(Verdict { ratio, with: (product != Product::Roadstead).then_some(product), is_met })
+        Some(RetentionDecision { ratio, with: (product != Product::Roadstead).then_some(product), is_met })
     }
 }
 
@@ -163,12 +163,12 @@ mod tests {
             ..CaseResult::default()
         };
         let target = |figure, better, baseline, ratio| Target { figure, better, baseline, ratio };
-        let best = target("rate", Better::Higher, Baseline::BestOther, 4.0).judge(&measured).unwrap();
+        let best = target("rate", Better::Higher, Baseline::BestOther, 4.0).evaluate(&measured).unwrap();
         assert_eq!((best.ratio, best.with, best.is_met), (4.5, Some(Product::Distribution), true));
-        let late = target("late", Better::Lower, Baseline::BestOther, 0.5).judge(&measured).unwrap();
+        let late = target("late", Better::Lower, Baseline::BestOther, 0.5).evaluate(&measured).unwrap();
         assert_eq!((late.with, late.is_met), (Some(Product::Zot), false));
-        assert_eq!(target("rate", Better::Higher, Baseline::ZotCommit, 2.0).judge(&measured), None);
-        let own = target("late", Better::Lower, Baseline::OwnFigure("rate"), 1.0).judge(&measured).unwrap();
+        assert_eq!(target("rate", Better::Higher, Baseline::ZotCommit, 2.0).evaluate(&measured), None);
+        let own = target("late", Better::Lower, Baseline::OwnFigure("rate"), 1.0).evaluate(&measured).unwrap();
         assert_eq!((own.with, own.is_met), (None, true));
     }
 }

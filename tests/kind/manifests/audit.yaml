@@ -1,4 +1,4 @@
-# The audit policy of the API server: logs the requests of the operator and the node agents, without their bodies. stories/rights.py compares
+# The audit policy of the API server: logs the requests of the operator and the node agents, without their bodies. e2e/rights.py compares
 # them with the granted permissions.
 apiVersion: audit.k8s.io/v1
 kind: Policy

@@ -85,8 +85,8 @@ async fn an_old_confirmation_does_not_release_a_brake() {
     let path = add::<RegistryRetention>(&world, retention());
     world.change(&path, &json!({ "metadata": { "annotations": { "roadstead.dev/confirm": "1" } } }));
     world.reconcile::<RegistryRetention>(&path).await.unwrap();
-    let brake = json!({ "braked": 1, "brakes": [{ "repository": "team/a", "tags": 40, "of": 50 }] });
-    world.change_in_registry("retentions/team", &brake);
+    let exceeded_limit = json!({ "braked": 1, "brakes": [{ "repository": "team/a", "tags": 40, "of": 50 }] });
+    world.change_in_registry("retentions/team", &exceeded_limit);
     apply_again(&world, &path);
     assert_eq!(world.reconcile::<RegistryRetention>(&path).await.unwrap_err().reason, "Braked");
     assert!(!world.writes().contains(&"registry POST retentions/team/confirm".to_owned()));

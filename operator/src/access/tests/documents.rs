@@ -1,4 +1,4 @@
-//! Quotas, issuers, retentions, webhooks and releases.
+//! Quotas, issuers, retention policies, webhooks and releases.
 
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use crate::webhooks::WebhookBody;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
 use roadstead_protocol::access::policy::Grant;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -41,40 +41,42 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
         AccessChange::SetManagedBy(set) => {
             vec![format!("{}: {}", set.kind, set.by.as_ref().map_or("no object", |by| &by.object))]
         }
-        AccessChange::PutMirror { mirror, keeper, .. } => vec![format!("by {keeper}"), json(&MirrorBody::of(mirror))],
-        AccessChange::DeleteMirror { keeper, .. } => vec![format!("by {keeper}")],
-        AccessChange::Upkeep(change) => upkeep(change).into_iter().collect(),
-        AccessChange::OfferFirst { expires, .. } => vec![format!("expires {}", time::rfc3339(*expires))],
+        AccessChange::PutMirror { mirror, managed_by, .. } => {
+            vec![format!("by {managed_by}"), json(&MirrorBody::of(mirror))]
+        }
+        AccessChange::DeleteMirror { managed_by, .. } => vec![format!("by {managed_by}")],
+        AccessChange::Resource(change) => resource(change).into_iter().collect(),
+        AccessChange::CreateSetupToken { expires, .. } => vec![format!("expires {}", time::rfc3339(*expires))],
         AccessChange::DeleteAccount { .. }
-        | AccessChange::NoteUse { .. }
+        | AccessChange::RecordTokenUse { .. }
         | AccessChange::DeletePolicy { .. }
         | AccessChange::DeleteQuota { .. }
         | AccessChange::DeleteIssuer { .. }
         | AccessChange::PutKey { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::RenewSession { .. }
         | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendPerson { .. }
-        | AccessChange::DeletePerson { .. } => Vec::new(),
+        | AccessChange::SuspendExternalUser { .. }
+        | AccessChange::DeleteExternalUser { .. } => Vec::new(),
     };
     (!details.is_empty()).then(|| details.join("; "))
 }
 
-fn upkeep(change: &UpkeepChange) -> Option<String> {
+fn resource(change: &ResourceChange) -> Option<String> {
     match change {
-        UpkeepChange::PutRetention { retention, .. } => Some(json(&RetentionBody::of(retention))),
-        UpkeepChange::ConfirmRetention { repository, .. } => repository.as_ref().map(|name| format!("only {name}")),
-        UpkeepChange::PutWebhook { webhook, .. } => {
+        ResourceChange::PutRetention { retention, .. } => Some(json(&RetentionBody::of(retention))),
+        ResourceChange::ConfirmRetention { repository, .. } => repository.as_ref().map(|name| format!("only {name}")),
+        ResourceChange::PutWebhook { webhook, .. } => {
             Some(format!("to {}; {}", webhook.receiver, json(&WebhookBody::of(webhook))))
         }
-        UpkeepChange::Describe { text, .. } => Some(format!("{text:?}")),
-        UpkeepChange::Deprecate { tags, text, .. } => Some(format!("{tags}: {text:?}")),
-        UpkeepChange::PutResource { resource, .. } => Some(resource.spec.clone()),
-        UpkeepChange::DeleteRetention { .. }
-        | UpkeepChange::DeleteResource { .. }
-        | UpkeepChange::DeleteWebhook { .. }
-        | UpkeepChange::ResendWebhook { .. } => None,
+        ResourceChange::Describe { text, .. } => Some(format!("{text:?}")),
+        ResourceChange::Deprecate { tags, text, .. } => Some(format!("{tags}: {text:?}")),
+        ResourceChange::PutResource { resource, .. } => Some(resource.spec.clone()),
+        ResourceChange::DeleteRetention { .. }
+        | ResourceChange::DeleteResource { .. }
+        | ResourceChange::DeleteWebhook { .. }
+        | ResourceChange::ResendWebhook { .. } => None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the API says about retentions: their state, and the fate of each tag. Pure.
+//! What the API says about retention policies: their state, and the decision about each tag. Pure.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::RetentionBody;
 use roadstead_config::input::quantities::format_milliseconds;
 use roadstead_protocol::access::delegation::Authored;
-use roadstead_protocol::retention::{Count, Hold, Mode, OrderBy, Removal, RetentionView, Verdict};
+use roadstead_protocol::retention::{Count, Mode, OrderBy, PauseReason, Removal, RetentionDecision, RetentionView};
 use roadstead_types::time::rfc3339;
 
-/// A retention with its state.
+/// A retention policy with its state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NamedRetention {
@@ -20,16 +20,18 @@ pub struct NamedRetention {
     /// Why it deletes nothing for now, in all of its repositories or in some.
     pub paused: Vec<String>,
     /// The number of repositories in which it waits for a confirmation.
-    pub braked: u64,
+    #[serde(rename = "braked")]
+    pub over_limit: u64,
     /// The first 100 of them.
-    pub brakes: Vec<BrakeBody>,
+    #[serde(rename = "brakes")]
+    pub exceeded_limits: Vec<ExceededLimitBody>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<String>,
 }
 
-/// A repository in which a retention would take too many tags.
+/// A repository in which a retention policy would take too many tags.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct BrakeBody {
+pub struct ExceededLimitBody {
     pub repository: String,
     pub tags: u64,
     /// The number of all its tags.
@@ -38,17 +40,17 @@ pub struct BrakeBody {
 
 impl From<RetentionView> for NamedRetention {
     fn from(view: RetentionView) -> Self {
-        let brakes = view.brakes.iter().map(|(name, brake)| BrakeBody {
+        let exceeded_limits = view.exceeded_limits.iter().map(|(name, exceeded_limit)| ExceededLimitBody {
             repository: name.to_string(),
-            tags: brake.tags,
-            of: brake.of,
+            tags: exceeded_limit.tags,
+            of: exceeded_limit.of,
         });
         Self {
             definition: RetentionBody::of(&view.retention),
             authored: Authored::default(),
-            paused: view.holds.iter().map(ToString::to_string).collect(),
-            braked: view.braked,
-            brakes: brakes.collect(),
+            paused: view.pause_reasons.iter().map(ToString::to_string).collect(),
+            over_limit: view.over_limit,
+            exceeded_limits: exceeded_limits.collect(),
             warnings: super::doubts(&view.retention),
             name: view.name,
         }
@@ -57,24 +59,24 @@ impl From<RetentionView> for NamedRetention {
 
 impl NamedRetention {
     /// Why it waits for a confirmation, for people.
-    pub fn brake_text(&self) -> Option<String> {
-        let BrakeBody { repository, tags, of } = self.brakes.first()?;
-        let others = match self.braked {
+    pub fn limit_text(&self) -> Option<String> {
+        let ExceededLimitBody { repository, tags, of } = self.exceeded_limits.first()?;
+        let others = match self.over_limit {
             0 | 1 => String::new(),
             2 => ", and too many in 1 more repository".into(),
-            braked => format!(", and too many in {} more repositories", braked - 1),
+            over_limit => format!(", and too many in {} more repositories", over_limit - 1),
         };
-        Some(format!("the brake is on: it would delete {tags} of {of} tags in {repository}{others}"))
+        Some(format!("the deletion limit is exceeded: it would delete {tags} of {of} tags in {repository}{others}"))
     }
 }
 
 /// What retention does with a tag or an untagged image if nothing changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct FateBody {
+pub struct RetentionDecisionBody {
     /// The earliest time of its deletion. Absent: it stays.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub goes: Option<String>,
+    #[serde(rename = "goes", default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<String>,
     /// The retention that deletes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
@@ -100,14 +102,14 @@ fn reason(removal: &Removal) -> String {
     format!("{}: {}", rule.tags.join(", "), conditions.into_iter().flatten().collect::<Vec<_>>().join(" and "))
 }
 
-impl FateBody {
-    pub fn of(verdict: &Verdict) -> Self {
-        match verdict {
-            Verdict::Stays(stay) => {
-                Self { goes: None, by: None, report_only: false, reason: stay.to_string(), paused: None }
+impl RetentionDecisionBody {
+    pub fn of(decision: &RetentionDecision) -> Self {
+        match decision {
+            RetentionDecision::Kept(reason) => {
+                Self { expires: None, by: None, report_only: false, reason: reason.to_string(), paused: None }
             }
-            Verdict::Goes(removal) => Self {
-                goes: Some(rfc3339(removal.at)),
+            RetentionDecision::Expires(removal) => Self {
+                expires: Some(rfc3339(removal.at)),
                 by: Some(removal.by.clone()),
                 report_only: removal.mode == Mode::Report,
                 reason: reason(removal),
@@ -118,10 +120,13 @@ impl FateBody {
 
     /// Adds why a deletion waits.
     #[must_use]
-    pub fn held(self, hold: Option<&Hold>, is_braked: bool) -> Self {
-        let brake =
-            || is_braked.then(|| "too many tags would be deleted at once, which needs a confirmation".to_owned());
-        let paused = hold.map(ToString::to_string).or_else(brake).filter(|_| self.goes.is_some() && !self.report_only);
+    pub fn with_pause(self, pause_reason: Option<&PauseReason>, is_over_limit: bool) -> Self {
+        let exceeded_limit =
+            || is_over_limit.then(|| "too many tags would be deleted at once, which needs a confirmation".to_owned());
+        let paused = pause_reason
+            .map(ToString::to_string)
+            .or_else(exceeded_limit)
+            .filter(|_| self.expires.is_some() && !self.report_only);
         Self { paused, ..self }
     }
 }
@@ -133,7 +138,7 @@ pub struct ReportItem {
     /// Such as `team/app:pr-7` or `team/app@sha256:…`.
     pub image: String,
     #[serde(flatten)]
-    pub fate: FateBody,
+    pub decision: RetentionDecisionBody,
     /// In a replay: when the image was last pulled or running, if that was after its deletion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_later: Option<String>,

@@ -22,7 +22,7 @@ const MOVED_MODULES: [(&str, &str); 10] = [
     ("roadstead::readiness", "roadstead::process::readiness"),
     ("roadstead::upkeep", "roadstead::workers"),
     ("roadstead::upkeep::retention", "roadstead::features::retention::worker"),
-    ("roadstead::upkeep::webhooks", "roadstead::features::webhooks::worker"),
+    ("roadstead::upkeep::webhooks", "roadstead::workers::follower"),
     ("roadstead_index::state::store", "roadstead_index::db::store"),
 ];
 
@@ -97,7 +97,7 @@ mod tests {
         ] {
             assert_eq!(translate(filter), format!("{filter},{added}"));
         }
-        assert!(translate("roadstead::upkeep=off").contains(",roadstead::features::webhooks::worker=off"));
+        assert!(translate("roadstead::upkeep=off").contains(",roadstead::workers::follower=off"));
     }
 
     #[test]

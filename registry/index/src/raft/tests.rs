@@ -19,7 +19,7 @@ use super::{Node, NodeOptions, snapshot_transfer};
 use crate::db::records::OldestTimes;
 use crate::db::store::StateStore;
 use crate::metrics::IndexMetrics;
-use roadstead_protocol::command::{Bootstrap, Command, Proposal, RequestId, RetentionSettings};
+use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Proposal, RequestId};
 use roadstead_types::time::Time;
 
 struct Builder;
@@ -83,9 +83,8 @@ async fn entries_with_many_changes_are_written_in_parts_with_the_same_result() {
     };
     let bootstrap =
         Bootstrap { cluster: "here".into(), epoch: 1, upload_key: Bytes::from_static(&[7; 32]), level: None };
-    let raised = |index: u64| {
-        entry(index, Command::SetPolicy(RetentionSettings { history_count: index, ..RetentionSettings::default() }))
-    };
+    let raised =
+        |index: u64| entry(index, Command::SetGcSettings(GcSettings { history_count: index, ..GcSettings::default() }));
     let entries: Vec<_> = std::iter::once(entry(1, Command::Bootstrap(bootstrap))).chain((2..9).map(raised)).collect();
 
     let (_other_directory, _, at_once) = Builder.build().await.unwrap();

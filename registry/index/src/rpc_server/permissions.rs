@@ -28,7 +28,7 @@ mod tests {
     use roadstead_protocol::access::caller::Caller;
     use roadstead_protocol::access::messages::{AccessChange, OnBehalf};
     use roadstead_protocol::command::{
-        BlobLink, CloseDay, Command, Expire, ForgetObjects, RaiseLevel, RetentionSettings, Sender,
+        BlobLink, CloseDay, Command, Expire, ForgetObjects, GcSettings, RaiseLevel, Sender,
     };
     use roadstead_protocol::rpc::paths::{CHANGE_MEMBERSHIP_PATH, JOIN_PATH};
     use roadstead_types::digest::Digest;
@@ -42,7 +42,7 @@ mod tests {
         }
         for command in [
             Command::CloseDay(CloseDay { day: u32::MAX }),
-            Command::SetPolicy(RetentionSettings::default()),
+            Command::SetGcSettings(GcSettings::default()),
             Command::Expire(Expire { limit: 1 }),
             Command::ForgetObjects(ForgetObjects { keys: Vec::new() }),
             Command::RaiseLevel(RaiseLevel { level: 9 }),

@@ -11,7 +11,7 @@ use super::{links, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load};
 use roadstead_protocol::command::{
-    CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply, RetentionSettings,
+    CommitBlob, GcSettings, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply,
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
@@ -47,7 +47,7 @@ fn save(transaction: &mut Transaction<'_>, digest: &Digest, blob: &Blob) -> Resu
 pub fn remove(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(blob) = get(transaction, digest)? else { return Ok(()) };
@@ -65,7 +65,7 @@ fn has_intact_blob(records: &dyn Records, name: &RepositoryName, digest: &Digest
 }
 
 pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob) -> Result<Reply, RecordsError> {
-    let policy = settings::policy(transaction)?;
+    let policy = settings::gc(transaction)?;
     let mut segments = Vec::new();
     if let Some(finished) = &commit.upload {
         match uploads::get_unexpired(transaction, now, &commit.repository, &finished.upload, finished.expires)? {
@@ -111,7 +111,7 @@ pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob)
 pub fn store(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     digest: &Digest,
     mut new: Blob,
 ) -> Result<bool, RecordsError> {
@@ -145,7 +145,7 @@ pub fn pin(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), Rec
 
 pub fn mount(transaction: &mut Transaction<'_>, now: Time, mount: &MountBlob) -> Result<Reply, RecordsError> {
     let Some(blob) = get(transaction, &mount.digest)? else { return Ok(Err(Refusal::MountSourceUnknown)) };
-    let policy = settings::policy(transaction)?;
+    let policy = settings::gc(transaction)?;
     for from in std::iter::once(&mount.repository).chain(&mount.from) {
         if let Some(link) = links::get(transaction, from, &mount.digest)? {
             // Otherwise it would count for the source again.
@@ -210,7 +210,7 @@ pub fn replace(transaction: &mut Transaction<'_>, now: Time, replace: &ReplaceSe
     if let Err(refusal) = objects::check_new(transaction, &replace.new)? {
         return Ok(Err(refusal));
     }
-    let policy = settings::policy(transaction)?;
+    let policy = settings::gc(transaction)?;
     objects::condemn_as(transaction, now, &policy, &blob.segments, blob.is_mirrored)?;
     save(transaction, &replace.digest, &Blob { segments: vec![replace.new.clone()], ..blob })?;
     Ok(Ok(Outcome::Done))

@@ -88,7 +88,7 @@ pub fn put(
             transaction.put(Table::DeletedReferrers, &key, referrer);
         }
     }
-    let until = entry.time.after(entry.policy.undo);
+    let until = entry.time.after(entry.gc.undo);
     let deleted = DeletedManifest {
         manifest: manifest.clone(),
         position: entry.position,
@@ -128,7 +128,7 @@ pub fn forget(
     let Some(deleted) = get(transaction, name, digest)? else { return Ok(false) };
     take(transaction, name, digest, &deleted)?;
     for blob in &deleted.manifest.blobs {
-        links::release(transaction, entry.time, entry.policy, name, blob)?;
+        links::release(transaction, entry.time, entry.gc, name, blob)?;
     }
     manifests::release_bytes(transaction, digest)?;
     if !exists(transaction, Table::Manifests, &keys::in_repository(name, digest))? {
@@ -232,7 +232,7 @@ pub fn restore(
         }
         // Only now, so that no blob is without a reference in between.
         for blob in &deleted.manifest.blobs {
-            links::release(transaction, entry.time, entry.policy, name, blob)?;
+            links::release(transaction, entry.time, entry.gc, name, blob)?;
         }
     }
     for digest in digests {

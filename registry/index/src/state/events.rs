@@ -1,5 +1,5 @@
 //! Events: changes of manifests and tags, in log order, for watchers and undo. They expire after
-//! [`RetentionSettings::events_age`], and earlier if there are many. `change_queries` lists them and computes their cursors.
+//! [`GcSettings::events_age`], and earlier if there are many. `change_queries` lists them and computes their cursors.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +9,7 @@ use super::Entry;
 use super::settings::ClockRecord;
 use crate::db::keys;
 use crate::db::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
-use roadstead_protocol::command::RetentionSettings;
+use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -155,7 +155,7 @@ pub fn of_entry(records: &dyn Records, clock: &ClockRecord, position: u64) -> Re
 pub fn trim(
     transaction: &mut Transaction<'_>,
     clock: &mut ClockRecord,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
 ) -> Result<(), RecordsError> {
     clock.event_bytes += std::mem::take(&mut transaction.event_bytes);
     // Some entries add thousands, so that many are removed, too.

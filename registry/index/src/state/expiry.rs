@@ -32,8 +32,8 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
         done += 1;
         queue::remove(transaction, time, &item);
         match &item {
-            Item::Upload(id) => uploads::expire(transaction, entry.time, entry.policy, id)?,
-            Item::Link(name) => links::expire(transaction, entry.time, entry.policy, time, name)?,
+            Item::Upload(id) => uploads::expire(transaction, entry.time, entry.gc, id)?,
+            Item::Link(name) => links::expire(transaction, entry.time, entry.gc, time, name)?,
             Item::Untagged { repository, digest } => {
                 manifests::expire_untagged_item(transaction, entry, repository, digest)?;
             }
@@ -42,14 +42,14 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             }
             Item::Deleted { repository, digest } => deleted::expire(transaction, entry, time, repository, digest)?,
             Item::History { repository, tag } => {
-                tag_history::expire(transaction, entry.time, entry.policy, repository, tag)?;
+                tag_history::expire(transaction, entry.time, entry.gc, repository, tag)?;
             }
             Item::CountQuota { name, id } => quotas::count_step(transaction, entry, name, *id)?,
             Item::ForgetQuota { id } => quotas::delete_usage_step(transaction, entry, *id)?,
             Item::Session { id } => sessions::expire(transaction, id),
-            Item::Person { subject } => people::expire(transaction, entry.time, subject)?,
+            Item::ExternalUser { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
-            Item::Fill { key } => mirrors::fills::expire(transaction, entry, key)?,
+            Item::CacheFill { key } => mirrors::fills::expire(transaction, entry, key)?,
             Item::PinMirror { mirror, from } => mirrors::pins::step(transaction, entry, mirror, from)?,
             Item::Sweep { after } => manifests::sweep(transaction, entry, after, MANIFESTS_PER_SWEEP)?,
         }

@@ -11,7 +11,7 @@ use super::{Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, rep
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
-use roadstead_protocol::command::{Outcome, Refusal, Reply, RetentionSettings};
+use roadstead_protocol::command::{GcSettings, Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -141,7 +141,7 @@ pub fn mount_except(
         for blob in &manifest.blobs {
             if links::get(transaction, from, blob)?.is_some() {
                 let size = blobs::get(transaction, blob)?.map_or(0, |blob| blob.size);
-                links::add_or_renew(transaction, entry.time, entry.policy, repository, blob, size)?;
+                links::add_or_renew(transaction, entry.time, entry.gc, repository, blob, size)?;
             }
         }
         manifests::mount(transaction, entry, repository, from, &next, manifest)?;
@@ -167,8 +167,8 @@ pub fn delete(
     entry: &Entry<'_>,
     delete: &DeleteImages,
 ) -> Result<Reply, RecordsError> {
-    let at_once = RetentionSettings { undo: 0, grace: 0, ..entry.policy.clone() };
-    let (usual, entry) = (entry, Entry { policy: if delete.now { &at_once } else { entry.policy }, ..*entry });
+    let at_once = GcSettings { undo: 0, grace: 0, ..entry.gc.clone() };
+    let (usual, entry) = (entry, Entry { gc: if delete.now { &at_once } else { entry.gc }, ..*entry });
     let name = &delete.repository;
     let shared = match &delete.digest {
         Some(digest) if delete.now => deleted_parts::shared_with_deleted(transaction, name, digest)?,
@@ -267,7 +267,7 @@ fn delete_repository(
         if is_full(transaction) {
             break;
         }
-        links::abandon(transaction, entry.time, entry.policy, name, &digest)?;
+        links::abandon(transaction, entry.time, entry.gc, name, &digest)?;
     }
     changed.more = repositories::exists(transaction, name)?;
     Ok(())

@@ -14,7 +14,7 @@ use super::queue::{self, Item};
 use super::{Entry, blobs, mirrors, repositories, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
-use roadstead_protocol::command::{BlobLink, Outcome, Refusal, Reply, RetentionSettings};
+use roadstead_protocol::command::{BlobLink, GcSettings, Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -57,7 +57,7 @@ fn item(name: &RepositoryName, digest: &Digest) -> Item {
 pub fn add_or_renew(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
     size: u64,
@@ -81,7 +81,7 @@ pub fn add_fetched(
     fill: u64,
 ) -> Result<(), RecordsError> {
     if get(transaction, name, digest)?.is_none() {
-        add(transaction, entry.time, entry.policy, name, digest, size)?;
+        add(transaction, entry.time, entry.gc, name, digest, size)?;
     }
     let mut link = get(transaction, name, digest)?.unwrap_or_default();
     take_back(transaction, entry.time, name, digest, &mut link)?;
@@ -95,7 +95,7 @@ pub fn add_fetched(
 fn add(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
     size: u64,
@@ -121,7 +121,7 @@ fn add(
 fn restart_grace(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
     mut link: Link,
@@ -213,7 +213,7 @@ pub fn hold(
 pub fn release(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -245,7 +245,7 @@ pub fn counted(records: &dyn Records, name: &RepositoryName, limit: usize) -> Re
 pub fn abandon(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -289,7 +289,7 @@ pub fn reference(
 pub fn unreference(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -314,7 +314,7 @@ pub fn unreference(
 pub fn remove(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -361,7 +361,7 @@ pub fn references(records: &dyn Records, name: &RepositoryName, digest: &Digest)
 pub fn remove_referenced(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -375,7 +375,7 @@ pub fn renew(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> R
     let Some(link) = get(transaction, &name.repository, &name.digest)? else {
         return Ok(Err(Refusal::BlobUnknown { digest: name.digest }));
     };
-    let policy = settings::policy(transaction)?;
+    let policy = settings::gc(transaction)?;
     restart_grace(transaction, now, &policy, &name.repository, &name.digest, link);
     Ok(Ok(Outcome::Done))
 }
@@ -386,7 +386,7 @@ pub fn delete(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> 
         None => Ok(Err(Refusal::BlobUnknown { digest: name.digest })),
         Some(link) if link.references > 0 => Ok(Err(Refusal::BlobInUse { digest: name.digest })),
         Some(_) => {
-            let policy = settings::policy(transaction)?;
+            let policy = settings::gc(transaction)?;
             remove(transaction, now, &policy, &name.repository, &name.digest)?;
             Ok(Ok(Outcome::Done))
         }
@@ -398,7 +398,7 @@ pub fn delete(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> 
 pub fn expire(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     due: Time,
     name: &BlobLink,
 ) -> Result<(), RecordsError> {

@@ -243,7 +243,7 @@ pub fn delete(
     if tags::tags_of(transaction, name, digest, MAX_TAGS_PER_DELETION + 1)?.len() > MAX_TAGS_PER_DELETION {
         return Ok(Err(Refusal::TooManyTags { most: MAX_TAGS_PER_DELETION as u32 }));
     }
-    remove(transaction, entry, name, digest, entry.time.after(entry.policy.untagged.unwrap_or_default()))?;
+    remove(transaction, entry, name, digest, entry.time.after(entry.gc.untagged.unwrap_or_default()))?;
     Ok(Ok(Outcome::Done))
 }
 
@@ -264,12 +264,12 @@ pub fn remove(
     retention::forget_untagged(transaction, name, digest)?;
     quotas::remove_digest_usage(transaction, Phase::Manifests, name, digest, record.size)?;
     let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();
-    let is_restorable = entry.policy.undo > 0 && !mirrors::fetched::is_copy(transaction, name, digest)?;
+    let is_restorable = entry.gc.undo > 0 && !mirrors::fetched::is_copy(transaction, name, digest)?;
     if is_restorable {
         deleted::put(transaction, entry, name, digest, &record)?;
     } else {
         for blob in &record.blobs {
-            links::unreference(transaction, entry.time, entry.policy, name, blob)?;
+            links::unreference(transaction, entry.time, entry.gc, name, blob)?;
         }
     }
     for child in &record.children {
@@ -289,7 +289,7 @@ pub fn remove(
         repository.bytes = repository.bytes.saturating_sub(record.size);
     })?;
     settings::update_counts(transaction, |counts| counts.manifests -= 1)?;
-    if entry.policy.untagged.is_some() && referrers::exist(transaction, name, digest)? {
+    if entry.gc.untagged.is_some() && referrers::exist(transaction, name, digest)? {
         let item = Item::Referrers { repository: name.clone(), subject: *digest, after: None };
         queue::push(transaction, referrers_due, &item);
     }
@@ -338,7 +338,7 @@ pub fn schedule_untagged_expiry(
     if mirrors::fetched::is_copy(transaction, name, digest)? {
         return Ok(());
     }
-    let Some(age) = entry.policy.untagged else { return Ok(()) };
+    let Some(age) = entry.gc.untagged else { return Ok(()) };
     let Some(record) = get(transaction, name, digest)? else { return Ok(()) };
     if is_in_use(transaction, name, digest, &record)? {
         return Ok(());
@@ -384,7 +384,7 @@ pub fn expire_untagged(
     transaction.remove(Table::Counts, &key);
     let Some(record) = get(transaction, name, digest)? else { return Ok(()) };
     let is_copy = mirrors::fetched::is_copy(transaction, name, digest)?;
-    let Some(age) = entry.policy.untagged else { return Ok(()) };
+    let Some(age) = entry.gc.untagged else { return Ok(()) };
     if is_copy || is_in_use(transaction, name, digest, &record)? {
         return Ok(());
     }

@@ -54,11 +54,11 @@ use dedup::RequestStatus;
 pub use settings::{draft, level};
 
 use roadstead_protocol::access::caller::Caller;
-use roadstead_protocol::command::{Command, Proposal, Refusal, Reply, RetentionSettings};
+use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
 use roadstead_protocol::query::Cluster;
 use roadstead_types::time::Time;
 
-/// The context in which a command is applied: log position, index time, caller, the policy and the feature level in force.
+/// The context in which a command is applied: log position, index time, caller, the settings and the feature level in force.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
     position: u64,
@@ -66,7 +66,7 @@ pub struct Entry<'a> {
     who: Option<&'a str>,
     /// The client on whose behalf it is applied.
     caller: Option<&'a Caller>,
-    policy: &'a RetentionSettings,
+    gc: &'a GcSettings,
     level: u32,
     /// What caused the change, for history and events. `None` means a request of the caller.
     cause: Option<&'a str>,
@@ -89,17 +89,10 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
     settings::save_clock(transaction, &clock);
     transaction.savepoint();
 
-    let policy = settings::policy(transaction)?;
+    let gc = settings::gc(transaction)?;
     let level = settings::level(transaction)?;
-    let entry = Entry {
-        position,
-        time: clock.time,
-        who: proposal.who.as_deref(),
-        caller: None,
-        policy: &policy,
-        level,
-        cause: None,
-    };
+    let entry =
+        Entry { position, time: clock.time, who: proposal.who.as_deref(), caller: None, gc: &gc, level, cause: None };
     let mut reply = dispatch(transaction, &entry, &proposal.command)?;
     if let Some(refusal) = transaction.take_refusal() {
         reply = reply.and(Err(refusal));
@@ -111,7 +104,7 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
 
     let mut clock = settings::clock(transaction)?;
     dedup::store_reply(transaction, &mut clock, proposal.request, &reply)?;
-    events::trim(transaction, &mut clock, &policy)?;
+    events::trim(transaction, &mut clock, &gc)?;
     settings::save_clock(transaction, &clock);
     transaction.savepoint();
     Ok(reply)
@@ -163,7 +156,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     }
     match command {
         Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, entry, bootstrap),
-        Command::SetPolicy(policy) => settings::set_policy(transaction, now, policy),
+        Command::SetGcSettings(gc) => settings::set_gc_settings(transaction, now, gc),
         Command::RecordUpload(record) => uploads::record(transaction, now, record),
         Command::CancelUpload(cancel) => uploads::cancel(transaction, now, cancel),
         Command::CommitBlob(commit) => blobs::commit(transaction, now, commit),
@@ -194,11 +187,11 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::DeleteImages(delete) => images::delete(transaction, entry, delete),
         Command::Undo(undo) => undo::apply(transaction, entry, undo),
         Command::RecordPulls(pulls) => pulls::record(transaction, entry, pulls),
-        Command::ReportUses(report) => uses::report(transaction, entry, report),
-        Command::ForgetUses(forget) => uses::forget(transaction, entry, forget),
+        Command::ReportImageUsage(report) => uses::report(transaction, entry, report),
+        Command::ForgetImageUsage(forget) => uses::forget(transaction, entry, forget),
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
-        Command::Upkeep(command) => resources::apply(transaction, entry, command),
+        Command::Worker(command) => resources::apply(transaction, entry, command),
         #[cfg(feature = "next-level")]
-        Command::Note(note) => Ok(settings::note(transaction, note)),
+        Command::UpgradeProbe(note) => Ok(settings::upgrade_probe(transaction, note)),
     }
 }

@@ -3,7 +3,7 @@
 use super::access::invalid;
 use super::query::{Query, RepositoryQuery};
 use super::retention;
-use super::retention::evaluation::Judge;
+use super::retention::evaluation::Evaluator;
 use super::{repositories, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
@@ -107,12 +107,13 @@ impl Query for GetNotes {
         let description = load(records, Table::Notes, &key(DESCRIPTION_KIND, name))?.unwrap_or_default();
         let mut notes = Notes { description, deprecations: deprecations(records, name)?, ..Notes::default() };
         let Some(tag) = &self.tag else { return Ok(notes) };
-        let judge = Judge::new(records, (&all, None), name, self.now)?.for_query(records)?;
-        if let Some(record) = tags::get(records, name, tag)?.filter(|_| !judge.rules.is_empty()) {
-            let stays = judge.rules.stay_by_name(&judge.push(tag.clone(), &record)).is_some();
-            let newest = if stays { Newest::default() } else { judge.ranking(records)?.newest() };
-            notes.verdict = Some(judge.tag(records, &newest, tag, &record)?.0);
-            (notes.hold, notes.is_braked) = (judge.hold(records)?, retention::brake(records, name)?.is_some());
+        let evaluator = Evaluator::new(records, (&all, None), name, self.now)?.for_query(records)?;
+        if let Some(record) = tags::get(records, name, tag)?.filter(|_| !evaluator.rules.is_empty()) {
+            let stays = evaluator.rules.kept_by_name(&evaluator.push(tag.clone(), &record)).is_some();
+            let newest = if stays { Newest::default() } else { evaluator.ranking(records)?.newest() };
+            notes.decision = Some(evaluator.tag(records, &newest, tag, &record)?.0);
+            (notes.pause_reason, notes.is_over_limit) =
+                (evaluator.pause_reason(records)?, retention::exceeded_limit(records, name)?.is_some());
         }
         Ok(notes)
     }

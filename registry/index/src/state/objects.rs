@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::backups::ObjectHolds;
 use super::{queue, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{CloseDay, ForgetObjects, Outcome, Refusal, Reply, RetentionSettings, UploadId};
+use roadstead_protocol::command::{CloseDay, ForgetObjects, GcSettings, Outcome, Refusal, Reply, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -125,7 +125,7 @@ pub fn due(
 pub fn condemn(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     segments: &[Segment],
 ) -> Result<(), RecordsError> {
     condemn_as(transaction, now, policy, segments, false)
@@ -135,7 +135,7 @@ pub fn condemn(
 pub fn condemn_as(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     segments: &[Segment],
     is_mirrored: bool,
 ) -> Result<(), RecordsError> {

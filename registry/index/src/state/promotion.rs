@@ -64,10 +64,8 @@ impl Query for CheckPromotion {
         {
             return Ok(Err(Refusal::Forbidden { denial }));
         }
-        let (time, policy, level) =
-            (settings::clock(records)?.time, settings::policy(records)?, settings::level(records)?);
-        let entry =
-            Entry { position: TRIAL_POSITION, time, who: None, caller: None, policy: &policy, level, cause: None };
+        let (time, policy, level) = (settings::clock(records)?.time, settings::gc(records)?, settings::level(records)?);
+        let entry = Entry { position: TRIAL_POSITION, time, who: None, caller: None, gc: &policy, level, cause: None };
         let mut transaction = Transaction::new(records);
         transaction.begin_entry(TRIAL_POSITION);
         let reply = apply(&mut transaction, &entry, &self.promote)?;

@@ -401,7 +401,7 @@ impl Query for GetStatus {
         let clock = settings::clock(records)?;
         Ok(Status {
             cluster: settings::cluster(records)?,
-            policy: settings::policy(records)?,
+            policy: settings::gc(records)?,
             time: clock.time,
             next_due: queue::next_due(records)?,
             next_condemned: queue::next_condemned(records)?,

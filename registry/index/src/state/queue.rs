@@ -46,11 +46,13 @@ pub enum Item {
     /// A session at its end.
     Session { id: String },
     /// The record of a person from an issuer. It is deleted unless the person has logged in since.
-    Person { subject: String },
+    #[serde(rename = "Person")]
+    ExternalUser { subject: String },
     /// Sort the tags after this key of the table of tags by their last push.
     SortTags { after: Bytes },
     /// The fill with this key, which may have been abandoned.
-    Fill { key: Bytes },
+    #[serde(rename = "Fill")]
+    CacheFill { key: Bytes },
     /// Pin the blobs of a mirror that no longer fetches, from this key of the table of links on.
     PinMirror { mirror: String, from: Bytes },
 }

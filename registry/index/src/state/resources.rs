@@ -1,4 +1,4 @@
-//! Applies and authorizes the commands about retentions, webhooks, notes and stored resources, and keeps their revisions.
+//! Applies and authorizes the commands about retention policies, webhooks, notes and stored resources, and keeps their revisions.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -14,8 +14,8 @@ use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::Reply;
-use roadstead_protocol::resource::{StoredResource, UpkeepChange, is_stored_name};
-use roadstead_protocol::worker::{GetUpkeep, UpkeepCommand, UpkeepRevisions};
+use roadstead_protocol::resource::{ResourceChange, StoredResource, is_stored_name};
+use roadstead_protocol::worker::{GetRevisions, Revisions, WorkerCommand};
 
 const SUMMARY_KEY: &[u8] = b"upkeep";
 
@@ -29,7 +29,7 @@ pub struct Summary {
     pub webhooks: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<u64>,
-    /// A hash of all changes of retentions.
+    /// A hash of all changes of retention policies.
     pub retention_sum: Bytes,
 }
 
@@ -49,9 +49,9 @@ impl Summary {
 pub fn change(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    change: &UpkeepChange,
+    change: &ResourceChange,
 ) -> Result<Reply, RecordsError> {
-    let is_put = matches!(change, UpkeepChange::PutRetention { .. } | UpkeepChange::PutWebhook { .. });
+    let is_put = matches!(change, ResourceChange::PutRetention { .. } | ResourceChange::PutWebhook { .. });
     if is_put && !change.subject().is_some_and(|name| is_account_name(name)) {
         return Ok(invalid("this cannot be the name of a retention or a webhook"));
     }
@@ -59,63 +59,63 @@ pub fn change(
         return Ok(invalid(format!("a definition can have at most {MAX_DEFINITION_BYTES} bytes")));
     }
     match change {
-        UpkeepChange::PutRetention { name, retention } => retention::put(transaction, entry, name, retention),
-        UpkeepChange::DeleteRetention { name } => retention::delete(transaction, entry, name),
-        UpkeepChange::ConfirmRetention { name, repository } => {
+        ResourceChange::PutRetention { name, retention } => retention::put(transaction, entry, name, retention),
+        ResourceChange::DeleteRetention { name } => retention::delete(transaction, entry, name),
+        ResourceChange::ConfirmRetention { name, repository } => {
             retention::confirm(transaction, entry, name, repository.as_ref())
         }
-        UpkeepChange::PutWebhook { name, webhook } => webhooks::put(transaction, entry, name, webhook),
-        UpkeepChange::DeleteWebhook { name } => webhooks::delete(transaction, entry, name),
-        UpkeepChange::ResendWebhook { name, resend } => webhooks::resend(transaction, entry, name, *resend),
-        UpkeepChange::Describe { repository, text } => notes::describe(transaction, repository, text),
-        UpkeepChange::Deprecate { repository, tags, text } => notes::deprecate(transaction, repository, tags, text),
-        UpkeepChange::PutResource { name, resource, expected } => {
+        ResourceChange::PutWebhook { name, webhook } => webhooks::put(transaction, entry, name, webhook),
+        ResourceChange::DeleteWebhook { name } => webhooks::delete(transaction, entry, name),
+        ResourceChange::ResendWebhook { name, resend } => webhooks::resend(transaction, entry, name, *resend),
+        ResourceChange::Describe { repository, text } => notes::describe(transaction, repository, text),
+        ResourceChange::Deprecate { repository, tags, text } => notes::deprecate(transaction, repository, tags, text),
+        ResourceChange::PutResource { name, resource, expected } => {
             stored::put(transaction, entry, name, resource, *expected)
         }
-        UpkeepChange::DeleteResource { name } => stored::delete(transaction, entry, name),
+        ResourceChange::DeleteResource { name } => stored::delete(transaction, entry, name),
     }
 }
 
 pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    command: &UpkeepCommand,
+    command: &WorkerCommand,
 ) -> Result<Reply, RecordsError> {
     match command {
-        UpkeepCommand::ApplyRetention(apply) => deletions::apply(transaction, entry, apply),
-        UpkeepCommand::SetBrake { repository, revision, brake } => {
-            retention::set_brake(transaction, repository, *revision, brake.as_ref())
+        WorkerCommand::ApplyRetention(apply) => deletions::apply(transaction, entry, apply),
+        WorkerCommand::SetExceededLimit { repository, revision, exceeded_limit } => {
+            retention::set_exceeded_limit(transaction, repository, *revision, exceeded_limit.as_ref())
         }
-        UpkeepCommand::ResumeUses => knowledge::resume(transaction, entry.time),
-        UpkeepCommand::RecordUseGap { until } => knowledge::record_gap(transaction, entry.time.min(*until)),
-        UpkeepCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
-        UpkeepCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
-        UpkeepCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
+        WorkerCommand::ResumeImageUsage => knowledge::resume(transaction, entry.time),
+        WorkerCommand::RecordUseGap { until } => knowledge::record_gap(transaction, entry.time.min(*until)),
+        WorkerCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
+        WorkerCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
+        WorkerCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
     }
 }
 
-/// Authorizes a change. A manager needs `admin` on all repositories of a definition, before the change and after it.
+/// Authorizes a change. A repository administrator needs `admin` on all repositories of a definition, before the change and after it.
 pub fn authorize(
     records: &dyn Records,
     caller: &ResolvedCaller,
-    change: &UpkeepChange,
+    change: &ResourceChange,
 ) -> Result<Result<(), Denial>, RecordsError> {
     let of_retention = |name| retention::get(records, name).map(|found| found.map(|found| found.repositories));
     let of_webhook = |name| webhooks::get(records, name).map(|found| found.map(|found| found.webhook.repositories));
     let (before, after): (_, &[Pattern]) = match change {
-        UpkeepChange::Describe { repository, .. } | UpkeepChange::Deprecate { repository, .. } => {
+        ResourceChange::Describe { repository, .. } | ResourceChange::Deprecate { repository, .. } => {
             return Ok(caller.check(Verb::Push, repository).and_then(|()| caller.check(Verb::Overwrite, repository)));
         }
-        UpkeepChange::PutRetention { name, retention } => (of_retention(name)?, &retention.repositories),
-        UpkeepChange::DeleteRetention { name } | UpkeepChange::ConfirmRetention { name, .. } => {
+        ResourceChange::PutRetention { name, retention } => (of_retention(name)?, &retention.repositories),
+        ResourceChange::DeleteRetention { name } | ResourceChange::ConfirmRetention { name, .. } => {
             (of_retention(name)?, &[])
         }
-        UpkeepChange::PutWebhook { name, webhook } => (of_webhook(name)?, &webhook.repositories),
-        UpkeepChange::DeleteWebhook { name } | UpkeepChange::ResendWebhook { name, .. } => (of_webhook(name)?, &[]),
-        UpkeepChange::PutResource { name, resource, .. } => {
+        ResourceChange::PutWebhook { name, webhook } => (of_webhook(name)?, &webhook.repositories),
+        ResourceChange::DeleteWebhook { name } | ResourceChange::ResendWebhook { name, .. } => (of_webhook(name)?, &[]),
+        ResourceChange::PutResource { name, resource, .. } => {
             return authorize_stored(records, caller, name, Some(resource));
         }
-        UpkeepChange::DeleteResource { name } => return authorize_stored(records, caller, name, None),
+        ResourceChange::DeleteResource { name } => return authorize_stored(records, caller, name, None),
     };
     Ok(check_managed(caller, before.iter().flatten().chain(after)))
 }
@@ -143,8 +143,8 @@ fn check_managed<'p>(caller: &ResolvedCaller, mut patterns: impl Iterator<Item =
     }
 }
 
-impl Query for GetUpkeep {
-    type Answer = UpkeepRevisions;
+impl Query for GetRevisions {
+    type Answer = Revisions;
     const NAME: &'static str = "get_upkeep";
 
     fn accepts_stale(&self) -> bool {
@@ -153,7 +153,7 @@ impl Query for GetUpkeep {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Summary { retentions, webhooks, stored, .. } = Summary::load(records)?;
-        Ok(UpkeepRevisions {
+        Ok(Revisions {
             level: settings::level(records)?,
             retentions,
             webhooks,

@@ -1,4 +1,4 @@
-//! The table of retentions, and what retention remembers about each repository. The first byte of a key is its kind.
+//! The table of retention policies, and what retention remembers about each repository. The first byte of a key is its kind.
 
 pub mod deletions;
 pub mod evaluation;
@@ -23,7 +23,7 @@ use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
-use roadstead_protocol::retention::{Allowance, Brake, Mode, Retention, Rules, matches_any};
+use roadstead_protocol::retention::{Allowance, ExceededLimit, Mode, Retention, Rules, matches_any};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -32,7 +32,7 @@ use roadstead_types::time::Time;
 const DEFINITION_KIND: u8 = b'd';
 /// Followed by a repository.
 const STATE_KIND: u8 = b'r';
-const BRAKE_KIND: u8 = b'b';
+const EXCEEDED_LIMIT_KIND: u8 = b'b';
 /// Followed by a repository and a digest: since when the image has been without a tag, at least.
 const UNTAGGED_KIND: u8 = b'u';
 /// Followed by a digest: when a cluster last stopped using the image.
@@ -51,7 +51,7 @@ static RETENTIONS_CACHE: HashCache<Retentions> = HashCache::new();
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RepositoryState {
     pub allowance: Allowance,
-    /// See [`roadstead_protocol::retention::SurveyBasis::deletions`].
+    /// See [`roadstead_protocol::retention::ScanBasis::deletions`].
     pub deletions: u64,
 }
 
@@ -74,8 +74,8 @@ pub fn all(records: &dyn Records) -> Result<Arc<Retentions>, RecordsError> {
     })
 }
 
-/// The retentions of a repository. Beyond the reach of its author, a retention only reports: it deletes nothing, what it has kept stays,
-/// and it has no readers.
+/// The retention policies of a repository. Beyond the reach of its author, a retention policy only reports: it deletes nothing, what it has
+/// kept stays, and it has no readers.
 pub fn of_repository(records: &dyn Records, repository: &RepositoryName) -> Result<Retentions, RecordsError> {
     let mut found = Retentions::new();
     for (name, retention) in all(records)?.iter() {
@@ -132,27 +132,32 @@ pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) 
     record_change(transaction, entry, name, &[])
 }
 
-pub fn brake(records: &dyn Records, name: &RepositoryName) -> Result<Option<Brake>, RecordsError> {
-    load(records, Table::Retention, &key(BRAKE_KIND, name.as_str()))
+pub fn exceeded_limit(records: &dyn Records, name: &RepositoryName) -> Result<Option<ExceededLimit>, RecordsError> {
+    load(records, Table::Retention, &key(EXCEEDED_LIMIT_KIND, name.as_str()))
 }
 
-pub fn brakes(records: &dyn Records) -> Result<Vec<(RepositoryName, Brake)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Retention, &[BRAKE_KIND], usize::MAX)?;
-    found.into_iter().map(|(key, brake)| Ok((parse_key_text(Table::Retention, &key[1..])?, brake))).collect()
+pub fn exceeded_limits(records: &dyn Records) -> Result<Vec<(RepositoryName, ExceededLimit)>, RecordsError> {
+    let found = scan_prefix_decoded(records, Table::Retention, &[EXCEEDED_LIMIT_KIND], usize::MAX)?;
+    found
+        .into_iter()
+        .map(|(key, exceeded_limit)| Ok((parse_key_text(Table::Retention, &key[1..])?, exceeded_limit)))
+        .collect()
 }
 
-pub fn set_brake(
+pub fn set_exceeded_limit(
     transaction: &mut Transaction<'_>,
     name: &RepositoryName,
     revision: u64,
-    brake: Option<&Brake>,
+    exceeded_limit: Option<&ExceededLimit>,
 ) -> Result<Reply, RecordsError> {
     if Summary::load(transaction)?.retentions != revision || !repositories::exists(transaction, name)? {
         return Ok(Err(Refusal::Outdated));
     }
-    match brake {
-        Some(brake) => transaction.save(Table::Retention, &key(BRAKE_KIND, name.as_str()), brake),
-        None => transaction.remove_existing(Table::Retention, &key(BRAKE_KIND, name.as_str()))?,
+    match exceeded_limit {
+        Some(exceeded_limit) => {
+            transaction.save(Table::Retention, &key(EXCEEDED_LIMIT_KIND, name.as_str()), exceeded_limit);
+        }
+        None => transaction.remove_existing(Table::Retention, &key(EXCEEDED_LIMIT_KIND, name.as_str()))?,
     }
     Ok(Ok(Outcome::Done))
 }
@@ -166,15 +171,15 @@ pub fn confirm(
     if get(transaction, name)?.is_none() {
         return Ok(Err(Refusal::RetentionUnknown { name: name.to_owned() }));
     }
-    for (repository, brake) in brakes(transaction)? {
-        if brake.by == name && only.is_none_or(|only| *only == repository) {
+    for (repository, exceeded_limit) in exceeded_limits(transaction)? {
+        if exceeded_limit.by == name && only.is_none_or(|only| *only == repository) {
             let before = state(transaction, &repository)?.unwrap_or_default();
             save_state(
                 transaction,
                 &repository,
-                RepositoryState { allowance: Allowance::confirmed(&brake, entry.time), ..before },
+                RepositoryState { allowance: Allowance::confirmed(&exceeded_limit, entry.time), ..before },
             );
-            transaction.remove(Table::Retention, &key(BRAKE_KIND, repository.as_str()));
+            transaction.remove(Table::Retention, &key(EXCEEDED_LIMIT_KIND, repository.as_str()));
         }
     }
     Summary::update(transaction, |summary| summary.retentions = entry.position)?;
@@ -210,7 +215,7 @@ pub fn counts_images(records: &dyn Records, name: &RepositoryName) -> Result<boo
 
 pub fn forget_repository(transaction: &mut Transaction<'_>, name: &RepositoryName) -> Result<(), RecordsError> {
     transaction.remove_existing(Table::Retention, &key(STATE_KIND, name.as_str()))?;
-    transaction.remove_existing(Table::Retention, &key(BRAKE_KIND, name.as_str()))
+    transaction.remove_existing(Table::Retention, &key(EXCEEDED_LIMIT_KIND, name.as_str()))
 }
 
 pub fn untagged_since(

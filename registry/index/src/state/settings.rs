@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::Entry;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 #[cfg(feature = "next-level")]
-use roadstead_protocol::command::Note;
-use roadstead_protocol::command::{Bootstrap, Outcome, RaiseLevel, Refusal, Reply, RetentionSettings};
-use roadstead_protocol::feature_level::{self, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, SESSIONS_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::command::UpgradeProbe;
+use roadstead_protocol::command::{Bootstrap, GcSettings, Outcome, RaiseLevel, Refusal, Reply};
+use roadstead_protocol::feature_level::{
+    self, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
+};
 use roadstead_protocol::query::{Cluster, Counts};
 use roadstead_types::time::Time;
 
@@ -67,7 +69,7 @@ pub fn is_bootstrapped(records: &dyn Records) -> Result<bool, RecordsError> {
     exists(records, Table::Settings, CLUSTER_KEY)
 }
 
-pub fn policy(records: &dyn Records) -> Result<RetentionSettings, RecordsError> {
+pub fn gc(records: &dyn Records) -> Result<GcSettings, RecordsError> {
     Ok(load(records, Table::Settings, POLICY_KEY)?.unwrap_or_default())
 }
 
@@ -164,7 +166,7 @@ pub fn raise_level(
     if entry.level < SESSIONS_LEVEL && raise.level >= SESSIONS_LEVEL {
         super::latest::begin(transaction, entry.time)?;
     }
-    if entry.level < UPKEEP_LEVEL && raise.level >= UPKEEP_LEVEL {
+    if entry.level < RETENTION_LEVEL && raise.level >= RETENTION_LEVEL {
         super::retention::knowledge::begin(transaction, entry.time)?;
     }
     if entry.level < DRAFT_LEVEL && raise.level >= DRAFT_LEVEL {
@@ -175,18 +177,14 @@ pub fn raise_level(
 
 #[cfg(feature = "next-level")]
 #[allow(clippy::unnecessary_wraps)] // every command returns a reply
-pub fn note(transaction: &mut Transaction<'_>, note: &Note) -> Reply {
+pub fn upgrade_probe(transaction: &mut Transaction<'_>, note: &UpgradeProbe) -> Reply {
     transaction.save(Table::Settings, b"note", &note.text);
     Ok(Outcome::Done)
 }
 
 /// Puts a policy in force. Turning on the removal of untagged manifests or changing their age starts a sweep.
-pub fn set_policy(
-    transaction: &mut Transaction<'_>,
-    now: Time,
-    new: &RetentionSettings,
-) -> Result<Reply, RecordsError> {
-    let before = policy(transaction)?;
+pub fn set_gc_settings(transaction: &mut Transaction<'_>, now: Time, new: &GcSettings) -> Result<Reply, RecordsError> {
+    let before = gc(transaction)?;
     transaction.save(Table::Settings, POLICY_KEY, new);
     if new.untagged.is_some() && new.untagged != before.untagged {
         super::queue::push(transaction, now, &super::queue::Item::Sweep { after: Bytes::new() });

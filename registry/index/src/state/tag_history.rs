@@ -10,7 +10,7 @@ use super::{Entry, events, repositories, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end, scan_prefix};
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
-use roadstead_protocol::command::RetentionSettings;
+use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::query::{Lookup, TagChange};
 use roadstead_types::digest::Digest;
@@ -64,8 +64,8 @@ pub fn append(
     }
     for (key, value) in scan_prefix(transaction, Table::History, &prefix, 2)? {
         let old: Change = decode(Table::History, &value)?;
-        let too_many = stored > entry.policy.history_count;
-        let too_old = old.time.after(entry.policy.history_age) < entry.time;
+        let too_many = stored > entry.gc.history_count;
+        let too_old = old.time.after(entry.gc.history_age) < entry.time;
         if stored > 1 && (too_many || too_old) {
             transaction.remove(Table::History, &key);
             stored = settings::add_to_counter(transaction, &counter, -1)?;
@@ -79,7 +79,7 @@ pub fn append(
 pub fn expire(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     name: &RepositoryName,
     tag: &Tag,
 ) -> Result<(), RecordsError> {
@@ -233,7 +233,7 @@ fn at(
     }
     // All stored changes are later. Were there earlier ones?
     let stored: u64 = load(records, Table::Counts, &keys::count(TAG_HISTORY_KIND, &prefix))?.unwrap_or_default();
-    let policy = settings::policy(records)?;
+    let policy = settings::gc(records)?;
     let is_too_old = match moment {
         Moment::Time(time) => time < settings::clock(records)?.time.before(policy.history_age),
         Moment::Position(_) => false,
@@ -288,7 +288,7 @@ pub fn list(
     limit: usize,
 ) -> Result<Vec<TagChange>, RecordsError> {
     let prefix = keys::history(name, tag);
-    let oldest = settings::clock(records)?.time.before(settings::policy(records)?.history_age);
+    let oldest = settings::clock(records)?.time.before(settings::gc(records)?.history_age);
     let mut changes = Vec::new();
     let mut result = Ok(());
     if limit == 0 {

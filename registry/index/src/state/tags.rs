@@ -11,7 +11,7 @@ use super::{Entry, latest, manifests, queries, repositories, retention, settings
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::mirror::TagCheck;
 use roadstead_protocol::retention::Notice;
 use roadstead_types::digest::Digest;
@@ -72,7 +72,7 @@ fn is_restoring(
     digest: &Digest,
     before: Option<&TagRecord>,
 ) -> Result<bool, RecordsError> {
-    let is_undo = entry.level >= UPKEEP_LEVEL && entry.cause.is_some_and(undo::is_cause);
+    let is_undo = entry.level >= RETENTION_LEVEL && entry.cause.is_some_and(undo::is_cause);
     match before {
         _ if is_undo || entry.level < DRAFT_LEVEL => Ok(is_undo),
         Some(before) if before.digest == *digest => Ok(before.is_restored),
@@ -143,7 +143,7 @@ pub fn remove(
     repositories::update_counters(transaction, entry.time, name, |repository| repository.tags -= 1)?;
     quotas::remove_tag_usage(transaction, name, tag)?;
     settings::update_counts(transaction, |counts| counts.tags -= 1)?;
-    let due = entry.time.after(entry.policy.history_age);
+    let due = entry.time.after(entry.gc.history_age);
     queue::push(transaction, due, &Item::History { repository: name.clone(), tag: tag.clone() });
     tag_history::append(transaction, entry, name, tag, None, Some(digest))
 }

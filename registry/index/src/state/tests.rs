@@ -11,11 +11,11 @@ mod events;
 mod latest;
 mod levels;
 mod lists;
-mod managers;
 mod mirrors;
 mod pushing;
 mod quotas;
 mod refusals;
+mod repository_admins;
 mod requests;
 mod restoring;
 mod retention;
@@ -32,8 +32,8 @@ use crate::db::checksums::ChecksumChain;
 use crate::db::records::{MemoryRecords, OldestTimes, Records, RecordsError, Table, Transaction, Visit};
 use crate::state::query::Query;
 use roadstead_protocol::command::{
-    BlobLink, Bootstrap, Command, CommitBlob, Condition, DeleteManifest, DeleteTag, Expire, FinishedUpload, HashState,
-    ManifestPart, Outcome, Proposal, PutManifest, RecordUpload, Refusal, Reply, RequestId, RetentionSettings, UploadId,
+    BlobLink, Bootstrap, Command, CommitBlob, Condition, DeleteManifest, DeleteTag, Expire, FinishedUpload, GcSettings,
+    HashState, ManifestPart, Outcome, Proposal, PutManifest, RecordUpload, Refusal, Reply, RequestId, UploadId,
 };
 use roadstead_protocol::query::{DueObjects, GetStatus, KnownObjects, Status};
 use roadstead_types::checksum::Checksums;
@@ -98,9 +98,9 @@ impl World {
         world
     }
 
-    fn with(policy: RetentionSettings) -> Self {
+    fn with(policy: GcSettings) -> Self {
         let mut world = Self::new();
-        world.ok(Command::SetPolicy(policy));
+        world.ok(Command::SetGcSettings(policy));
         world
     }
 

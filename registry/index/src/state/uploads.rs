@@ -11,7 +11,7 @@ use super::queue::{self, Item};
 use super::settings;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::command::{
-    CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, Reply, RetentionSettings, UploadId,
+    CancelUpload, FinishedUpload, GcSettings, HashState, Outcome, RecordUpload, Refusal, Reply, UploadId,
 };
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 use roadstead_types::digest::Digest;
@@ -201,7 +201,7 @@ pub fn cancel(transaction: &mut Transaction<'_>, now: Time, cancel: &CancelUploa
         Err(refusal) => return Ok(Err(refusal)),
         Ok(row) => row,
     };
-    let policy = settings::policy(transaction)?;
+    let policy = settings::gc(transaction)?;
     let (offset, segments) = match row {
         Some(upload) if upload.state != UploadState::Open => return Ok(Err(Refusal::UploadUnknown)),
         Some(upload) if upload.recorded > 0 => {
@@ -223,7 +223,7 @@ pub fn cancel(transaction: &mut Transaction<'_>, now: Time, cancel: &CancelUploa
 pub fn expire(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     id: &UploadId,
 ) -> Result<(), RecordsError> {
     let Some(mut upload) = get(transaction, id)? else { return Ok(()) };
@@ -250,7 +250,7 @@ pub fn expire(
 fn release_segments(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     id: &UploadId,
     upload: &mut Upload,
 ) -> Result<(), RecordsError> {

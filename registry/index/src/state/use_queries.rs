@@ -15,7 +15,7 @@ use roadstead_protocol::mirror::split_mirror;
 use roadstead_protocol::query::Page;
 use roadstead_protocol::retention::Rules;
 use roadstead_protocol::uses::{
-    ClusterUses, FoundUse, GetUses, ImageUse, ListClusters, ListUsedImages, UsedImage, Uses,
+    ClusterImageUsage, FoundUse, GetImageUsage, ImageUse, ListClusters, ListUsedImages, UsedImage, Uses,
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -141,7 +141,7 @@ fn has_or_had(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> 
 /// Collects the uses of images of a repository.
 struct UseCollector<'q> {
     records: &'q dyn Records,
-    query: &'q GetUses,
+    query: &'q GetImageUsage,
     /// See [`names_without_host`].
     names: Vec<RepositoryName>,
     readers: Vec<String>,
@@ -182,7 +182,7 @@ impl UseCollector<'_> {
     }
 }
 
-impl Query for GetUses {
+impl Query for GetImageUsage {
     type Answer = Uses;
     const NAME: &'static str = "get_uses";
 
@@ -222,14 +222,20 @@ impl Query for GetUses {
 }
 
 impl Query for ListClusters {
-    type Answer = Vec<ClusterUses>;
+    type Answer = Vec<ClusterImageUsage>;
     const NAME: &'static str = "list_clusters";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let found = scan_prefix_decoded::<ClusterRecord>(records, Table::Uses, &[uses::CLUSTER_KEY], usize::MAX)?;
         let view = |(key, record): (Vec<u8>, ClusterRecord)| {
             let ClusterRecord { owner, reported, images, revision } = record;
-            ClusterUses { cluster: String::from_utf8_lossy(&key[1..]).into_owned(), owner, reported, images, revision }
+            ClusterImageUsage {
+                cluster: String::from_utf8_lossy(&key[1..]).into_owned(),
+                owner,
+                reported,
+                images,
+                revision,
+            }
         };
         Ok(found.into_iter().map(view).collect())
     }

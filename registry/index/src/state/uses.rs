@@ -1,4 +1,5 @@
-//! The images that clusters use, as their reporters list them. A list stays in force until its reporter changes it, however long that takes.
+//! The images that clusters use, as their reporters list them. A list stays in force until its reporter changes it, however long that
+//! takes.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,8 +13,8 @@ use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::uses::{
-    ForgetUses, ImageUse, MAX_CLUSTERS, MAX_CLUSTERS_PER_ACCOUNT, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
-    MAX_USED_IMAGES, MAX_WORKLOAD_NAME_BYTES, ReportUses, UsedImage,
+    ForgetImageUsage, ImageUse, MAX_CLUSTERS, MAX_CLUSTERS_PER_ACCOUNT, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
+    MAX_USED_IMAGES, MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
 };
 use roadstead_types::time::Time;
 
@@ -81,7 +82,7 @@ pub fn disown(transaction: &mut Transaction<'_>, subject: &str) -> Result<(), Re
 }
 
 /// Refuses a report that is too large or has invalid names.
-fn check(report: &ReportUses) -> Result<(), Refusal> {
+fn check(report: &ReportImageUsage) -> Result<(), Refusal> {
     if !is_account_name(&report.cluster) {
         return Err(Refusal::ClusterUnknown { name: report.cluster.chars().take(64).collect() });
     }
@@ -101,7 +102,7 @@ fn check(report: &ReportUses) -> Result<(), Refusal> {
 pub fn report(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    report: &ReportUses,
+    report: &ReportImageUsage,
 ) -> Result<Reply, RecordsError> {
     if let Err(refusal) = check(report) {
         return Ok(Err(refusal));
@@ -163,7 +164,7 @@ pub fn report(
 pub fn forget(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    forget: &ForgetUses,
+    forget: &ForgetImageUsage,
 ) -> Result<Reply, RecordsError> {
     let name = forget.cluster.as_str();
     let Some(mut cluster) = cluster(transaction, name)? else {

@@ -224,7 +224,7 @@ async fn nothing_above_the_level_in_force_is_proposed() {
     assert_eq!(applied(), before, "it was not appended to the log");
     #[cfg(feature = "next-level")]
     {
-        let note = || Command::Note(roadstead_protocol::command::Note { text: "x".into() });
+        let note = || Command::UpgradeProbe(roadstead_protocol::command::UpgradeProbe { text: "x".into() });
         let error = index.submit(None, note()).await.unwrap_err();
         assert!(error.to_string().contains(&format!("level {MAX_SUPPORTED_LEVEL}")), "{error}");
         assert_eq!(applied(), before);

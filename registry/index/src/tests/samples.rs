@@ -30,8 +30,8 @@ use roadstead_protocol::access::messages::{
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::command::{
     BlobLink, Bootstrap, CancelUpload, CloseDay, Command, CommitBlob, Condition, DeleteManifest, DeleteTag, Expire,
-    FinishedUpload, ForgetBackup, ForgetObjects, HashState, ManifestPart, MarkDamaged, MountBlob, Outcome, PinBackup,
-    Proposal, PutManifest, RaiseLevel, RecordUpload, Refusal, ReplaceSegments, Reply, RequestId, RetentionSettings,
+    FinishedUpload, ForgetBackup, ForgetObjects, GcSettings, HashState, ManifestPart, MarkDamaged, MountBlob, Outcome,
+    PinBackup, Proposal, PutManifest, RaiseLevel, RecordUpload, Refusal, ReplaceSegments, Reply, RequestId,
     StoredSnapshot, UploadId,
 };
 use roadstead_protocol::feature_level::SCALE_LEVEL;
@@ -50,15 +50,15 @@ mod delegation;
 mod managed_by;
 mod mirrors;
 mod people;
+mod resources;
 mod sessions;
-mod upkeep;
 
 use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
 use mirrors::{mirror_commands, mirror_entries};
 use people::{people_commands, people_entries};
+use resources::{all_entries, resource_commands};
 use sessions::{session_commands, session_entries};
-use upkeep::{all_entries, upkeep_commands};
 
 /// The version of the samples that are written now.
 const SAMPLE_VERSION: &str = "v1";
@@ -152,7 +152,7 @@ fn commands() -> Vec<Command> {
             upload_key: Bytes::from_static(&[7; 32]),
             level: None,
         }),
-        Command::SetPolicy(RetentionSettings { untagged: Some(3_600_000), ..RetentionSettings::default() }),
+        Command::SetGcSettings(GcSettings { untagged: Some(3_600_000), ..GcSettings::default() }),
         Command::CommitBlob(CommitBlob {
             repository: repository(),
             digest: hello,
@@ -320,7 +320,7 @@ fn every_command_has_a_sample() {
         .chain(session_commands(0))
         .chain(people_commands())
         .chain(mirror_commands())
-        .chain(upkeep_commands(0))
+        .chain(resource_commands(0))
         .collect();
     let names: std::collections::BTreeSet<_> = all.iter().map(|command| command.traits().name).collect();
     // Adjust the number when you add a command; `Command::name` must list it, too.

@@ -1,6 +1,6 @@
-//! What a decision about a permission depends on. [`CompiledRules::decide`] decides: a rule that denies takes precedence, and the default is
-//! to deny. The index calls it for every query, and again when it applies a change. The server determines the permission that each request
-//! needs. Pure.
+//! What a decision about a permission depends on. [`CompiledRules::decide`] decides: a rule that denies takes precedence, and the default
+//! is to deny. The index calls it for every query, and again when it applies a change. The server determines the permission that each
+//! request needs. Pure.
 //!
 //! [`CompiledRules`]: super::compiled::CompiledRules
 //! [`CompiledRules::decide`]: super::compiled::CompiledRules::decide
@@ -42,7 +42,7 @@ pub enum DecisionReason<'r> {
     Everyone,
     /// The caller is anonymous, and the upstream of the mirror shows the repository only to an account.
     Restricted,
-    /// This manager has made the robot or its token, and lacks the permission.
+    /// This repository administrator has made the robot or its token, and lacks the permission.
     Author(&'r str),
     /// Neither a rule, nor a grant, nor the configuration allows it.
     Nothing,

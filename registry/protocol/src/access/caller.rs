@@ -28,8 +28,8 @@ pub struct Caller {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<AccountCredentials>,
     /// The issuer of the caller's token, if there is one. The index checks that its settings have not changed since.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vouched: Option<IssuerVersion>,
+    #[serde(rename = "vouched", default, skip_serializing_if = "Option::is_none")]
+    pub issuer_version: Option<IssuerVersion>,
     /// The ID of the session of a browser. The index has the identity and the groups of its person, and ignores those in here. Needs
     /// feature level [`crate::feature_level::SESSIONS_LEVEL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -111,7 +111,7 @@ impl Caller {
             name: None,
             groups: Groups::new(),
             proof: None,
-            vouched: None,
+            issuer_version: None,
             session: None,
             grants: Vec::new(),
             limits: None,

@@ -105,13 +105,13 @@ pub struct ListAuthored {
     pub subject: String,
 }
 
-/// Lists the robots, webhooks and retentions without an author that use a verb where a rule denies it to anyone.
+/// Lists the robots, webhooks and retention policies without an author that use a verb where a rule denies it to anyone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListAuthorless {
     pub limit: usize,
 }
 
-/// Whether a manager may make a change. Below the feature level of authors, the log entry does not check all of it.
+/// Whether a repository administrator may make a change. Below the feature level of authors, the log entry does not check all of it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CheckDelegation {
     pub caller: Caller,

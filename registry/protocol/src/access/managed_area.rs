@@ -1,7 +1,7 @@
 //! [`ManagedArea`]: the repositories that somebody manages, because the verb `admin` is allowed there. Pure.
 //!
-//! Whoever manages repositories can give others access to them. So a pattern that a manager writes must not match any other repository:
-//! the comparison of patterns may reject a safe pattern, but never accepts an unsafe one.
+//! Whoever manages repositories can give others access to them. So a pattern that a repository administrator writes must not match any
+//! other repository: the comparison of patterns may reject a safe pattern, but never accepts an unsafe one.
 
 use std::collections::BTreeSet;
 
@@ -22,16 +22,16 @@ pub struct ManagedArea {
 
 /// What a caller administers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Manager {
+pub struct RepositoryAdmin {
     /// Whether the caller administers the whole registry.
     pub is_administrator: bool,
     pub area: ManagedArea,
-    /// Where a manager has each verb. `None` for all others, and from an index node of an older version.
+    /// Where a repository administrator has each verb. `None` for all others, and from an index node of an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
 }
 
-impl Manager {
+impl RepositoryAdmin {
     pub fn administrator() -> Self {
         Self { is_administrator: true, area: ManagedArea::everything(), reach: None }
     }

@@ -20,15 +20,16 @@ use crate::access::policy::{Grant, Policy, PolicyEdit, Verb};
 use crate::access::quota::Quota;
 use crate::access::secret::PasswordHash;
 use crate::command::Command;
-use crate::mirror::{Mirror, MirrorKeeper};
-use crate::resource::UpkeepChange;
+use crate::mirror::{Mirror, MirrorManagedBy};
+use crate::resource::ResourceChange;
 pub use audit::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 pub use session::{
-    GetSession, ListPeople, ListSessions, PERSON_RETENTION_MS, PersonView, PutSession, RENEWAL_LEASE_MS, Renewal,
-    RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity, SessionView, has_own_record,
+    EXTERNAL_USER_RETENTION_MS, ExternalUserView, GetSession, ListExternalUsers, ListSessions, PutSession,
+    RENEWAL_LEASE_MS, Renewal, RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity, SessionView,
+    has_own_record,
 };
 
 /// A command with its caller. It is applied only if the caller has the permission at that point of the log.
@@ -57,7 +58,8 @@ pub enum AccessChange {
         id: String,
     },
     /// Records when tokens were last used, to within a few minutes.
-    NoteUse {
+    #[serde(rename = "NoteUse")]
+    RecordTokenUse {
         tokens: Vec<(String, Time)>,
     },
     /// Adds accounts to a group and removes others from it.
@@ -96,12 +98,14 @@ pub enum AccessChange {
         unless_younger: u64,
     },
     /// Allows the holder of the token with this hash to create the first administrator, until `expires`.
-    OfferFirst {
+    #[serde(rename = "OfferFirst")]
+    CreateSetupToken {
         hash: Bytes,
         expires: Time,
     },
     /// Creates the first administrator. `hash` is that of the offered token.
-    TakeFirst {
+    #[serde(rename = "TakeFirst")]
+    CreateFirstAdmin {
         hash: Bytes,
         name: String,
         password: PasswordHash,
@@ -120,24 +124,29 @@ pub enum AccessChange {
         id: String,
     },
     /// Suspends the tokens of a person from an issuer until the next login.
-    SuspendPerson {
+    #[serde(rename = "SuspendPerson")]
+    SuspendExternalUser {
         subject: String,
     },
     /// Deletes the record of a person from an issuer, with all tokens and sessions.
-    DeletePerson {
+    #[serde(rename = "DeletePerson")]
+    DeleteExternalUser {
         subject: String,
     },
     /// Creates or replaces the definition of a mirror.
     PutMirror {
         name: String,
         mirror: Box<Mirror>,
-        keeper: MirrorKeeper,
+        #[serde(rename = "keeper")]
+        managed_by: MirrorManagedBy,
     },
     DeleteMirror {
         name: String,
-        keeper: MirrorKeeper,
+        #[serde(rename = "keeper")]
+        managed_by: MirrorManagedBy,
     },
-    Upkeep(Box<UpkeepChange>),
+    #[serde(rename = "Upkeep")]
+    Resource(Box<ResourceChange>),
 }
 
 /// The kind of an account.
@@ -273,7 +282,7 @@ pub struct TokenView {
     pub expires: Option<Time>,
     pub last_used: Option<Time>,
     pub limits: Option<Vec<Grant>>,
-    /// The manager whose permissions bound it.
+    /// The repository administrator whose permissions bound it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
 }
@@ -375,7 +384,7 @@ pub struct IssuerView {
 
 /// Returns what a caller administers: the registry, or the repositories on which it has the verb `admin`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetManager {
+pub struct GetRepositoryAdmin {
     pub caller: Caller,
 }
 

@@ -13,11 +13,11 @@ use crate::access::messages::{AccessChange, OnBehalf};
 use crate::access::policy::Policy;
 use crate::feature_level::{
     ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RESTORE_LEVEL,
-    SESSIONS_LEVEL, UPKEEP_LEVEL,
+    RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::mirror::MirrorCommand;
-use crate::resource::{UpkeepChange, is_stored_name};
-use crate::worker::UpkeepCommand;
+use crate::resource::{ResourceChange, is_stored_name};
+use crate::worker::WorkerCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// Commands of this estimated size or more take milliseconds to apply. A manifest reaches it at about 300 layers.
@@ -84,7 +84,9 @@ impl Command {
     pub fn traits(&self) -> Traits {
         match self {
             Self::Bootstrap(_) => row("bootstrap", FIRST_LEVEL, Index),
-            Self::SetPolicy(policy) => row("set_policy", FIRST_LEVEL, Index).raised_if(policy.undo > 0, CHANGES_LEVEL),
+            Self::SetGcSettings(policy) => {
+                row("set_policy", FIRST_LEVEL, Index).raised_if(policy.undo > 0, CHANGES_LEVEL)
+            }
             Self::RecordUpload(record) => row("record_upload", FIRST_LEVEL, Registry)
                 .with_content(segment_bytes(&record.segment) + record.hash.state.len())
                 .adding_data(),
@@ -125,15 +127,15 @@ impl Command {
             Self::RecordPulls(pulls) => row("record_pulls", CHANGES_LEVEL, Registry)
                 .raised_if(pulls.reader.is_some(), DRAFT_LEVEL)
                 .with_content(256 * pulls.manifests.len()),
-            Self::ReportUses(report) => row("report_uses", CHANGES_LEVEL, Registry)
+            Self::ReportImageUsage(report) => row("report_uses", CHANGES_LEVEL, Registry)
                 .with_content(1024 * report.put.len() + 256 * report.remove.len()),
-            Self::ForgetUses(_) => row("forget_uses", CHANGES_LEVEL, Registry).large(),
+            Self::ForgetImageUsage(_) => row("forget_uses", CHANGES_LEVEL, Registry).large(),
             Self::Access(change) => of_access(change),
             Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),
             Self::Mirror(command) => of_mirror(command),
-            Self::Upkeep(command) => of_upkeep(command),
+            Self::Worker(command) => of_worker(command),
             #[cfg(feature = "next-level")]
-            Self::Note(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
+            Self::UpgradeProbe(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
         }
     }
 
@@ -150,7 +152,7 @@ impl Command {
 fn of_on_behalf(OnBehalf { caller, command }: &OnBehalf) -> Traits {
     let level_of_caller = match caller.session {
         Some(_) => SESSIONS_LEVEL,
-        None if caller.vouched.is_none() && caller.grants.is_empty() => ACCESS_LEVEL,
+        None if caller.issuer_version.is_none() && caller.grants.is_empty() => ACCESS_LEVEL,
         None => ISSUERS_LEVEL,
     };
     let inner = command.traits();
@@ -170,7 +172,9 @@ fn of_access(change: &AccessChange) -> Traits {
             .with_content(grants(put.limits.as_ref()))
             .adding_data_if(put.keep.is_none()),
         AccessChange::DeleteToken { .. } => row("delete_token", ACCESS_LEVEL, Caller),
-        AccessChange::NoteUse { tokens } => row("note_use", ACCESS_LEVEL, Registry).with_content(64 * tokens.len()),
+        AccessChange::RecordTokenUse { tokens } => {
+            row("note_use", ACCESS_LEVEL, Registry).with_content(64 * tokens.len())
+        }
         AccessChange::ChangeGroup { add, remove, .. } => {
             row("change_group", ACCESS_LEVEL, Caller).with_content(64 * (add.len() + remove.len()))
         }
@@ -190,16 +194,16 @@ fn of_access(change: &AccessChange) -> Traits {
         AccessChange::PutKey { key, .. } => {
             row("put_key", ACCESS_LEVEL, Registry).raised_if(key.encrypted_with.is_some(), CHANGES_LEVEL)
         }
-        AccessChange::OfferFirst { .. } => row("offer_first", ACCESS_LEVEL, Caller),
-        AccessChange::TakeFirst { from, .. } => {
+        AccessChange::CreateSetupToken { .. } => row("offer_first", ACCESS_LEVEL, Caller),
+        AccessChange::CreateFirstAdmin { from, .. } => {
             row("take_first", ACCESS_LEVEL, Registry).raised_if(from.is_some(), AUDIT_LEVEL)
         }
         AccessChange::PutSession(put) => row("put_session", SESSIONS_LEVEL, Registry)
             .with_content(OVERHEAD_BYTES + put.refresh.as_ref().map_or(0, Bytes::len) + 64 * put.identity.groups.len()),
         AccessChange::RenewSession { .. } => row("renew_session", DRAFT_LEVEL, Registry),
         AccessChange::DeleteSession { .. } => row("delete_session", SESSIONS_LEVEL, Registry),
-        AccessChange::SuspendPerson { .. } => row("suspend_person", RESTORE_LEVEL, Registry),
-        AccessChange::DeletePerson { .. } => row("delete_person", RESTORE_LEVEL, Caller),
+        AccessChange::SuspendExternalUser { .. } => row("suspend_person", RESTORE_LEVEL, Registry),
+        AccessChange::DeleteExternalUser { .. } => row("delete_person", RESTORE_LEVEL, Caller),
         // A registry process sends the mirrors of its configuration.
         AccessChange::PutMirror { mirror, .. } => {
             let certificates: usize = mirror.from.iter().filter_map(|source| source.ca.as_ref()).map(String::len).sum();
@@ -207,41 +211,41 @@ fn of_access(change: &AccessChange) -> Traits {
             row("put_mirror", MIRRORS_LEVEL, Registry).with_content(certificates + 128 * items)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
-        AccessChange::Upkeep(change) => {
-            of_upkeep_change(change).with_content(rmp_serde::to_vec_named(change).map_or(0, |bytes| bytes.len()))
+        AccessChange::Resource(change) => {
+            of_resource_change(change).with_content(rmp_serde::to_vec_named(change).map_or(0, |bytes| bytes.len()))
         }
     }
 }
 
-fn of_upkeep_change(change: &UpkeepChange) -> Traits {
+fn of_resource_change(change: &ResourceChange) -> Traits {
     match change {
-        UpkeepChange::PutRetention { retention, .. } => row("put_retention", retention.required_level(), Caller),
-        UpkeepChange::DeleteRetention { .. } => row("delete_retention", UPKEEP_LEVEL, Caller),
-        UpkeepChange::ConfirmRetention { .. } => row("confirm_retention", UPKEEP_LEVEL, Caller),
-        UpkeepChange::PutWebhook { webhook, .. } => {
-            row("put_webhook", UPKEEP_LEVEL, Caller).raised_if(!webhook.success_codes.is_empty(), DRAFT_LEVEL)
+        ResourceChange::PutRetention { retention, .. } => row("put_retention", retention.required_level(), Caller),
+        ResourceChange::DeleteRetention { .. } => row("delete_retention", RETENTION_LEVEL, Caller),
+        ResourceChange::ConfirmRetention { .. } => row("confirm_retention", RETENTION_LEVEL, Caller),
+        ResourceChange::PutWebhook { webhook, .. } => {
+            row("put_webhook", RETENTION_LEVEL, Caller).raised_if(!webhook.success_codes.is_empty(), DRAFT_LEVEL)
         }
-        UpkeepChange::DeleteWebhook { .. } => row("delete_webhook", UPKEEP_LEVEL, Caller),
-        UpkeepChange::ResendWebhook { .. } => row("resend_webhook", UPKEEP_LEVEL, Caller),
-        UpkeepChange::Describe { .. } => row("describe", UPKEEP_LEVEL, Caller),
-        UpkeepChange::Deprecate { .. } => row("deprecate", UPKEEP_LEVEL, Caller),
-        UpkeepChange::PutResource { .. } => row("put_resource", DRAFT_LEVEL, Caller),
-        UpkeepChange::DeleteResource { .. } => row("delete_resource", DRAFT_LEVEL, Caller),
+        ResourceChange::DeleteWebhook { .. } => row("delete_webhook", RETENTION_LEVEL, Caller),
+        ResourceChange::ResendWebhook { .. } => row("resend_webhook", RETENTION_LEVEL, Caller),
+        ResourceChange::Describe { .. } => row("describe", RETENTION_LEVEL, Caller),
+        ResourceChange::Deprecate { .. } => row("deprecate", RETENTION_LEVEL, Caller),
+        ResourceChange::PutResource { .. } => row("put_resource", DRAFT_LEVEL, Caller),
+        ResourceChange::DeleteResource { .. } => row("delete_resource", DRAFT_LEVEL, Caller),
     }
 }
 
-fn of_upkeep(command: &UpkeepCommand) -> Traits {
+fn of_worker(command: &WorkerCommand) -> Traits {
     match command {
-        UpkeepCommand::ApplyRetention(_) => row("apply_retention", UPKEEP_LEVEL, Index).large(),
-        UpkeepCommand::SetBrake { .. } => row("set_brake", UPKEEP_LEVEL, Index),
-        UpkeepCommand::ResumeUses => row("resume_uses", UPKEEP_LEVEL, Index),
-        UpkeepCommand::RecordUseGap { .. } => row("record_use_gap", DRAFT_LEVEL, Registry),
-        UpkeepCommand::RecordDeliveries(record) => row("record_deliveries", UPKEEP_LEVEL, Index)
+        WorkerCommand::ApplyRetention(_) => row("apply_retention", RETENTION_LEVEL, Index).large(),
+        WorkerCommand::SetExceededLimit { .. } => row("set_brake", RETENTION_LEVEL, Index),
+        WorkerCommand::ResumeImageUsage => row("resume_uses", RETENTION_LEVEL, Index),
+        WorkerCommand::RecordUseGap { .. } => row("record_use_gap", DRAFT_LEVEL, Registry),
+        WorkerCommand::RecordDeliveries(record) => row("record_deliveries", RETENTION_LEVEL, Index)
             .raised_if(is_stored_name(&record.name), DRAFT_LEVEL)
             .with_content(
                 1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len()),
             ),
-        UpkeepCommand::AddCacheTraffic(_) => row("add_cache_traffic", DRAFT_LEVEL, Registry),
+        WorkerCommand::AddCacheTraffic(_) => row("add_cache_traffic", DRAFT_LEVEL, Registry),
     }
 }
 

@@ -35,7 +35,7 @@ pub enum MirrorCommand {
     FinishFill(FinishFill),
     /// Gives up a lease. With `discard`, the recorded segments are condemned. Otherwise another process can continue.
     ReleaseFill {
-        lease: FillLease,
+        lease: CacheFillLease,
         discard: bool,
     },
     /// Evicts images that are unused or exceed the size of the mirror, a bounded number.
@@ -87,25 +87,25 @@ pub struct CheckTag {
 
 /// Names a fill, the download of a blob into a mirror, and the holder of its lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FillLease {
+pub struct CacheFillLease {
     pub repository: RepositoryName,
     pub digest: Digest,
     /// A random number for each attempt.
     pub holder: u64,
 }
 
-/// Takes the lease of a fill if it is free or has expired, and starts the fill if there is none. A blob that another public repository of
-/// the mirror has is linked instead. [`super::GetFill`] tells the result.
+/// Takes the lease of a cache fill if it is free or has expired, and starts the fill if there is none. A blob that another public
+/// repository of the mirror has is linked instead. [`super::GetCacheFill`] tells the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimFill {
-    pub lease: FillLease,
+    pub lease: CacheFillLease,
     pub duration: u64,
 }
 
 /// Renews a lease, and appends a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordFill {
-    pub lease: FillLease,
+    pub lease: CacheFillLease,
     pub duration: u64,
     /// The segment, and the state of the hash after it. The fill must be at the offset where the segment begins.
     pub segment: Option<(Segment, HashState)>,
@@ -114,7 +114,7 @@ pub struct RecordFill {
 /// Turns a fill into a blob of the repository. The holder has verified the digest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinishFill {
-    pub lease: FillLease,
+    pub lease: CacheFillLease,
     /// The rest of the blob after the recorded segments.
     pub segment: Segment,
 }

@@ -67,22 +67,22 @@ pub struct GetRestriction {
 
 /// The state of a blob in a mirrored repository. Linearizable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetFill {
+pub struct GetCacheFill {
     pub repository: RepositoryName,
     pub digest: Digest,
-    /// The id of a fill, and the offset up to which the caller has its segments.
+    /// The id of a cache fill, and the offset up to which the caller has its segments.
     pub known: Option<(u64, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FillState {
+pub enum CacheFillState {
     /// No cached manifest of the repository has the blob with a size.
     Unlisted,
     Missing {
         size: u64,
         /// Whether anonymous callers cannot pull the repository.
         is_restricted: bool,
-        fill: Option<Fill>,
+        fill: Option<CacheFill>,
     },
     Stored {
         size: u64,
@@ -94,7 +94,7 @@ pub enum FillState {
 
 /// A download in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fill {
+pub struct CacheFill {
     /// The log position at which it started.
     pub id: u64,
     pub holder: u64,

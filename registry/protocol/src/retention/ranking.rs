@@ -153,7 +153,7 @@ impl<'r> Ranking<'r> {
         }
     }
 
-    /// The tag with the highest version of each pattern of a retention, or of all, that orders by the time of the push.
+    /// The tag with the highest version of each pattern of a retention policy, or of all, that orders by the time of the push.
     pub fn highest_versions(&self, retention: Option<&str>) -> impl Iterator<Item = (&str, &Tag)> {
         let own = self
             .patterns
@@ -162,7 +162,8 @@ impl<'r> Ranking<'r> {
         own.filter_map(|own| Some((own.pattern, &own.highest.as_ref()?.1)))
     }
 
-    /// The patterns of a retention, or of all, that keep several tags, but only one of several images. Each has the number of these tags.
+    /// The patterns of a retention policy, or of all, that keep several tags, but only one of several images. Each has the number of these
+    /// tags.
     pub fn with_one_image(&self, retention: Option<&str>) -> impl Iterator<Item = (&str, u32)> {
         let keeps_one = |own: &&PatternRanking<'_>| {
             let is_by_version = own.rule.order_by == OrderBy::Version;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, DAY_MS, Notice, Ranking, Removal, Rules, TagFacts, TagPush, Usage, Verdict};
+use super::{Action, DAY_MS, Notice, Ranking, Removal, RetentionDecision, Rules, TagFacts, TagPush, Usage};
 use roadstead_types::reference::Tag;
 use roadstead_types::time::Time;
 
@@ -58,10 +58,10 @@ pub fn replay(rules: &Rules<'_>, lives: &[TagLife], since: Time, now: Time) -> V
             }
             loop {
                 let facts = TagFacts { push, siblings, pushed, is_write_once, usage, notice: notice.as_ref() };
-                match rules.judge(&newest, &facts, day) {
-                    (Verdict::Goes(removal), Action::Announce) => *notice = Some(removal.notice(day)),
+                match rules.evaluate(&newest, &facts, day) {
+                    (RetentionDecision::Expires(removal), Action::Announce) => *notice = Some(removal.notice(day)),
                     (_, Action::Withdraw) => *notice = None,
-                    (Verdict::Goes(removal), Action::Delete) => {
+                    (RetentionDecision::Expires(removal), Action::Delete) => {
                         let used = life.usage.pulled.max(life.usage.ran).max(life.usage.is_running.then_some(now));
                         let used_later = used.filter(|used| *used > removal.at);
                         gone.push(Replayed { tag: push.tag.clone(), removal, used_later });

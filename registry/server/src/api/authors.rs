@@ -23,12 +23,12 @@ pub fn unless_older<T: Default>(answer: Result<T, IndexError>) -> Result<T, Inde
 }
 
 impl ApiContext<'_> {
-    /// Whether a manager has a verb in a repository. Always true for an administrator.
+    /// Whether a repository administrator has a verb in a repository. Always true for an administrator.
     pub(crate) fn reaches(&self, verb: Verb, repository: &RepositoryName) -> bool {
         self.reach.is_none_or(|reach| reach.has(verb, repository))
     }
 
-    /// Refuses a change by which a manager would get more than it has.
+    /// Refuses a change by which a repository administrator would get more than it has.
     pub(super) async fn check_delegation(&self, command: &Command) -> Result<(), IndexError> {
         if let (RequestOrigin::Client(request), Some(_), Command::Access(change)) = (self.by, self.area, command)
             && request.level().await? < DRAFT_LEVEL

@@ -1,8 +1,8 @@
-//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors, retentions, webhooks and the
+//! The API at `/api/v1/…`, as JSON: accounts, tokens, groups, policies, issuers, quotas, mirrors, retention policies, webhooks and the
 //! audit log for administrators; tags, images and events for everyone who may change or see them.
 //!
-//! The crate `roadstead_api` declares the endpoints, and each has a [`Handler`] in the folder of its feature. The API is served over HTTP to all clients, over RPC
-//! to administrators on the host or with a certificate (`calls`), and to the web UI by [`ApiContext::call`].
+//! The crate `roadstead_api` declares the endpoints, and each has a [`Handler`] in the folder of its feature. The API is served over HTTP
+//! to all clients, over RPC to administrators on the host or with a certificate (`calls`), and to the web UI by [`ApiContext::call`].
 
 pub(crate) mod authors;
 pub(crate) mod calls;
@@ -21,14 +21,16 @@ use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind as Proven, Denial};
 use roadstead_protocol::access::delegation::Reach;
-use roadstead_protocol::access::managed_area::{ManagedArea, Manager};
-use roadstead_protocol::access::messages::{AccessChange, AccountKind, AccountView, GetManager, RequestedPermission};
+use roadstead_protocol::access::managed_area::{ManagedArea, RepositoryAdmin};
+use roadstead_protocol::access::messages::{
+    AccessChange, AccountKind, AccountView, GetRepositoryAdmin, RequestedPermission,
+};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_account_name};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The origin of a request.
@@ -82,16 +84,16 @@ impl<'d> ApiContext<'d> {
         }
     }
 
-    pub(crate) async fn change_upkeep(&self, change: UpkeepChange) -> Result<(), ApiError> {
-        self.change(AccessChange::Upkeep(Box::new(change))).await.map(drop)
+    pub(crate) async fn change_resource(&self, change: ResourceChange) -> Result<(), ApiError> {
+        self.change(AccessChange::Resource(Box::new(change))).await.map(drop)
     }
 
     /// The response to a change of access that failed.
     pub(crate) async fn change_error(&self, error: IndexError) -> ApiError {
         if let IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. } = error
-            && let Ok(Some(manager)) = self.manager().await
+            && let Ok(Some(repository_admin)) = self.repository_admin().await
         {
-            return outside_of(&manager.area);
+            return outside_of(&repository_admin.area);
         }
         error.into()
     }
@@ -141,29 +143,29 @@ impl<'d> ApiContext<'d> {
 
     /// Calls an endpoint, if the caller has its permission.
     pub async fn call<E: Handler>(self, request: E, body: E::Body) -> ApiResult<E::Response> {
-        let caller = self.authorize(request.permission(), request.is_for_managers()).await?;
+        let caller = self.authorize(request.permission(), request.is_for_repository_admins()).await?;
         Box::pin(request.handle(caller.context(), body)).await
     }
 
     pub(crate) async fn authorize(
         self,
         permission: Permission<'_>,
-        is_for_managers: bool,
+        is_for_repository_admins: bool,
     ) -> ApiResult<Authorized<'d>> {
         match self.check(&permission).await {
-            Ok(()) => Ok(Authorized { context: self, manager: None }),
-            Err(error) if error.status == StatusCode::FORBIDDEN && is_for_managers => {
-                Ok(Authorized { context: self, manager: Some(self.manager().await?.ok_or(error)?) })
+            Ok(()) => Ok(Authorized { context: self, repository_admin: None }),
+            Err(error) if error.status == StatusCode::FORBIDDEN && is_for_repository_admins => {
+                Ok(Authorized { context: self, repository_admin: Some(self.repository_admin().await?.ok_or(error)?) })
             }
             Err(error) => Err(error),
         }
     }
 
     /// `None` if the caller manages no repository.
-    pub(crate) async fn manager(&self) -> Result<Option<Manager>, ApiError> {
+    pub(crate) async fn repository_admin(&self) -> Result<Option<RepositoryAdmin>, ApiError> {
         let RequestOrigin::Client(request) = self.by else { return Ok(None) };
-        let manager = request.query_authorized(GetManager { caller: request.caller.clone() }).await?;
-        Ok(Some(manager).filter(|manager| !manager.area.is_empty()))
+        let repository_admin = request.query_authorized(GetRepositoryAdmin { caller: request.caller.clone() }).await?;
+        Ok(Some(repository_admin).filter(|repository_admin| !repository_admin.area.is_empty()))
     }
 
     /// Whether the answer can be about repositories that match a pattern.
@@ -232,7 +234,7 @@ const PASSWORD_LOGIN_REQUIRED: &str =
 /// The most patterns that a refusal names.
 const MAX_NAMED_PATTERNS: usize = 5;
 
-/// The refusal for a manager whose change is about more than the managed repositories.
+/// The refusal for a repository administrator whose change is about more than the managed repositories.
 pub(crate) fn outside_of(area: &ManagedArea) -> ApiError {
     let mut patterns: Vec<&str> = area.patterns().take(MAX_NAMED_PATTERNS + 1).collect();
     if let Some(last) = patterns.get_mut(MAX_NAMED_PATTERNS) {
@@ -255,13 +257,16 @@ fn has_logged_in_by_password(request: &RequestContext) -> bool {
 #[derive(Debug)]
 pub(crate) struct Authorized<'a> {
     pub(crate) context: ApiContext<'a>,
-    pub(crate) manager: Option<Manager>,
+    pub(crate) repository_admin: Option<RepositoryAdmin>,
 }
 
 impl Authorized<'_> {
     pub(crate) fn context(&self) -> ApiContext<'_> {
-        let manager = self.manager.as_ref();
-        let (area, reach) = (manager.map(|manager| &manager.area), manager.and_then(|manager| manager.reach.as_ref()));
+        let repository_admin = self.repository_admin.as_ref();
+        let (area, reach) = (
+            repository_admin.map(|repository_admin| &repository_admin.area),
+            repository_admin.and_then(|repository_admin| repository_admin.reach.as_ref()),
+        );
         ApiContext { area, reach, ..self.context }
     }
 }

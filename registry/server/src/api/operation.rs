@@ -84,7 +84,7 @@ impl<E: Handler> Request for E {
     }
 
     fn authorize<'a>(&'a self, context: ApiContext<'a>) -> BoxFuture<'a, ApiResult<Authorized<'a>>> {
-        Box::pin(context.authorize(self.permission(), self.is_for_managers()))
+        Box::pin(context.authorize(self.permission(), self.is_for_repository_admins()))
     }
 
     fn run<'a>(&'a self, context: ApiContext<'a>, body: &'a Bytes) -> BoxFuture<'a, ApiResult<Vec<u8>>> {

@@ -10,7 +10,7 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::Command;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::KnownObjects;
-use roadstead_protocol::worker::{CacheTraffic, UpkeepCommand};
+use roadstead_protocol::worker::{CacheTraffic, WorkerCommand};
 use roadstead_store::cache::BlobCache;
 use roadstead_types::object_key::ObjectKey;
 
@@ -67,7 +67,7 @@ async fn keep_reporting(app: &App) {
         // The node of an older version could not read the command.
         if app.index.level().await.is_ok_and(|level| level >= DRAFT_LEVEL) {
             let traffic = CacheTraffic { sent: total.0 - reported.0, fetched: total.1 - reported.1 };
-            let command = Command::Upkeep(Box::new(UpkeepCommand::AddCacheTraffic(traffic)));
+            let command = Command::Worker(Box::new(WorkerCommand::AddCacheTraffic(traffic)));
             if !app.index.submit(None, command).await.is_err_and(|error| error.had_no_effect()) {
                 reported = total;
             }

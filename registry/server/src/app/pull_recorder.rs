@@ -15,7 +15,7 @@ use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{ListRetentions, Retention, Rules};
 use roadstead_protocol::uses::{MAX_RECORDED_PULLS, PULL_RESOLUTION_MS, RecordPulls};
-use roadstead_protocol::worker::{GetUpkeep, UpkeepCommand};
+use roadstead_protocol::worker::{GetRevisions, WorkerCommand};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -29,7 +29,7 @@ const MAX_PENDING_PULLS: usize = 50_000;
 /// How often collected pulls are sent, if there are any. A process that is killed loses those of this time.
 pub const SEND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the readers of retentions are loaded.
+/// How often the readers of retention policies are loaded.
 const READERS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long a process that stops waits for the index to take its last pulls.
@@ -49,7 +49,7 @@ pub struct PullRecorder {
     pending: Mutex<Pending>,
     /// How many pulls were dropped that the index does not know of.
     dropped: AtomicU64,
-    /// All retentions with their revision, if one of them has readers.
+    /// All retention policies with their revision, if one of them has readers.
     readers: ArcSwap<(u64, Vec<(String, Retention)>)>,
 }
 
@@ -111,7 +111,7 @@ impl PullRecorder {
     }
 
     async fn load_readers(&self, index: &Index) -> Result<(), IndexError> {
-        let revision = index.query_allow_stale(GetUpkeep).await?.answer.retentions;
+        let revision = index.query_allow_stale(GetRevisions).await?.answer.retentions;
         if revision > self.readers.load().0 {
             let mut views = index.query(ListRetentions { now: index.time() }).await?;
             if views.iter().all(|view| view.retention.readers.is_empty()) {
@@ -127,7 +127,7 @@ impl PullRecorder {
     async fn send_gap(index: &Index) -> Result<(), IndexError> {
         // The node of an older version could not read the command.
         if index.level().await? >= DRAFT_LEVEL {
-            index.submit(None, Command::Upkeep(Box::new(UpkeepCommand::RecordUseGap { until: index.time() }))).await?;
+            index.submit(None, Command::Worker(Box::new(WorkerCommand::RecordUseGap { until: index.time() }))).await?;
             tracing::warn!("too many pulls have waited for the index; all images count as used until now");
         }
         Ok(())
@@ -223,7 +223,8 @@ mod tests {
             recorder.record(&app, &Digest::of(&number.to_le_bytes()), None);
         }
         while recorder.take().is_some() {}
-        let known_since = async || index.query_allow_stale(GetUpkeep).await.unwrap().answer.uses_known_since.unwrap();
+        let known_since =
+            async || index.query_allow_stale(GetRevisions).await.unwrap().answer.uses_known_since.unwrap();
         let before = known_since().await;
         recorder.send(&index, &mut None).await.unwrap();
         let after = known_since().await;

@@ -10,7 +10,7 @@ use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
 use super::action::{Action, MountSource, UploadStart};
-use super::dns_rebinding::{self, CredentialState, HostVerdict};
+use super::dns_rebinding::{self, CredentialState, HostDecision};
 use super::permission::{RequiredPermission, required_permission};
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::app::App;
@@ -29,7 +29,7 @@ use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::Refusal;
 use roadstead_types::repository_name::RepositoryName;
 
-/// The session in the cookie of a browser. It counts only for the pages and their API: a cookie never authenticates `/v2/`.
+/// The session in the cookie of a browser. It counts only for the web UI and its API: a cookie never authenticates `/v2/`.
 pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Option<SessionSecret> {
     let is_for_people = match action {
         Action::OpenPage(request) => !request.is_asset(),
@@ -63,12 +63,12 @@ pub async fn identify(
         Ok(authenticated) if authenticated.caller.subject.is_none() && certificate.is_none() => CredentialState::None,
         _ => CredentialState::Right,
     };
-    let verdict = dns_rebinding::check_host(login, app.config.access.anonymous.is_some(), source.is_host_ours);
-    if verdict == HostVerdict::Unauthorized {
+    let decision = dns_rebinding::check_host(login, app.config.access.anonymous.is_some(), source.is_host_ours);
+    if decision == HostDecision::Unauthorized {
         return Err(AuthError::Wrong);
     }
     let mut identified = authenticated?;
-    if verdict == HostVerdict::WithoutDefault {
+    if decision == HostDecision::WithoutDefault {
         identified.caller.everyone = AnonymousAccess::Nothing;
     }
     if let Some(name) = certificate {

@@ -15,7 +15,7 @@ pub enum CredentialState {
 
 /// What happens with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HostVerdict {
+pub enum HostDecision {
     /// Status 401, with the challenge.
     Unauthorized,
     /// The usual authorization applies.
@@ -25,11 +25,11 @@ pub enum HostVerdict {
 }
 
 /// Credentials are checked first: a page of another site has none.
-pub const fn check_host(login: CredentialState, is_anonymous_set: bool, is_host_ours: bool) -> HostVerdict {
+pub const fn check_host(login: CredentialState, is_anonymous_set: bool, is_host_ours: bool) -> HostDecision {
     match (login, is_anonymous_set, is_host_ours) {
-        (CredentialState::Wrong, ..) => HostVerdict::Unauthorized,
-        (CredentialState::None, false, false) => HostVerdict::WithoutDefault,
-        (CredentialState::None | CredentialState::Right, ..) => HostVerdict::Usual,
+        (CredentialState::Wrong, ..) => HostDecision::Unauthorized,
+        (CredentialState::None, false, false) => HostDecision::WithoutDefault,
+        (CredentialState::None | CredentialState::Right, ..) => HostDecision::Usual,
     }
 }
 
@@ -40,7 +40,7 @@ mod tests {
     #[test]
     fn another_host_name_disables_only_the_loopback_default() {
         use CredentialState::{None, Right, Wrong};
-        use HostVerdict::{Unauthorized, Usual, WithoutDefault};
+        use HostDecision::{Unauthorized, Usual, WithoutDefault};
         // Credentials, `access.anonymous` is set, `Host` is a loopback name or one of `server.public_url`.
         for (login, is_set, is_ours, expected) in [
             (None, false, false, WithoutDefault),

@@ -397,7 +397,7 @@ fn complete_response(reply: HandlerResult, method: &Method, id: &str) -> Respons
     let headers = response.headers_mut();
     headers.insert(API_VERSION, HeaderValue::from_static("registry/2.0"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    // Browsers must never render pushed content as a page of this site. The pages have a policy of their own.
+    // Browsers must never render pushed content as a page of this site. The web UI has a policy of its own.
     let no_page = HeaderValue::from_static("default-src 'none'; sandbox");
     headers.entry(CONTENT_SECURITY_POLICY).or_insert(no_page);
     if let Ok(id) = HeaderValue::try_from(id) {

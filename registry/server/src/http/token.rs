@@ -290,7 +290,7 @@ fn scope(access: &TokenScope) -> Option<String> {
 /// index does not know gets a short time, because the index cannot authorize it again at each request.
 fn ttl_seconds(authentication: &Authentication, now: Time) -> u64 {
     let caller = &authentication.caller;
-    let is_external = caller.subject.is_some() && caller.proof.is_none() && caller.vouched.is_none();
+    let is_external = caller.subject.is_some() && caller.proof.is_none() && caller.issuer_version.is_none();
     let lifetime = if is_external { MIN_TOKEN_TTL_SECONDS } else { TOKEN_TTL_SECONDS };
     authentication
         .expires
@@ -319,7 +319,7 @@ fn claims(
         name: caller.name,
         groups: caller.groups,
         proof: caller.proof,
-        vouched: caller.vouched,
+        issuer_version: caller.issuer_version,
     })
 }
 

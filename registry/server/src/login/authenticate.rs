@@ -209,7 +209,7 @@ impl Authenticator {
         self.throttle.refund_attempt(from);
     }
 
-    /// What people need to log in to the pages with a provider.
+    /// What people need to log in to the web UI with a provider.
     pub fn page_login<'a>(&'a self, index: &'a Index) -> PageLogin<'a> {
         PageLogin { index, verifier: &self.external, clients: &self.page_clients }
     }
@@ -258,7 +258,7 @@ impl Authenticator {
             self.throttle.refund_attempt(from);
             return Ok(external_authentication(index, identity, everyone, from));
         }
-        let VerifiedCaller { voucher, cache_key } = match verified {
+        let VerifiedCaller { issuer_token, cache_key } = match verified {
             Ok(verified) => verified,
             Err(ExternalError::Index(error)) => return Err(error.into()),
             Err(error @ ExternalError::Keys { .. }) => return Err(AuthError::Issuer(error)),
@@ -267,7 +267,7 @@ impl Authenticator {
                 return Err(AuthError::Wrong);
             }
         };
-        let identity = voucher.identity.clone();
+        let identity = issuer_token.identity.clone();
         let proof = identity.account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
         Ok(Authentication {
             caller: Caller {
@@ -275,12 +275,12 @@ impl Authenticator {
                 name: identity.name,
                 groups: identity.groups.into(),
                 proof,
-                vouched: Some(voucher.vouched.clone()),
+                issuer_version: Some(issuer_token.issuer_version.clone()),
                 ..Caller::anonymous(everyone, Some(from), index.time())
             },
             is_strict: true,
             cache_key,
-            expires: Some(voucher.expires),
+            expires: Some(issuer_token.expires),
         })
     }
 
@@ -342,7 +342,7 @@ impl Authenticator {
         self.tokens.insert(id.to_owned(), Arc::new(updated));
         let (index, id) = (index.clone(), id.to_owned());
         tokio::spawn(async move {
-            let change = AccessChange::NoteUse { tokens: vec![(id, now)] };
+            let change = AccessChange::RecordTokenUse { tokens: vec![(id, now)] };
             if let Err(error) = index.submit(None, Command::Access(Box::new(change))).await {
                 tracing::debug!(%error, "could not record the use of a token");
             }

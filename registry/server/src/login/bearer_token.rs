@@ -42,8 +42,8 @@ pub struct Claims {
     pub groups: Groups,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<AccountCredentials>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vouched: Option<IssuerVersion>,
+    #[serde(rename = "vouched", default, skip_serializing_if = "Option::is_none")]
+    pub issuer_version: Option<IssuerVersion>,
 }
 
 /// One scope: `repository:<name>:pull,push` or `registry:catalog:*`.
@@ -167,7 +167,7 @@ impl Claims {
             name: self.name.clone(),
             groups: self.groups.clone(),
             proof: self.proof.clone(),
-            vouched: self.vouched.clone(),
+            issuer_version: self.issuer_version.clone(),
             limits: Some(limits),
             ..Caller::anonymous(everyone, from, at)
         }

@@ -58,7 +58,7 @@ const ISSUER_SIGNATURE_ALGORITHMS: [Algorithm; 9] = [
 #[derive(Clone, Debug)]
 pub struct VerifiedToken {
     pub identity: ExternalIdentity,
-    pub vouched: IssuerVersion,
+    pub issuer_version: IssuerVersion,
     /// When the token expires, in seconds since 1970.
     pub expires: u64,
 }
@@ -66,7 +66,7 @@ pub struct VerifiedToken {
 /// The caller of a token. `cache_key` is set if cached settings of the issuer were used, which may have changed since.
 #[derive(Debug)]
 pub struct VerifiedCaller {
-    pub voucher: Arc<VerifiedToken>,
+    pub issuer_token: Arc<VerifiedToken>,
     pub cache_key: Option<[u8; 32]>,
 }
 
@@ -166,8 +166,9 @@ pub(super) fn unverified_claims(text: &str) -> Option<Map<String, Value>> {
 impl IssuerTokenVerifier {
     /// The caller of a token that is in the cache.
     pub fn cached(&self, index: &Index, token: &BearerToken<'_>) -> Option<VerifiedCaller> {
-        let voucher = self.checked.get(&token.cache_key).filter(|voucher| seconds(index.time()) < voucher.expires)?;
-        Some(VerifiedCaller { voucher, cache_key: Some(token.cache_key) })
+        let issuer_token =
+            self.checked.get(&token.cache_key).filter(|issuer_token| seconds(index.time()) < issuer_token.expires)?;
+        Some(VerifiedCaller { issuer_token, cache_key: Some(token.cache_key) })
     }
 
     /// Verifies a token and derives its caller.
@@ -183,10 +184,10 @@ impl IssuerTokenVerifier {
             // Several issuers can have the same address, with different audiences and rules.
             for view in fitting {
                 match self.verify_with(&view, text, now).await {
-                    Ok(voucher) => {
-                        let voucher = Arc::new(voucher);
-                        self.checked.insert(cache_key, Arc::clone(&voucher));
-                        return Ok(VerifiedCaller { voucher, cache_key: (!is_new).then_some(cache_key) });
+                    Ok(issuer_token) => {
+                        let issuer_token = Arc::new(issuer_token);
+                        self.checked.insert(cache_key, Arc::clone(&issuer_token));
+                        return Ok(VerifiedCaller { issuer_token, cache_key: (!is_new).then_some(cache_key) });
                     }
                     Err(error) => last_error = error,
                 }
@@ -199,7 +200,7 @@ impl IssuerTokenVerifier {
         }
     }
 
-    /// Verifies a token that an issuer has made for the pages.
+    /// Verifies a token that an issuer has made for the web UI.
     pub async fn verify_for_pages(
         &self,
         view: &IssuerView,
@@ -288,7 +289,11 @@ impl IssuerTokenVerifier {
         check_times(begins, expires, now, &view.name)?;
         let identity = view.issuer.identify(&view.name, &claims);
         let identity = identity.map_err(|reason| ExternalError::Unknown { issuer: issuer(), reason })?;
-        Ok(VerifiedToken { identity, vouched: IssuerVersion { issuer: issuer(), version: view.version }, expires })
+        Ok(VerifiedToken {
+            identity,
+            issuer_version: IssuerVersion { issuer: issuer(), version: view.version },
+            expires,
+        })
     }
 
     async fn key(

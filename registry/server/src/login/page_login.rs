@@ -1,6 +1,6 @@
-//! Logs people in to the pages with an OpenID provider: the authorization code flow (OpenID Connect Core 1.0, section 3.1) with PKCE.
+//! Logs people in to the web UI with an OpenID provider: the authorization code flow (OpenID Connect Core 1.0, section 3.1) with PKCE.
 //!
-//! The pages are a client of their own at each provider. Its ID and its secret are files of this process, and never in the index or the log.
+//! The web UI is a client of its own at each provider. Its ID and its secret are files of this process, and never in the index or the log.
 
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ use roadstead_types::time::Time;
 /// Why somebody could not log in with a provider.
 #[derive(Debug, thiserror::Error)]
 pub enum PageLoginError {
-    #[error("there is no provider {name:?} for the pages")]
+    #[error("there is no provider {name:?} for the web UI")]
     Unknown { name: String },
     #[error("could not read the client of the provider {name} from access.login_clients")]
     Client {
@@ -36,7 +36,7 @@ pub enum PageLoginError {
     Provider { reason: String },
     #[error("the provider refused the login: {0}")]
     Refused(ProviderRefusal),
-    #[error("the provider returned no ID token; allow the scope openid for the client of the pages at the provider")]
+    #[error("the provider returned no ID token; allow the scope openid for the client of the web UI at the provider")]
     NoIdToken,
     #[error("the login was begun in another browser, or too long ago; begin it again")]
     State,
@@ -59,7 +59,7 @@ impl From<OAuthError> for PageLoginError {
 #[derive(Debug)]
 pub struct PageClients(Option<PathBuf>);
 
-/// The registration of the pages at a provider.
+/// The registration of the web UI at a provider.
 struct Client {
     id: String,
     secret: Option<String>,
@@ -114,21 +114,21 @@ impl PendingLogin {
 
 /// A person whom a provider has authenticated.
 #[derive(Debug)]
-pub struct ProviderPerson {
+pub struct ProviderUser {
     token: VerifiedToken,
     refresh_token: Option<String>,
 }
 
-impl ProviderPerson {
+impl ProviderUser {
     pub fn into_session(self, from: std::net::IpAddr) -> NewSession {
-        let VerifiedToken { identity, vouched, expires } = self.token;
+        let VerifiedToken { identity, issuer_version, expires } = self.token;
         let proof = identity.account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
         let identity = SessionIdentity {
             subject: identity.subject,
             name: identity.name,
             groups: identity.groups,
             proof,
-            vouched: Some(vouched),
+            issuer_version: Some(issuer_version),
         };
         NewSession { identity, ends: Some(Time(expires * 1000)), refresh_token: self.refresh_token, from }
     }
@@ -179,7 +179,7 @@ impl PageLogin<'_> {
         pending: &PendingLogin,
         redirect: &str,
         query: &str,
-    ) -> Result<ProviderPerson, PageLoginError> {
+    ) -> Result<ProviderUser, PageLoginError> {
         let code = match pending.login.code_in(query) {
             None | Some(Err(OAuthError::Failed(_))) => return Err(PageLoginError::State),
             Some(code) => code?,
@@ -190,7 +190,7 @@ impl PageLogin<'_> {
     }
 
     /// Asks a provider again who a person is. This may use up the refresh token.
-    pub async fn renew(&self, issuer: &str, refresh_token: &str) -> Result<ProviderPerson, PageLoginError> {
+    pub async fn renew(&self, issuer: &str, refresh_token: &str) -> Result<ProviderUser, PageLoginError> {
         let (view, provider) = self.provider_with_keys(issuer).await?;
         self.verify(&view, provider.refresh(refresh_token).await?, None).await
     }
@@ -221,14 +221,14 @@ impl PageLogin<'_> {
         view: &IssuerView,
         tokens: Tokens,
         nonce: Option<&str>,
-    ) -> Result<ProviderPerson, PageLoginError> {
+    ) -> Result<ProviderUser, PageLoginError> {
         let text = tokens.id_token.ok_or(PageLoginError::NoIdToken)?;
         let token = self.verifier.verify_for_pages(view, &text, self.index.time()).await.map_err(token_error)?;
         let claims = unverified_claims(&text).unwrap_or_default();
         if nonce.is_some() && claims.get("nonce").and_then(Value::as_str) != nonce {
             return Err(PageLoginError::State);
         }
-        Ok(ProviderPerson { token, refresh_token: tokens.refresh_token })
+        Ok(ProviderUser { token, refresh_token: tokens.refresh_token })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::cli::admin_socket::AdminSocket;
 use crate::cli::{data_dir, peers};
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
-use crate::reclaim::{ReclaimMetrics, Reclaimer, retention_settings};
+use crate::reclaim::{ReclaimMetrics, Reclaimer, gc_settings};
 use crate::workers::{WorkerContext, WorkerMetrics};
 use roadstead_config::Config;
 use roadstead_index::Index;
@@ -91,7 +91,7 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
         IndexOptions { directory: config.server.data.join("index"), min_free_bytes: config.server.min_free_bytes };
     let index = Index::open(&options, index_metrics).await.context("could not open the index")?;
     store_owner::ensure_store_owner(parts.store.as_ref(), &index, &config).await?;
-    index.set_policy(retention_settings(&config)).await.context("could not apply the retention settings")?;
+    index.set_gc_settings(gc_settings(&config)).await.context("could not apply the retention settings")?;
     index.log_available_level().await.context("could not read the feature level")?;
     let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
     let archiver = parts.archiver(&config, &index);

@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::push::PushError;
-use crate::workers::{Job, log_failure, repeat};
+use crate::workers::{Job, repeat};
 pub use metrics::ReclaimMetrics;
 use roadstead_config::Config;
 use roadstead_config::telemetry::LogDedup;
@@ -34,7 +34,7 @@ use roadstead_index::archive::Archived;
 use roadstead_index::archive::backups::{BackupError, Backups};
 pub use roadstead_index::archive::owner::{OwnerError, check_owner, claim_store};
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::command::RetentionSettings;
+use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::query::Cluster;
 use roadstead_store::{Store, StoreError};
 
@@ -67,8 +67,8 @@ pub enum ReclaimError {
 }
 
 /// The retention settings that the index enforces. Index time is in milliseconds.
-pub fn retention_settings(config: &Config) -> RetentionSettings {
-    RetentionSettings {
+pub fn gc_settings(config: &Config) -> GcSettings {
+    GcSettings {
         grace: config.reclaim.grace_seconds.saturating_mul(SECOND_MILLIS),
         reader_pause: config.reclaim.reader_pause_seconds.saturating_mul(SECOND_MILLIS),
         untagged: config.reclaim.untagged_seconds.map(|seconds| seconds.saturating_mul(SECOND_MILLIS)),
@@ -90,7 +90,7 @@ impl Reclaimer {
         let (index, token) = (self.index.clone(), stop.clone());
         let tasks = DueTasks {
             reclaimer: self.clone(),
-            policy: retention_settings(config),
+            policy: gc_settings(config),
             sweep: sweep::Sweep::default(),
             orphans: orphans::Orphans::default(),
             log: LogDedup::new(),
@@ -111,7 +111,7 @@ impl Reclaimer {
 /// All tasks but the scrub, with their state between two runs.
 struct DueTasks {
     reclaimer: Reclaimer,
-    policy: RetentionSettings,
+    policy: GcSettings,
     sweep: sweep::Sweep,
     orphans: orphans::Orphans,
     log: LogDedup,
@@ -121,14 +121,17 @@ impl Job for DueTasks {
     const NAME: &str = "reclaiming";
 
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
-        if index.is_clock_in_doubt() {
+        if index.has_clock_skew() {
             return Ok(()); // a wrong clock would expire recent content
         }
         let Self { reclaimer, policy, sweep, orphans, log } = self;
         let backups = Backups::new(index.clone(), Arc::clone(&reclaimer.store));
         for (work, result) in [
             // Some settings take effect only when the feature level is raised.
-            ("applying the retention settings", index.set_policy(policy.clone()).await.map_err(ReclaimError::from)),
+            (
+                "applying the retention settings",
+                index.set_gc_settings(policy.clone()).await.map_err(ReclaimError::from),
+            ),
             ("maintaining backups", Box::pin(backups.run_maintenance()).await.map_err(ReclaimError::from)),
             ("evicting from mirrors", eviction::run(reclaimer).await),
             ("expiring and deleting", sweep.run(reclaimer).await),
@@ -136,7 +139,10 @@ impl Job for DueTasks {
         ] {
             if let Err(error) = result {
                 reclaimer.metrics.failures.inc();
-                log_failure(log, work, error);
+                let error = format!("{:#}", anyhow::Error::from(error));
+                if log.is_due(&format!("{work}: {error}")) {
+                    tracing::warn!(work, error, "reclaiming did not finish; it continues in the next run");
+                }
             }
         }
         Ok(())

@@ -11,13 +11,13 @@ use futures::TryStreamExt;
 
 use super::orphans::{Orphans, days_to_list, newest_closable_day};
 use super::sweep::{self, Sweep};
-use super::{ReclaimMetrics, Reclaimer, retention_settings, scrub};
+use super::{ReclaimMetrics, Reclaimer, gc_settings, scrub};
 use roadstead_index::archive::layout::{CompleteSnapshot, SnapshotName, backup_prefix};
 use roadstead_index::archive::{Archived, object_io, owner};
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::{Index, IndexOptions};
 use roadstead_protocol::command::{
-    BlobLink, Command, CommitBlob, FinishedUpload, HashState, RecordUpload, RetentionSettings, UploadId,
+    BlobLink, Command, CommitBlob, FinishedUpload, GcSettings, HashState, RecordUpload, UploadId,
 };
 use roadstead_protocol::query::{Cluster, GetBlob, GetStatus, Lookup};
 use roadstead_store::Store;
@@ -79,7 +79,7 @@ async fn an_unreferenced_blob_leaves_the_store_after_grace_and_pause() {
     let reclaimer = start(directory.path(), 0).await;
     reclaimer
         .index
-        .set_policy(RetentionSettings { grace: HOUR, reader_pause: HOUR, ..RetentionSettings::default() })
+        .set_gc_settings(GcSettings { grace: HOUR, reader_pause: HOUR, ..GcSettings::default() })
         .await
         .unwrap();
     let digest = push(&reclaimer, b"data", None).await;
@@ -106,7 +106,7 @@ async fn objects_that_backups_need_are_examined_for_a_small_part_of_the_time() {
     let reclaimer = start(directory.path(), 0).await;
     reclaimer
         .index
-        .set_policy(RetentionSettings { grace: HOUR, reader_pause: 0, ..RetentionSettings::default() })
+        .set_gc_settings(GcSettings { grace: HOUR, reader_pause: 0, ..GcSettings::default() })
         .await
         .unwrap();
     let digest = push(&reclaimer, b"data", None).await;
@@ -129,11 +129,7 @@ async fn objects_that_backups_need_are_examined_for_a_small_part_of_the_time() {
 async fn an_orphan_is_deleted_when_its_day_is_closed_and_nothing_else_is() {
     let directory = tempfile::tempdir().unwrap();
     let reclaimer = start(directory.path(), 0).await;
-    reclaimer
-        .index
-        .set_policy(RetentionSettings { grace: 1000 * DAY_MILLIS, ..RetentionSettings::default() })
-        .await
-        .unwrap();
+    reclaimer.index.set_gc_settings(GcSettings { grace: 1000 * DAY_MILLIS, ..GcSettings::default() }).await.unwrap();
     push(&reclaimer, b"known", None).await;
     write(&reclaimer, 99, b"orphan").await;
     Orphans::default().run(&reclaimer).await.unwrap();
@@ -149,11 +145,7 @@ async fn an_orphan_is_deleted_when_its_day_is_closed_and_nothing_else_is() {
 async fn a_store_of_another_cluster_is_rejected_and_nothing_of_it_is_deleted() {
     let directory = tempfile::tempdir().unwrap();
     let reclaimer = start(directory.path(), 0).await;
-    reclaimer
-        .index
-        .set_policy(RetentionSettings { grace: 0, reader_pause: 0, ..RetentionSettings::default() })
-        .await
-        .unwrap();
+    reclaimer.index.set_gc_settings(GcSettings { grace: 0, reader_pause: 0, ..GcSettings::default() }).await.unwrap();
     let digest = push(&reclaimer, b"data", None).await;
     let other = Cluster { id: "other".into(), ..reclaimer.index.cluster().clone() };
     let error = owner::claim_store(reclaimer.store.as_ref(), &other).await.unwrap_err();
@@ -316,6 +308,6 @@ fn each_day_is_listed_when_it_is_closed_and_again_two_days_later() {
 #[test]
 fn the_default_configuration_has_the_default_retention_settings() {
     let undo = 3 * DAY_MILLIS;
-    let expected = RetentionSettings { undo, ..RetentionSettings::default() };
-    assert_eq!(retention_settings(&roadstead_config::Config::default()), expected);
+    let expected = GcSettings { undo, ..GcSettings::default() };
+    assert_eq!(gc_settings(&roadstead_config::Config::default()), expected);
 }

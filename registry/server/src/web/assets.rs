@@ -1,4 +1,4 @@
-//! The style sheet, the script and the icon of the pages. Their addresses change with their content, so browsers keep them.
+//! The style sheet, the script and the icon of the web UI. Their addresses change with their content, so browsers keep them.
 
 use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};

@@ -1,4 +1,4 @@
-//! The cookies of the pages.
+//! The cookies of the web UI.
 
 use http::HeaderMap;
 use http::header::{COOKIE, HeaderValue};

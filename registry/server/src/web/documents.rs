@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::forms::{go_to, invalid_field};
 use super::frame::{Done, Frame};
 use super::texts::{Language, Texts};
-use super::{PageError, PageResult, Visit, Visitor, page};
+use super::{PageContext, PageError, PageExtension, PageResult, page};
 use crate::api::{ResourceHandler, changed_meanwhile};
 use crate::api_error::{ApiError, Code, internal_error};
 use roadstead_api::resource::Resource;
@@ -30,8 +30,8 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
         t.delete_rules_hint
     }
 
-    fn list_page(visit: &Visit, objects: Vec<Self::Object>) -> PageResult {
-        let frame = Frame::new(visit);
+    fn list_page(context: &PageContext, objects: Vec<Self::Object>) -> PageResult {
+        let frame = Frame::new(context);
         let t = frame.language.texts();
         let rows = objects.into_iter().map(|object| (Self::name(&object).to_owned(), Self::summary(object))).collect();
         page(&DocumentsPage {
@@ -44,9 +44,9 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
         })
     }
 
-    fn object_page(visit: &Visit, object: Self::Object) -> impl Future<Output = PageResult> + Send {
+    fn object_page(context: &PageContext, object: Self::Object) -> impl Future<Output = PageResult> + Send {
         async move {
-            let (frame, name, spec) = (Frame::new(visit), Self::name(&object).to_owned(), Self::spec(object));
+            let (frame, name, spec) = (Frame::new(context), Self::name(&object).to_owned(), Self::spec(object));
             let (t, path) = (frame.language.texts(), Self::PLURAL);
             let (delete_address, delete_hint) = (format!("/-/{path}/delete"), Self::delete_hint(t));
             page(&DocumentPage {
@@ -64,19 +64,19 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
 
     /// `before` is the object that has the name now.
     fn save(
-        visit: &Visit,
+        context: &PageContext,
         form: DocumentForm,
         before: Option<Self::Object>,
     ) -> impl Future<Output = PageResult> + Send {
         async move {
-            form.put::<Self>(visit, before).await?;
+            form.put::<Self>(context, before).await?;
             form.saved::<Self>(&[])
         }
     }
 
     /// The page that asks before a deletion. `None` if there is nothing to ask.
     fn ask_before_deletion(
-        _: &Visit,
+        _: &PageContext,
         _: &DocumentForm,
     ) -> impl Future<Output = Result<Option<PageResult>, PageError>> + Send {
         async { Ok(None) }
@@ -92,28 +92,28 @@ pub fn routes<R: ResourcePages>() -> Router {
         .route(&path("/delete"), post(delete::<R>))
 }
 
-async fn list<R: ResourcePages>(Extension(visit): Visitor) -> PageResult {
-    R::list_page(&visit, visit.call(R::list()).await?.0)
+async fn list<R: ResourcePages>(Extension(context): PageExtension) -> PageResult {
+    R::list_page(&context, context.call(R::list()).await?.0)
 }
 
-async fn show<R: ResourcePages>(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    R::object_page(&visit, visit.call(R::get(&name)).await?).await
+async fn show<R: ResourcePages>(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    R::object_page(&context, context.call(R::get(&name)).await?).await
 }
 
-async fn save<R: ResourcePages>(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
+async fn save<R: ResourcePages>(Extension(context): PageExtension, Form(form): Form<DocumentForm>) -> PageResult {
     let form = DocumentForm { name: form.name.trim().to_owned(), ..form };
-    let before = match visit.call(R::get(&form.name)).await {
+    let before = match context.call(R::get(&form.name)).await {
         Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => None,
         found => Some(found?),
     };
-    R::save(&visit, form, before).await
+    R::save(&context, form, before).await
 }
 
-async fn delete<R: ResourcePages>(Extension(visit): Visitor, Form(form): Form<DocumentForm>) -> PageResult {
-    if let Some(page) = R::ask_before_deletion(&visit, &form).await? {
+async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(form): Form<DocumentForm>) -> PageResult {
+    if let Some(page) = R::ask_before_deletion(&context, &form).await? {
         return page;
     }
-    visit.call(R::delete(&form.name)).await?;
+    context.call(R::delete(&form.name)).await?;
     go_to(&format!("/-/{}", R::PLURAL), Done::Gone.cookie(&form.name, None))
 }
 
@@ -172,12 +172,12 @@ impl DocumentForm {
     /// Stores the document, unless `before` is not what the reader has seen.
     pub async fn put<R: ResourcePages>(
         &self,
-        visit: &Visit,
+        context: &PageContext,
         before: Option<R::Object>,
     ) -> Result<R::Object, PageError> {
         let spec = self.read()?;
         self.check(before.map(R::spec).as_ref())?;
-        visit.send(R::put(&self.name), spec).await
+        context.send(R::put(&self.name), spec).await
     }
 
     /// Leads to the page of the document.

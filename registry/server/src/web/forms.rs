@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::cookies::{LANGUAGE_COOKIE, THEME_COOKIE, set_cookie};
 use super::frame::theme;
 use super::texts::Language;
-use super::{PageError, PageResult, Visit};
+use super::{PageContext, PageError, PageResult};
 use crate::api_error::bad_request;
 use roadstead_types::time::{self, Time};
 
@@ -43,9 +43,9 @@ pub fn given(text: &str) -> Option<&str> {
 }
 
 /// An image as people type or paste it, without the host of this registry.
-pub fn typed_image<'t>(visit: &Visit, text: &'t str) -> &'t str {
+pub fn typed_image<'t>(context: &PageContext, text: &'t str) -> &'t str {
     let text = text.trim();
-    visit.request.origin.strip_host(text).unwrap_or(text)
+    context.page.origin.strip_host(text).unwrap_or(text)
 }
 
 /// The minute in a field of the type `datetime-local`, taken as UTC. `None` if the field is empty.

@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use super::cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
 use super::forms::own_path;
 use super::texts::{Language, fill};
-use super::{Visit, assets};
+use super::{PageContext, assets};
 use crate::api::open_registry::CLOSING_SETTING;
 use roadstead_api::StoredKinds;
 use roadstead_api::stored::KindList;
@@ -31,7 +31,7 @@ pub struct Frame {
     /// Who is logged in, for people.
     pub person: Option<String>,
     /// Whether the reader administers some repositories, or all and the registry.
-    pub is_manager: bool,
+    pub is_repository_admin: bool,
     pub is_administrator: bool,
     /// The setting that closes a registry that only looks private.
     pub closing_setting: Option<&'static str>,
@@ -114,13 +114,13 @@ impl Frame {
         StoredKinds::titles().into_iter().map(link).collect()
     }
 
-    pub fn new(visit: &Visit) -> Self {
-        let (headers, uri) = (&*visit.headers, &visit.request.uri);
+    pub fn new(context: &PageContext) -> Self {
+        let (headers, uri) = (&*context.headers, &context.page.uri);
         let accepted = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let chosen = cookie(headers, LANGUAGE_COOKIE).and_then(Language::from_tag);
         let language = chosen.unwrap_or_else(|| Language::negotiate(accepted));
         // A page that a form returned has no address of its own, so its links lead back to the form.
-        let address = if visit.request.method.is_safe() {
+        let address = if context.page.method.is_safe() {
             uri.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string)
         } else {
             form_address(headers)
@@ -130,11 +130,14 @@ impl Frame {
             address,
             language,
             theme: cookie(headers, THEME_COOKIE).and_then(theme),
-            host: visit.request.origin.host().to_string(),
-            person: visit.context.subject().map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
-            is_manager: visit.manager.is_any(),
-            is_administrator: visit.manager.is_administrator,
-            closing_setting: visit.looks_private.then_some(CLOSING_SETTING),
+            host: context.page.origin.host().to_string(),
+            person: context
+                .request
+                .subject()
+                .map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
+            is_repository_admin: context.repository_admin.is_any(),
+            is_administrator: context.repository_admin.is_administrator,
+            closing_setting: context.looks_private.then_some(CLOSING_SETTING),
             version: &VERSION,
             search: String::new(),
             notice: cookie(headers, NOTICE_COOKIE).and_then(|value| Notice::parse(value, language)),
@@ -143,7 +146,7 @@ impl Frame {
     }
 }
 
-/// The path of the page with the form that was sent. Browsers name it, since the pages have the referrer policy `same-origin`.
+/// The path of the page with the form that was sent. Browsers name it, since the web UI has the referrer policy `same-origin`.
 fn form_address(headers: &HeaderMap) -> String {
     let from = headers.get(REFERER).and_then(|value| value.to_str().ok()?.split_once("://")?.1.split_once('/'));
     from.map_or_else(|| "/".to_owned(), |(_, path)| own_path(&format!("/{path}")).to_owned())

@@ -14,13 +14,13 @@ use super::cookies::{self, PENDING_LOGIN_COOKIE, cookie, set_cookie};
 use super::forms::{go_to, own_path};
 use super::frame::Frame;
 use super::texts::{Texts, fill};
-use super::{PageError, PageResult, Visit, Visitor, page};
+use super::{PageContext, PageError, PageExtension, PageResult, page};
 use crate::api_error::ApiError;
 use crate::login::authenticate::session::NewSession;
 use crate::login::authenticate::{AuthError, Credentials};
 use crate::login::page_login::PendingLogin;
 use crate::request_context::RequestContext;
-use roadstead_api::accounts::{CreateFirstAdmin, TakeFirst};
+use roadstead_api::accounts::{CreateFirstAdmin, FirstAdminBody};
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind};
 use roadstead_protocol::access::messages::{GetFirstAdministratorStatus, RequestedPermission, SessionIdentity};
@@ -68,13 +68,13 @@ pub struct Next {
     next: String,
 }
 
-async fn show(Extension(visit): Visitor, Query(Next { next }): Query<Next>) -> PageResult {
-    login_page(&visit, next, None).await
+async fn show(Extension(context): PageExtension, Query(Next { next }): Query<Next>) -> PageResult {
+    login_page(&context, next, None).await
 }
 
-async fn login_page(visit: &Visit, next: String, error: Option<fn(&Texts) -> &'static str>) -> PageResult {
-    let app = &visit.context.app;
-    let frame = Frame::new(visit);
+async fn login_page(context: &PageContext, next: String, error: Option<fn(&Texts) -> &'static str>) -> PageResult {
+    let app = &context.request.app;
+    let frame = Frame::new(context);
     let t = frame.language.texts();
     let names = app.auth.page_login(&app.index).providers().await.map_err(ApiError::from)?;
     let provider = |name: String| (with_next(&format!("/-/login/{name}"), &next), fill(t.log_in_with, &name));
@@ -82,7 +82,7 @@ async fn login_page(visit: &Visit, next: String, error: Option<fn(&Texts) -> &'s
     page(&LoginPage {
         providers: names.into_iter().map(provider).collect(),
         error: error.map(|text| text(t)),
-        is_private: visit.request.origin.is_private(),
+        is_private: context.page.origin.is_private(),
         is_new: first.administrators == 0,
         next,
         t,
@@ -98,24 +98,24 @@ struct LoginForm {
     next: String,
 }
 
-async fn log_in(Extension(visit): Visitor, Form(form): Form<LoginForm>) -> PageResult {
+async fn log_in(Extension(context): PageExtension, Form(form): Form<LoginForm>) -> PageResult {
     let LoginForm { name, password, next } = form;
-    if !visit.request.origin.is_private() {
-        return login_page(&visit, next, None).await;
+    if !context.page.origin.is_private() {
+        return login_page(&context, next, None).await;
     }
-    match check_password(&visit, name.trim(), password).await {
-        Ok(caller) => start(&visit, session_of(caller, &visit), &next).await,
-        Err(AuthError::Wrong) => login_page(&visit, next, Some(|t| t.wrong_password)).await,
+    match check_password(&context, name.trim(), password).await {
+        Ok(caller) => start(&context, session_of(caller, &context), &next).await,
+        Err(AuthError::Wrong) => login_page(&context, next, Some(|t| t.wrong_password)).await,
         Err(error) => Err(ApiError::from(error).into()),
     }
 }
 
 /// Checks the password of a person. Tokens are for programs.
-pub async fn check_password(visit: &Visit, name: &str, password: String) -> Result<Caller, AuthError> {
-    let app = &visit.context.app;
+pub async fn check_password(context: &PageContext, name: &str, password: String) -> Result<Caller, AuthError> {
+    let app = &context.request.app;
     let credentials = Credentials::Basic { name: name.to_owned(), secret: password };
     let everyone = app.config.access.anonymous_access();
-    let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, visit.context.client_address());
+    let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, context.request.client_address());
     let mut found = authenticate().await?;
     // A cached result can be from before the password was changed, also to the same one.
     if let Some(cache_key) = found.cache_key {
@@ -131,43 +131,54 @@ pub async fn check_password(visit: &Visit, name: &str, password: String) -> Resu
     }
     let is_password = match &found.caller.proof {
         Some(AccountCredentials { by, .. }) => matches!(by, CredentialKind::Password(_)),
-        None => found.caller.subject.is_some() && found.caller.vouched.is_none() && found.caller.limits.is_none(),
+        None => {
+            found.caller.subject.is_some() && found.caller.issuer_version.is_none() && found.caller.limits.is_none()
+        }
     };
     if is_password { Ok(found.caller) } else { Err(AuthError::Wrong) }
 }
 
-fn session_of(caller: Caller, visit: &Visit) -> NewSession {
-    let Caller { subject, name, groups, proof, vouched, .. } = caller;
-    let identity =
-        SessionIdentity { subject: subject.unwrap_or_default(), name, groups: (*groups).clone(), proof, vouched };
-    NewSession { identity, ends: None, refresh_token: None, from: visit.context.client_address() }
+fn session_of(caller: Caller, context: &PageContext) -> NewSession {
+    let Caller { subject, name, groups, proof, issuer_version, .. } = caller;
+    let identity = SessionIdentity {
+        subject: subject.unwrap_or_default(),
+        name,
+        groups: (*groups).clone(),
+        proof,
+        issuer_version,
+    };
+    NewSession { identity, ends: None, refresh_token: None, from: context.request.client_address() }
 }
 
 /// Starts a session and redirects to `next`.
-async fn start(visit: &Visit, session: NewSession, next: &str) -> PageResult {
-    let app = &visit.context.app;
+async fn start(context: &PageContext, session: NewSession, next: &str) -> PageResult {
+    let app = &context.request.app;
     let secret = app.auth.start_session(&app.index, session).await.map_err(ApiError::from)?;
-    go_to(next, cookies::set_session(Some(&secret), visit.request.origin.is_https()))
+    go_to(next, cookies::set_session(Some(&secret), context.page.origin.is_https()))
 }
 
-async fn log_out(Extension(visit): Visitor) -> PageResult {
-    if let Some(id) = &visit.context.caller.session {
-        let app = &visit.context.app;
+async fn log_out(Extension(context): PageExtension) -> PageResult {
+    if let Some(id) = &context.request.caller.session {
+        let app = &context.request.app;
         app.auth.end_session(&app.index, id).await.map_err(ApiError::from)?;
     }
-    go_to("/", cookies::set_session(None, visit.request.origin.is_https()))
+    go_to("/", cookies::set_session(None, context.page.origin.is_https()))
 }
 
-fn callback(visit: &Visit) -> String {
-    format!("{}/-/callback", visit.request.origin)
+fn callback(context: &PageContext) -> String {
+    format!("{}/-/callback", context.page.origin)
 }
 
 /// Redirects to the OIDC provider.
-async fn begin(Extension(visit): Visitor, Path(name): Path<String>, Query(Next { next }): Query<Next>) -> PageResult {
-    let app = &visit.context.app;
+async fn begin(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Query(Next { next }): Query<Next>,
+) -> PageResult {
+    let app = &context.request.app;
     let next = own_path(&next).to_owned();
     let (address, pending) =
-        app.auth.page_login(&app.index).begin(&name, &callback(&visit), next).await.map_err(ApiError::from)?;
+        app.auth.page_login(&app.index).begin(&name, &callback(&context), next).await.map_err(ApiError::from)?;
     let mut response = Redirect::to(&address).into_response();
     let cookie = set_cookie(PENDING_LOGIN_COOKIE, &pending.to_text(), PENDING_LOGIN_SECONDS);
     response.headers_mut().extend(cookie.map(|cookie| (SET_COOKIE, cookie)));
@@ -175,26 +186,26 @@ async fn begin(Extension(visit): Visitor, Path(name): Path<String>, Query(Next {
 }
 
 /// The provider has sent the browser back.
-async fn complete(Extension(visit): Visitor) -> PageResult {
-    let app = &visit.context.app;
-    let pending = cookie(&visit.headers, PENDING_LOGIN_COOKIE).and_then(PendingLogin::parse);
+async fn complete(Extension(context): PageExtension) -> PageResult {
+    let app = &context.request.app;
+    let pending = cookie(&context.headers, PENDING_LOGIN_COOKIE).and_then(PendingLogin::parse);
     let lost = || ApiError::from(crate::login::page_login::PageLoginError::State);
     let pending = pending.ok_or_else(lost)?;
-    let query = visit.request.uri.query().unwrap_or_default();
+    let query = context.page.uri.query().unwrap_or_default();
     let login = app.auth.page_login(&app.index);
-    let person = login.complete(&pending, &callback(&visit), query).await.map_err(ApiError::from)?;
-    let mut response = start(&visit, person.into_session(visit.context.client_address()), &pending.next).await?;
+    let person = login.complete(&pending, &callback(&context), query).await.map_err(ApiError::from)?;
+    let mut response = start(&context, person.into_session(context.request.client_address()), &pending.next).await?;
     let forget: Option<HeaderValue> = set_cookie(PENDING_LOGIN_COOKIE, "", 0);
     response.headers_mut().extend(forget.map(|cookie| (SET_COOKIE, cookie)));
     Ok(response)
 }
 
 /// Creates the first administrator, who is logged in then.
-async fn take_first(Extension(visit): Visitor, Form(form): Form<TakeFirst>) -> PageResult {
-    let take = TakeFirst { token: form.token.trim().to_owned(), name: form.name.trim().to_owned(), ..form };
+async fn take_first(Extension(context): PageExtension, Form(form): Form<FirstAdminBody>) -> PageResult {
+    let take = FirstAdminBody { token: form.token.trim().to_owned(), name: form.name.trim().to_owned(), ..form };
     let (name, password) = (take.name.clone(), take.password.clone());
-    visit.send(CreateFirstAdmin {}, take).await?;
+    context.send(CreateFirstAdmin {}, take).await?;
     let caller =
-        check_password(&visit, &name, password).await.map_err(|error| PageError::from(ApiError::from(error)))?;
-    start(&visit, session_of(caller, &visit), "/").await
+        check_password(&context, &name, password).await.map_err(|error| PageError::from(ApiError::from(error)))?;
+    start(&context, session_of(caller, &context), "/").await
 }

@@ -41,8 +41,8 @@ pub use cookies::session as session_cookie;
 use cookies::{NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
 use roadstead_index::IndexError;
-use roadstead_protocol::access::managed_area::Manager;
-use roadstead_protocol::access::messages::GetManager;
+use roadstead_protocol::access::managed_area::RepositoryAdmin;
+use roadstead_protocol::access::messages::GetRepositoryAdmin;
 use roadstead_protocol::command::Refusal;
 
 /// The rows of a page.
@@ -86,21 +86,21 @@ impl OpenedPage {
     }
 }
 
-/// A request with its caller, as the handlers of the pages see it.
+/// A request with its caller, as the handlers of the web UI see it.
 #[derive(Debug)]
-pub(crate) struct Visit {
-    pub(crate) context: RequestContext,
+pub(crate) struct PageContext {
+    pub(crate) request: RequestContext,
     pub(crate) headers: Arc<HeaderMap>,
-    pub(crate) request: OpenedPage,
+    pub(crate) page: OpenedPage,
     /// What the reader administers.
-    pub(crate) manager: Manager,
+    pub(crate) repository_admin: RepositoryAdmin,
     /// See [`ApiContext::looks_private`].
     looks_private: bool,
 }
 
-impl Visit {
+impl PageContext {
     pub(crate) fn api(&self) -> ApiContext<'_> {
-        ApiContext::of(&self.context)
+        ApiContext::of(&self.request)
     }
 
     /// Calls an endpoint that takes no body.
@@ -113,7 +113,7 @@ impl Visit {
     }
 }
 
-pub(crate) type Visitor = Extension<Arc<Visit>>;
+pub(crate) type PageExtension = Extension<Arc<PageContext>>;
 
 /// The failure of a handler. [`respond`] shows it as a page.
 #[derive(Clone, Debug)]
@@ -193,14 +193,14 @@ pub async fn respond(
     request: &OpenedPage,
     body: RequestBody,
 ) -> Result<Response<Bytes>, ApiError> {
-    let manager = manager(context).await?;
+    let repository_admin = repository_admin(context).await?;
     let looks_private =
         !request.is_asset() && !context.lacks_loopback_default() && ApiContext::of(context).looks_private().await;
-    let visit = Arc::new(Visit {
-        context: context.fork(),
+    let page_context = Arc::new(PageContext {
+        request: context.fork(),
         headers: Arc::clone(headers),
-        request: request.clone(),
-        manager,
+        page: request.clone(),
+        repository_admin,
         looks_private,
     });
     let checked = if !request.method.is_safe() {
@@ -216,12 +216,12 @@ pub async fn respond(
         let mut routed = Request::new(axum::body::Body::new(body));
         (*routed.method_mut(), *routed.uri_mut()) = (request.method.clone(), request.uri.clone());
         routed.headers_mut().clone_from(headers);
-        routed.extensions_mut().insert(Arc::clone(&visit));
+        routed.extensions_mut().insert(Arc::clone(&page_context));
         router.clone().oneshot(routed).await.unwrap_or_else(|never| match never {})
     };
     let failure = response.extensions().get::<PageError>().cloned();
     let response = match failure {
-        Some(PageError(error)) => error_page(&visit, &error)?,
+        Some(PageError(error)) => error_page(&page_context, &error)?,
         None => response,
     };
     let (mut parts, content) = response.into_parts();
@@ -245,16 +245,16 @@ pub async fn respond(
 }
 
 /// What the user administers. Skips the query for anonymous users.
-pub(crate) async fn manager(context: &RequestContext) -> Result<Manager, ApiError> {
+pub(crate) async fn repository_admin(context: &RequestContext) -> Result<RepositoryAdmin, ApiError> {
     if context.caller.subject.is_none() {
-        return Ok(Manager::default());
+        return Ok(RepositoryAdmin::default());
     }
-    match context.query_authorized(GetManager { caller: context.caller.clone() }).await {
+    match context.query_authorized(GetRepositoryAdmin { caller: context.caller.clone() }).await {
         // An index node of an older version does not know. Or the session has just ended, as the page will say.
         Err(IndexError::Unsupported { .. } | IndexError::Refused { refusal: Refusal::Forbidden { .. }, .. }) => {
-            Ok(Manager::default())
+            Ok(RepositoryAdmin::default())
         }
-        manager => Ok(manager?),
+        repository_admin => Ok(repository_admin?),
     }
 }
 
@@ -280,13 +280,13 @@ struct ErrorPage {
     pub(crate) login: Option<String>,
 }
 
-fn error_page(visit: &Visit, error: &ApiError) -> Result<axum::response::Response, ApiError> {
-    let frame = Frame::new(visit);
+fn error_page(context: &PageContext, error: &ApiError) -> Result<axum::response::Response, ApiError> {
+    let frame = Frame::new(context);
     let t = frame.language.texts();
     let (status, heading, message) = match error.status {
         // A browser would ask for a password after 401.
         StatusCode::UNAUTHORIZED => (StatusCode::FORBIDDEN, t.login_required, t.login_required_hint.to_owned()),
-        StatusCode::NOT_FOUND if visit.request.method.is_safe() => {
+        StatusCode::NOT_FOUND if context.page.method.is_safe() => {
             (StatusCode::NOT_FOUND, t.not_found, t.not_found_hint.to_owned())
         }
         status => (status, t.failed, error.message.clone()),

@@ -5,7 +5,7 @@ use askama::Template;
 use super::documents::fingerprint;
 use super::frame::Frame;
 use super::texts::{Texts, fill};
-use super::{PageError, PageResult, Visit, page};
+use super::{PageContext, PageError, PageResult, page};
 use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview};
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::protections::{Protection, lifted};
@@ -42,14 +42,14 @@ impl Question {
     }
 
     /// The write-once tags that a change would move or delete.
-    pub async fn of_change(visit: &Visit, change: &PlannedChange) -> Result<Self, PageError> {
-        let preview = visit.api().preview(change).await?;
-        Ok(Self::of_preview(Frame::new(visit).language.texts(), &preview))
+    pub async fn of_change(context: &PageContext, change: &PlannedChange) -> Result<Self, PageError> {
+        let preview = context.api().preview(change).await?;
+        Ok(Self::of_preview(Frame::new(context).language.texts(), &preview))
     }
 
     /// What a policy would no longer forbid. `None` deletes it.
-    pub fn of_policy(visit: &Visit, name: &str, before: &Policy, after: Option<&Policy>) -> Self {
-        let t = Frame::new(visit).language.texts();
+    pub fn of_policy(context: &PageContext, name: &str, before: &Policy, after: Option<&Policy>) -> Self {
+        let t = Frame::new(context).language.texts();
         let lifted = lifted(before, after);
         let line = |protection: &Protection<'_>| {
             let (text, what) = match protection {
@@ -69,11 +69,11 @@ impl Question {
     }
 
     /// The page that asks. `None` if there is nothing to ask, or the reader has agreed. `fields` are those of the form.
-    pub fn ask(&self, visit: &Visit, confirmed: &str, fields: &[(&str, &str)]) -> Option<PageResult> {
+    pub fn ask(&self, context: &PageContext, confirmed: &str, fields: &[(&str, &str)]) -> Option<PageResult> {
         if self.lines.is_empty() || self.answer() == confirmed {
             return None;
         }
-        let frame = Frame::new(visit);
+        let frame = Frame::new(context);
         Some(page(&QuestionPage { t: frame.language.texts(), frame, question: self, fields }))
     }
 }

@@ -1,12 +1,12 @@
-//! The texts of the pages in all languages. Each language is a value of [`Texts`], so a missing text does not compile. To add a text, add a
-//! field to [`Texts`] and its value to each file in `texts/`.
+//! The texts of the web UI in all languages. Each language is a value of [`Texts`], so a missing text does not compile. To add a text, add
+//! a field to [`Texts`] and its value to each file in `texts/`.
 
 mod english;
 mod traditional_chinese;
 
 use roadstead_api::stored::Title;
 
-/// A language of the pages.
+/// A language of the web UI.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Language {
     #[default]
@@ -38,7 +38,7 @@ impl Language {
         }
     }
 
-    /// The language for a tag such as `en-GB` or `zh-TW`. `None` for languages that the pages do not have.
+    /// The language for a tag such as `en-GB` or `zh-TW`. `None` for languages that the web UI does not have.
     pub fn from_tag(tag: &str) -> Option<Self> {
         let tag = tag.trim().to_ascii_lowercase();
         let mut parts = tag.split('-');
@@ -49,7 +49,7 @@ impl Language {
         }
     }
 
-    /// The first language that the reader prefers and the pages have (RFC 9110, "Accept-Language").
+    /// The first language that the reader prefers and the web UI has (RFC 9110, "Accept-Language").
     pub fn negotiate(accepted: &str) -> Self {
         let weight =
             |parameters: &str| parameters.trim().strip_prefix("q=").and_then(|q| q.parse().ok()).unwrap_or(1.0);
@@ -66,7 +66,7 @@ impl Language {
     }
 }
 
-/// Every text of the pages. In some, `{}` stands for a name or a number: see [`fill`].
+/// Every text of the web UI. In some, `{}` stands for a name or a number: see [`fill`].
 #[derive(Debug)]
 pub struct Texts {
     pub other_language: &'static str,
@@ -289,8 +289,8 @@ pub struct Texts {
     pub delete_mirror_hint: &'static str,
     pub mirror_note: &'static str,
     pub retentions: &'static str,
-    pub brake: &'static str,
-    pub brake_hint: &'static str,
+    pub exceeded_limit: &'static str,
+    pub limit_hint: &'static str,
     pub confirm: &'static str,
     pub replay_days: &'static str,
     pub try_rules: &'static str,
@@ -302,9 +302,9 @@ pub struct Texts {
     pub deletion: &'static str,
     pub reason: &'static str,
     pub report_only: &'static str,
-    pub stays: &'static str,
+    pub kept: &'static str,
     pub used_later: &'static str,
-    pub goes_on: &'static str,
+    pub expires_on: &'static str,
     pub would_go_on: &'static str,
     pub delete_retention_hint: &'static str,
     pub webhooks: &'static str,
@@ -314,7 +314,7 @@ pub struct Texts {
     pub receiver: &'static str,
     pub delivered: &'static str,
     pub pending: &'static str,
-    pub given_up: &'static str,
+    pub failed_events: &'static str,
     pub resend: &'static str,
     pub delete_webhook_hint: &'static str,
     pub notes: &'static str,

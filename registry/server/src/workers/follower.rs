@@ -15,7 +15,7 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::Event;
 use roadstead_protocol::follower::DeliveryState;
-use roadstead_protocol::worker::{GetUpkeep, UpkeepRevisions};
+use roadstead_protocol::worker::{GetRevisions, Revisions};
 use roadstead_types::time::Time;
 
 /// What is done with the events of one webhook or stored resource.
@@ -26,7 +26,7 @@ pub(crate) trait Follower: Sized + Send + Sync + 'static {
     type Shared: Send + Sync;
 
     /// The log position of the last change of any of them.
-    fn revision(revisions: &UpkeepRevisions) -> u64;
+    fn revision(revisions: &Revisions) -> u64;
     fn list(shared: &Self::Shared) -> impl Future<Output = Result<Vec<Defined<Self>>, IndexError>> + Send;
 
     fn repositories(&self) -> Vec<Pattern>;
@@ -46,7 +46,7 @@ pub(crate) struct Defined<F> {
     pub follower: F,
 }
 
-/// Why an attempt failed. Managers read the text, so it must have nothing that they cannot see.
+/// Why an attempt failed. Repository administrators read the text, so it must have nothing that they cannot see.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Undelivered {
     pub error: String,
@@ -85,7 +85,7 @@ impl<F: Follower> Job for Tasks<F> {
     const NAME: &str = F::PLURAL;
 
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
-        let revision = F::revision(&index.query_allow_stale(GetUpkeep).await?.answer);
+        let revision = F::revision(&index.query_allow_stale(GetRevisions).await?.answer);
         if revision == self.revision {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use super::{Job, repeat};
 use roadstead_index::Index;
 use roadstead_protocol::retention::{ListRetentions, RetentionView};
 use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
-use roadstead_protocol::worker::GetUpkeep;
+use roadstead_protocol::worker::GetRevisions;
 
 const GAUGE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -19,7 +19,7 @@ pub struct WorkerMetrics {
     pub(crate) deleted_tags: IntCounter,
     pub(crate) deleted_manifests: IntCounter,
     pub(crate) attempts: IntCounterVec,
-    braked: IntGaugeVec,
+    over_limit: IntGaugeVec,
     paused: IntGaugeVec,
     pending: IntGaugeVec,
     failures: IntGaugeVec,
@@ -49,7 +49,7 @@ impl WorkerMetrics {
                 "Manifests deleted by retention",
             )?,
             attempts,
-            braked: gauge(
+            over_limit: gauge(
                 "roadstead_retention_braked_repositories",
                 "retention",
                 "Repositories that wait for a confirmation",
@@ -71,12 +71,12 @@ impl WorkerMetrics {
     }
 
     fn set_gauges(&self, retentions: &[RetentionView], webhooks: &[(String, WebhookRecord)]) {
-        for gauge in [&self.braked, &self.paused, &self.pending, &self.failures, &self.failing] {
+        for gauge in [&self.over_limit, &self.paused, &self.pending, &self.failures, &self.failing] {
             gauge.reset();
         }
-        for RetentionView { name, holds, braked, .. } in retentions {
-            self.braked.with_label_values(&[name]).set(*braked as i64);
-            self.paused.with_label_values(&[name]).set((!holds.is_empty()).into());
+        for RetentionView { name, pause_reasons, over_limit, .. } in retentions {
+            self.over_limit.with_label_values(&[name]).set(*over_limit as i64);
+            self.paused.with_label_values(&[name]).set((!pause_reasons.is_empty()).into());
         }
         for (name, WebhookRecord { state, failures, .. }) in webhooks {
             self.pending.with_label_values(&[name]).set(state.pending as i64);
@@ -90,7 +90,7 @@ impl Job for WorkerMetrics {
     const NAME: &str = "updating metrics";
 
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
-        let revisions = index.query_allow_stale(GetUpkeep).await?.answer;
+        let revisions = index.query_allow_stale(GetRevisions).await?.answer;
         let (mut retentions, mut webhooks) = (Vec::new(), Vec::new());
         if revisions.retentions > 0 {
             retentions = index.query(ListRetentions { now: index.time() }).await?;

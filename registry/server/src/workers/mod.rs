@@ -13,7 +13,7 @@ pub use metrics::WorkerMetrics;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Command, Outcome};
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::worker::WorkerCommand;
 
 /// How often to look whether this node leads, and whether a definition has changed.
 pub(crate) const WORKER_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,8 +26,8 @@ pub struct WorkerContext {
 }
 
 impl WorkerContext {
-    pub(crate) async fn submit(&self, who: Option<&str>, command: UpkeepCommand) -> Result<Outcome, IndexError> {
-        self.index.submit(who, Command::Upkeep(Box::new(command))).await
+    pub(crate) async fn submit(&self, who: Option<&str>, command: WorkerCommand) -> Result<Outcome, IndexError> {
+        self.index.submit(who, Command::Worker(Box::new(command))).await
     }
 }
 

@@ -74,7 +74,7 @@ pub async fn run_index_node(
     name: String,
     directory: PathBuf,
     store: SimulatedStore,
-    (skew, has_upkeep): (i64, bool),
+    (skew, has_workers): (i64, bool),
     seed: u64,
 ) -> HostResult {
     let metrics = prometheus::Registry::new();
@@ -119,7 +119,7 @@ pub async fn run_index_node(
     };
     let config = node_config();
     let _tasks = reclaimer.start(&config, &CancellationToken::new());
-    if has_upkeep {
+    if has_workers {
         let context = WorkerContext { index: index.clone(), metrics: WorkerMetrics::register(&metrics)? };
         roadstead::features::start_workers(context, &config, &CancellationToken::new());
     }
@@ -132,7 +132,7 @@ pub async fn run_index_node(
         if index.is_leader() && prepared != Some(health.term) {
             let done = async {
                 reclaim::claim_store(&store, index.cluster()).await?;
-                index.set_policy(reclaim::retention_settings(&config)).await?;
+                index.set_gc_settings(reclaim::gc_settings(&config)).await?;
                 Ok::<_, anyhow::Error>(())
             };
             if done.await.is_ok() {

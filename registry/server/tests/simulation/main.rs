@@ -15,8 +15,8 @@ mod network;
 mod seeds;
 mod store;
 mod undo;
-mod upkeep;
 mod upstream;
+mod workers;
 mod world;
 
 use world::Report;
@@ -81,8 +81,8 @@ fn a_mirror_stores_and_serves_only_right_blobs_when_leases_run_out() {
 #[test]
 fn retention_spares_what_is_pushed_or_used_meanwhile_and_webhooks_miss_nothing_under_faults() {
     let counts = seeds::run_each(&seeds::chosen(&[1, 2]), |seed| {
-        let counts = upkeep::run(seed);
-        eprintln!("upkeep, seed {seed}: {counts:?}");
+        let counts = workers::run(seed);
+        eprintln!("workers, seed {seed}: {counts:?}");
         counts
     });
     let deleted: usize = counts.iter().map(|counts| counts.deleted_tags).sum();

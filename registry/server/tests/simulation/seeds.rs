@@ -18,7 +18,7 @@ pub fn regressions() -> Vec<u64> {
     REGRESSION_SEEDS.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect()
 }
 
-/// The one seed that `SEED` asks for. One run has too few events to judge the coverage.
+/// The one seed that `SEED` asks for. One run has too few events to evaluate the coverage.
 pub fn single() -> Option<u64> {
     env::var("SEED").ok().map(|seed| seed.parse().expect("SEED is a number"))
 }

@@ -102,7 +102,7 @@ pub enum Extra {
     /// The registry processes define a mirror of this name.
     Mirror(&'static str),
     /// The leader runs retention and webhooks.
-    Upkeep,
+    Worker,
 }
 
 pub fn cluster(seed: u64, extra: Extra) -> Cluster {
@@ -135,7 +135,7 @@ pub fn cluster(seed: u64, extra: Extra) -> Cluster {
                 name.clone(),
                 directory.clone(),
                 store.clone(),
-                (skew, extra == Extra::Upkeep),
+                (skew, extra == Extra::Worker),
                 seed,
             )
         });

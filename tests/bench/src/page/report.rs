@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::table::{Line, Table};
 use super::{format_number, format_spread, limits};
 use crate::cases::{self, Case};
-use crate::figure::{Baseline, Better, Target, Verdict};
+use crate::figure::{Baseline, Better, RetentionDecision, Target};
 use crate::runner::{Results, Row};
 use crate::server::Product;
 
@@ -42,14 +42,14 @@ pub fn render(results: &Results) -> Result<String> {
 
 /// The two cells of a target: the ratio and the result.
 pub fn result_cells(target: &Target, row: &Row) -> String {
-    match target.judge(&row.measured) {
-        Some(verdict) => format!(" {} | {} |", format_ratio(target, verdict.ratio), result_text(&verdict)),
+    match target.evaluate(&row.measured) {
+        Some(decision) => format!(" {} | {} |", format_ratio(target, decision.ratio), result_text(&decision)),
         None => " – | not measured |".to_owned(),
     }
 }
 
-const fn result_text(verdict: &Verdict) -> &'static str {
-    if verdict.is_met { "met" } else { "**missed**" }
+const fn result_text(decision: &RetentionDecision) -> &'static str {
+    if decision.is_met { "met" } else { "**missed**" }
 }
 
 fn write_section(page: &mut String, case: &Case, row: &Row, machine: &str) -> Result<()> {
@@ -90,15 +90,15 @@ fn write_section(page: &mut String, case: &Case, row: &Row, machine: &str) -> Re
     }
     let mut is_missed = false;
     for target in case.targets {
-        if let Some(verdict) = target.judge(measured) {
-            is_missed |= !verdict.is_met;
-            let with = verdict.with.map_or(String::new(), |product| format!(" ({})", product.name()));
+        if let Some(decision) = target.evaluate(measured) {
+            is_missed |= !decision.is_met;
+            let with = decision.with.map_or(String::new(), |product| format!(" ({})", product.name()));
             writeln!(
                 page,
                 "\nTarget: {}. Measured: {}{with}: {}.",
                 describe_target(target),
-                format_ratio(target, verdict.ratio),
-                result_text(&verdict)
+                format_ratio(target, decision.ratio),
+                result_text(&decision)
             )?;
         }
     }

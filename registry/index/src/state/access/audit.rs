@@ -13,7 +13,7 @@ use roadstead_protocol::changes::Promote;
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_protocol::mirror::MirrorCommand;
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::time::Time;
 
 /// How long records are kept, in milliseconds, and how many expired ones are removed with each new one.
@@ -48,11 +48,11 @@ pub fn record_command(
     };
     let Some(mut audited) = audited(command, caller) else { return Ok(()) };
     // These commands do not say what they change, but their events do.
-    if matches!(command, Command::Undo(_) | Command::Upkeep(_)) {
+    if matches!(command, Command::Undo(_) | Command::Worker(_)) {
         for event in events::of_entry(transaction, &settings::clock(transaction)?, entry.position)? {
             audited.add_change(&event.repository, event.change.tag());
         }
-        if matches!(command, Command::Upkeep(_)) && audited.repository.is_none() {
+        if matches!(command, Command::Worker(_)) && audited.repository.is_none() {
             return Ok(());
         }
     }
@@ -141,10 +141,10 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.tags = fetched.tag.iter().map(|asked| asked.tag.clone()).collect();
             audited.digest = Some(fetched.manifest.digest);
         }
-        Command::Upkeep(command) if matches!(**command, UpkeepCommand::ApplyRetention(_)) => {}
+        Command::Worker(command) if matches!(**command, WorkerCommand::ApplyRetention(_)) => {}
         Command::Access(change) => {
             match &**change {
-                AccessChange::NoteUse { .. }
+                AccessChange::RecordTokenUse { .. }
                 | AccessChange::PutKey { .. }
                 | AccessChange::RenewSession { .. }
                 | AccessChange::DeleteSession { .. } => {
@@ -152,8 +152,8 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
                 }
                 AccessChange::PutSession(put) if !put.is_new => return None,
                 AccessChange::PutSession(put) => audited.from = put.from,
-                AccessChange::TakeFirst { from, .. } => audited.from = *from,
-                AccessChange::Upkeep(change) => audited.repository = change.repository().cloned(),
+                AccessChange::CreateFirstAdmin { from, .. } => audited.from = *from,
+                AccessChange::Resource(change) => audited.repository = change.repository().cloned(),
                 AccessChange::PutAccount(_)
                 | AccessChange::DeleteAccount { .. }
                 | AccessChange::SetPassword { .. }
@@ -168,9 +168,9 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
                 | AccessChange::PutIssuer { .. }
                 | AccessChange::DeleteIssuer { .. }
                 | AccessChange::SetManagedBy(_)
-                | AccessChange::OfferFirst { .. }
-                | AccessChange::SuspendPerson { .. }
-                | AccessChange::DeletePerson { .. }
+                | AccessChange::CreateSetupToken { .. }
+                | AccessChange::SuspendExternalUser { .. }
+                | AccessChange::DeleteExternalUser { .. }
                 | AccessChange::PutMirror { .. }
                 | AccessChange::DeleteMirror { .. } => {}
             }
@@ -178,7 +178,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.change = Some(Box::new(change.without_secrets()));
         }
         Command::Bootstrap(_)
-        | Command::SetPolicy(_)
+        | Command::SetGcSettings(_)
         | Command::RecordUpload(_)
         | Command::CancelUpload(_)
         | Command::CommitBlob(_)
@@ -198,11 +198,11 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         | Command::RaiseLevel(_)
         | Command::OnBehalf(_)
         | Command::RecordPulls(_)
-        | Command::ReportUses(_)
-        | Command::ForgetUses(_)
-        | Command::Upkeep(_) => return None,
+        | Command::ReportImageUsage(_)
+        | Command::ForgetImageUsage(_)
+        | Command::Worker(_) => return None,
         #[cfg(feature = "next-level")]
-        Command::Note(_) => return None,
+        Command::UpgradeProbe(_) => return None,
     }
     Some(audited)
 }

@@ -1,4 +1,4 @@
-//! The authors of robots, webhooks, retentions, policies and stored resources. Nothing is recorded below [`DRAFT_LEVEL`].
+//! The authors of robots, webhooks, retention policies, policies and stored resources. Nothing is recorded below [`DRAFT_LEVEL`].
 //!
 //! An author has an ID: the log position of its first object. So a new account with the name of a deleted one is another author.
 
@@ -19,14 +19,14 @@ use roadstead_protocol::access::messages::{AccessChange, PutToken, SessionIdenti
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
-/// The most objects of one manager: a fifth of what a registry can have, and a hundredth of its accounts.
-const MAX_WEBHOOKS_OF_MANAGER: usize = 20;
-const MAX_RESOURCES_OF_MANAGER: usize = 20;
-const MAX_RETENTIONS_OF_MANAGER: usize = 100;
-const MAX_POLICIES_OF_MANAGER: usize = 1000;
-const MAX_ROBOTS_OF_MANAGER: usize = 1000;
-/// The most managers behind one object: its author, the author of that robot, and so on.
-const MAX_MANAGERS_OF_OBJECT: usize = 8;
+/// The most objects of one repository administrator: a fifth of what a registry can have, and a hundredth of its accounts.
+const MAX_DELEGATED_WEBHOOKS: usize = 20;
+const MAX_DELEGATED_RESOURCES: usize = 20;
+const MAX_DELEGATED_RETENTIONS: usize = 100;
+const MAX_DELEGATED_POLICIES: usize = 1000;
+const MAX_DELEGATED_ROBOTS: usize = 1000;
+/// The most repository administrators behind one object: its author, the author of that robot, and so on.
+const MAX_DELEGATION_DEPTH: usize = 8;
 
 /// The subject of an author that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -49,12 +49,13 @@ pub struct Author {
 pub struct Authorship {
     pub author: u64,
     /// The authors whose permissions bound the object. Empty if an administrator has defined it.
-    pub managers: Vec<u64>,
+    #[serde(rename = "managers")]
+    pub repository_admins: Vec<u64>,
 }
 
 impl Authorship {
     fn all(&self) -> impl Iterator<Item = u64> {
-        std::iter::once(self.author).chain(self.managers.iter().copied().filter(|id| *id != self.author))
+        std::iter::once(self.author).chain(self.repository_admins.iter().copied().filter(|id| *id != self.author))
     }
 }
 
@@ -94,8 +95,8 @@ pub fn of(records: &dyn Records, kind: ObjectKind, name: &str) -> Result<Option<
 }
 
 /// The authors whose permissions bound an object.
-pub fn managers_of(records: &dyn Records, kind: ObjectKind, name: &str) -> Result<Vec<u64>, RecordsError> {
-    Ok(of(records, kind, name)?.map(|found| found.managers).unwrap_or_default())
+pub fn repository_admins_of(records: &dyn Records, kind: ObjectKind, name: &str) -> Result<Vec<u64>, RecordsError> {
+    Ok(of(records, kind, name)?.map(|found| found.repository_admins).unwrap_or_default())
 }
 
 /// The objects of an author and of its robots, of one kind or of all.
@@ -132,35 +133,36 @@ fn caller(records: &dyn Records, entry: &Entry<'_>) -> Result<Option<ResolvedCal
 fn authorship(transaction: &mut Transaction<'_>, entry: &Entry<'_>) -> Result<Authorship, RecordsError> {
     let Some(caller) = caller(transaction, entry)? else {
         let host = Author { subject: entry.who.unwrap_or("machine").to_owned(), ..Author::default() };
-        return Ok(Authorship { author: enroll(transaction, entry, &host)?, managers: Vec::new() });
+        return Ok(Authorship { author: enroll(transaction, entry, &host)?, repository_admins: Vec::new() });
     };
     let described = caller.as_author(transaction)?;
     let author = enroll(transaction, entry, &described)?;
-    let above = caller.managers().filter(|id| *id != author);
-    let managers = if caller.is_administrator { Vec::new() } else { std::iter::once(author).chain(above).collect() };
-    Ok(Authorship { author, managers })
+    let above = caller.repository_admins().filter(|id| *id != author);
+    let repository_admins =
+        if caller.is_administrator { Vec::new() } else { std::iter::once(author).chain(above).collect() };
+    Ok(Authorship { author, repository_admins })
 }
 
-fn check_depth(managers: &[u64]) -> Result<(), Refusal> {
-    if managers.len() <= MAX_MANAGERS_OF_OBJECT {
+fn check_depth(repository_admins: &[u64]) -> Result<(), Refusal> {
+    if repository_admins.len() <= MAX_DELEGATION_DEPTH {
         return Ok(());
     }
-    let reason = format!("robots can delegate at most {MAX_MANAGERS_OF_OBJECT} times in a row; do it as their author");
+    let reason = format!("robots can delegate at most {MAX_DELEGATION_DEPTH} times in a row; do it as their author");
     Err(Refusal::AccessInvalid { reason })
 }
 
 /// The authors whose permissions bound a new token, besides those of its robot.
-pub fn managers_of_token(
+pub fn repository_admins_of_token(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     put: &PutToken,
 ) -> Result<Result<Vec<u64>, Refusal>, RecordsError> {
-    let managers = match caller(transaction, entry)?.filter(|_| entry.level >= DRAFT_LEVEL) {
-        Some(caller) if caller.check_owner(&put.account).is_ok() => caller.managers().collect(),
-        Some(_) => authorship(transaction, entry)?.managers,
+    let repository_admins = match caller(transaction, entry)?.filter(|_| entry.level >= DRAFT_LEVEL) {
+        Some(caller) if caller.check_owner(&put.account).is_ok() => caller.repository_admins().collect(),
+        Some(_) => authorship(transaction, entry)?.repository_admins,
         None => Vec::new(),
     };
-    Ok(check_depth(&managers).map(|()| managers))
+    Ok(check_depth(&repository_admins).map(|()| repository_admins))
 }
 
 /// Records what a change means for authors. It runs before the change, which may end the credentials of its caller.
@@ -182,7 +184,7 @@ pub fn record(
     {
         // An account of this name may have been deleted below the feature level.
         uses::disown(transaction, &format!("{}:{}", put.kind.into_str(), put.name))?;
-    } else if let AccessChange::DeletePerson { subject } = change {
+    } else if let AccessChange::DeleteExternalUser { subject } = change {
         retire(transaction, subject)?;
     } else if let AccessChange::PutSession(put) = change {
         update_groups(transaction, &put.identity)?;
@@ -197,18 +199,18 @@ pub fn record(
 
 fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectName) -> Result<Reply, RecordsError> {
     let authorship = authorship(transaction, entry)?;
-    if let Err(refusal) = check_depth(&authorship.managers) {
+    if let Err(refusal) = check_depth(&authorship.repository_admins) {
         return Ok(Err(refusal));
     }
     let (most, what) = match object.kind {
-        ObjectKind::Policy => (MAX_POLICIES_OF_MANAGER, "policies"),
-        ObjectKind::Resource => (MAX_RESOURCES_OF_MANAGER, "resources"),
-        ObjectKind::Retention => (MAX_RETENTIONS_OF_MANAGER, "retentions"),
-        ObjectKind::Robot => (MAX_ROBOTS_OF_MANAGER, "robots"),
-        ObjectKind::Webhook => (MAX_WEBHOOKS_OF_MANAGER, "webhooks"),
+        ObjectKind::Policy => (MAX_DELEGATED_POLICIES, "policies"),
+        ObjectKind::Resource => (MAX_DELEGATED_RESOURCES, "resources"),
+        ObjectKind::Retention => (MAX_DELEGATED_RETENTIONS, "retentions"),
+        ObjectKind::Robot => (MAX_DELEGATED_ROBOTS, "robots"),
+        ObjectKind::Webhook => (MAX_DELEGATED_WEBHOOKS, "webhooks"),
     };
     if delegation::stored_grants(transaction, object)?.is_none() {
-        for id in &authorship.managers {
+        for id in &authorship.repository_admins {
             if objects(transaction, *id, Some(object.kind))?.len() >= most {
                 let subject = &get(transaction, *id)?.subject;
                 return Ok(invalid(format!(
@@ -248,7 +250,7 @@ fn retire(transaction: &mut Transaction<'_>, subject: &str) -> Result<(), Record
 
 /// Takes the groups that LDAP or an issuer has just named for a person in a browser.
 fn update_groups(transaction: &mut Transaction<'_>, identity: &SessionIdentity) -> Result<(), RecordsError> {
-    let is_external = identity.proof.is_none() || identity.vouched.is_some();
+    let is_external = identity.proof.is_none() || identity.issuer_version.is_some();
     if is_external && let Some(id) = id_of(transaction, &identity.subject)? {
         let author = get(transaction, id)?;
         if *author.groups != identity.groups {

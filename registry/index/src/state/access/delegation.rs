@@ -1,7 +1,8 @@
-//! What a manager may do with robots, webhooks, retentions and policies if it lacks some verbs in the repositories that it manages.
+//! What a repository administrator may do with robots, webhooks, retention policies and policies if it lacks some verbs in the repositories
+//! that it manages.
 //!
-//! [`super::managed`] checks that a change is about those repositories. An object that a manager defines is bounded when it acts
-//! ([`super::guard::bounds`]). This file checks the rest: policies, which have no bound, and objects that others have defined.
+//! [`super::managed`] checks that a change is about those repositories. An object that a repository administrator defines is bounded when
+//! it acts ([`super::guard::bounds`]). This file checks the rest: policies, which have no bound, and objects that others have defined.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -17,7 +18,7 @@ use roadstead_protocol::access::messages::{AccessChange, AccountKind};
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::access::policy::{Grant, Policy, Rule, Verb, Verbs};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 
 /// What a change does with an object.
 #[derive(Debug)]
@@ -29,7 +30,7 @@ pub enum Action {
     Operate,
 }
 
-/// The verbs that a webhook or a retention needs in its repositories. The other kinds name their own.
+/// The verbs that a webhook or a retention policy needs in its repositories. The other kinds name their own.
 pub fn verbs_of(kind: ObjectKind) -> Verbs {
     match kind {
         ObjectKind::Webhook => Verbs::of([Verb::Pull]),
@@ -71,39 +72,39 @@ pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
         AccessChange::PutPolicy { name, policy: after } => (ObjectKind::Policy, name, policy(Some(after))),
         AccessChange::EditPolicy(edit) => (ObjectKind::Policy, &edit.name, policy(edit.after.as_ref())),
         AccessChange::DeletePolicy { name } => (ObjectKind::Policy, name, Action::Delete),
-        AccessChange::Upkeep(change) => match &**change {
-            UpkeepChange::PutRetention { name, retention } => {
+        AccessChange::Resource(change) => match &**change {
+            ResourceChange::PutRetention { name, retention } => {
                 (Retention, name, Action::Define(grants(&retention.repositories, verbs_of(Retention))))
             }
-            UpkeepChange::DeleteRetention { name } => (Retention, name, Action::Delete),
-            UpkeepChange::ConfirmRetention { name, .. } => (Retention, name, Action::Operate),
-            UpkeepChange::PutWebhook { name, webhook } => {
+            ResourceChange::DeleteRetention { name } => (Retention, name, Action::Delete),
+            ResourceChange::ConfirmRetention { name, .. } => (Retention, name, Action::Operate),
+            ResourceChange::PutWebhook { name, webhook } => {
                 (Webhook, name, Action::Define(grants(&webhook.repositories, verbs_of(Webhook))))
             }
-            UpkeepChange::DeleteWebhook { name } => (Webhook, name, Action::Delete),
-            UpkeepChange::ResendWebhook { name, .. } => (Webhook, name, Action::Operate),
-            UpkeepChange::PutResource { name, resource, .. } => {
+            ResourceChange::DeleteWebhook { name } => (Webhook, name, Action::Delete),
+            ResourceChange::ResendWebhook { name, .. } => (Webhook, name, Action::Operate),
+            ResourceChange::PutResource { name, resource, .. } => {
                 (Resource, name, Action::Define(resource.grants.clone()))
             }
-            UpkeepChange::DeleteResource { name } => (Resource, name, Action::Delete),
-            UpkeepChange::Describe { .. } | UpkeepChange::Deprecate { .. } => return None,
+            ResourceChange::DeleteResource { name } => (Resource, name, Action::Delete),
+            ResourceChange::Describe { .. } | ResourceChange::Deprecate { .. } => return None,
         },
         AccessChange::SetPassword { .. }
-        | AccessChange::NoteUse { .. }
+        | AccessChange::RecordTokenUse { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutQuota { .. }
         | AccessChange::DeleteQuota { .. }
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. }
         | AccessChange::PutKey { .. }
-        | AccessChange::OfferFirst { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateSetupToken { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::DeleteSession { .. }
         | AccessChange::RenewSession { .. }
         | AccessChange::SetManagedBy(_)
-        | AccessChange::SuspendPerson { .. }
-        | AccessChange::DeletePerson { .. }
+        | AccessChange::SuspendExternalUser { .. }
+        | AccessChange::DeleteExternalUser { .. }
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. } => return None,
     };
@@ -146,8 +147,8 @@ pub fn allows(records: &dyn Records, caller: &ResolvedCaller, change: &AccessCha
         return Ok(true);
     }
     let has_bounds = settings::level(records)? >= DRAFT_LEVEL;
-    let managers = authors::managers_of(records, object.kind, &object.name)?;
-    let is_own = authors::id_of(records, caller.author_subject())?.is_some_and(|id| managers.contains(&id));
+    let repository_admins = authors::repository_admins_of(records, object.kind, &object.name)?;
+    let is_own = authors::id_of(records, caller.author_subject())?.is_some_and(|id| repository_admins.contains(&id));
     let stored = stored_grants(records, &object)?;
     // The token of a robot can remove the lists that it has reported. At the feature level, a new robot has none.
     if is_robot && !is_own && (stored.is_some() || !has_bounds) && uses::has_reported(records, &robot(&object.name))? {
@@ -163,7 +164,7 @@ pub fn allows(records: &dyn Records, caller: &ResolvedCaller, change: &AccessCha
         return Ok(covers(if is_own { &grantable } else { &reach }, &before, &[]) && covers(&grantable, &after, &[]));
     }
     let others: Vec<_> =
-        Bound::all(records, managers)?.iter().map(|bound| Reach::of(|verb| bound.area(verb))).collect();
+        Bound::all(records, repository_admins)?.iter().map(|bound| Reach::of(|verb| bound.area(verb))).collect();
     Ok((is_own || covers(&reach, &before, &others)) && (has_bounds || covers(&reach, &after, &[])))
 }
 

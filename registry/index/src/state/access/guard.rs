@@ -1,4 +1,5 @@
-//! Authorizes commands and queries with [`roadstead_protocol::access::authorize`], by the accounts and policies of the same log entry or view.
+//! Authorizes commands and queries with [`roadstead_protocol::access::authorize`], by the accounts and policies of the same log entry or
+//! view.
 
 pub mod bounds;
 
@@ -24,7 +25,7 @@ use roadstead_protocol::access::visibility::VisiblePrefixes;
 use roadstead_protocol::changes::{DeleteImages, MAX_TAG_MOVES, MountManifest, MoveTags, TagMove, Undo};
 use roadstead_protocol::command::{Command, MountBlob, PutManifest};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, SESSIONS_LEVEL};
-use roadstead_protocol::uses::{ForgetUses, ReportUses};
+use roadstead_protocol::uses::{ForgetImageUsage, ReportImageUsage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -47,7 +48,7 @@ pub struct ResolvedCaller {
     everyone: Verbs,
     /// For an anonymous caller: the mirrored repositories that need an account.
     restricted: Option<Arc<BTreeSet<String>>>,
-    /// The managers who have made its robot and its token.
+    /// The repository administrators who have made its robot and its token.
     bounds: Vec<Bound>,
 }
 
@@ -75,26 +76,26 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
             None => return Ok(Err(Denial::Unauthenticated)),
         },
     };
-    let (proof, vouched) = match session {
-        None => (caller.proof.clone(), caller.vouched.clone()),
-        Some(SessionIdentity { subject, name, groups, proof, vouched }) => {
+    let (proof, issuer_version) = match session {
+        None => (caller.proof.clone(), caller.issuer_version.clone()),
+        Some(SessionIdentity { subject, name, groups, proof, issuer_version }) => {
             // People without accounts manage their own tokens.
-            resolved.account = (proof.is_none() && vouched.is_some()).then(|| subject.clone());
+            resolved.account = (proof.is_none() && issuer_version.is_some()).then(|| subject.clone());
             (resolved.subject, resolved.name, resolved.groups) = (Some(subject), name, groups.into());
-            (proof, vouched)
+            (proof, issuer_version)
         }
     };
-    if let Some(vouched) = &vouched
-        && issuers::get(records, &vouched.issuer)?.is_none_or(|record| record.version != vouched.version)
+    if let Some(issuer_version) = &issuer_version
+        && issuers::get(records, &issuer_version.issuer)?.is_none_or(|record| record.version != issuer_version.version)
     {
         return Ok(Err(Denial::Unauthenticated));
     }
     let Some(proof) = &proof else { return Ok(Ok(resolved)) };
     if has_own_record(&proof.account) {
-        return resolve_person(records, resolved, proof, now);
+        return resolve_external_user(records, resolved, proof, now);
     }
     let Some(account) = accounts::get_cached(records, &proof.account)? else { return Ok(Err(Denial::Unauthenticated)) };
-    let mut managers = BTreeSet::new();
+    let mut repository_admins = BTreeSet::new();
     let is_valid = account.is_usable(now)
         && match &proof.by {
             CredentialKind::Password(version) => {
@@ -102,7 +103,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
             }
             CredentialKind::Token(id) => {
                 let token = tokens::get(records, id)?;
-                managers.extend(token.iter().flat_map(|token| token.managers.iter().copied()));
+                repository_admins.extend(token.iter().flat_map(|token| token.repository_admins.iter().copied()));
                 token.is_some_and(|token| token.account == proof.account && token.is_usable(now))
             }
             CredentialKind::Word => true,
@@ -111,8 +112,8 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
         return Ok(Err(Denial::Unauthenticated));
     }
     if account.kind == AccountKind::Robot {
-        managers.extend(authors::managers_of(records, ObjectKind::Robot, &proof.account)?);
-        resolved.bounds = Bound::all(records, managers)?;
+        repository_admins.extend(authors::repository_admins_of(records, ObjectKind::Robot, &proof.account)?);
+        resolved.bounds = Bound::all(records, repository_admins)?;
     }
     resolved.subject = Some(account.subject(&proof.account));
     resolved.name = Some(proof.account.clone());
@@ -124,7 +125,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
 }
 
 /// Looks up a person without an account, who has authenticated with a token.
-fn resolve_person(
+fn resolve_external_user(
     records: &dyn Records,
     mut resolved: ResolvedCaller,
     proof: &AccountCredentials,
@@ -314,12 +315,13 @@ pub fn authorize_command<'c>(
         }
         Command::DeleteImages(delete) => may_delete_images(records, &resolved, delete)?,
         Command::Undo(undo) => may_undo(records, &resolved, undo)?,
-        Command::ReportUses(ReportUses { cluster, .. }) | Command::ForgetUses(ForgetUses { cluster }) => {
+        Command::ReportImageUsage(ReportImageUsage { cluster, .. })
+        | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => {
             may_report(&resolved, uses::cluster(records, cluster)?)
         }
         // All other commands are internal and never have a caller.
         Command::Bootstrap(_)
-        | Command::SetPolicy(_)
+        | Command::SetGcSettings(_)
         | Command::Expire(_)
         | Command::CloseDay(_)
         | Command::ForgetObjects(_)
@@ -331,9 +333,9 @@ pub fn authorize_command<'c>(
         | Command::OnBehalf(_)
         | Command::RecordPulls(_)
         | Command::Mirror(_)
-        | Command::Upkeep(_) => Err(Denial::Denied),
+        | Command::Worker(_) => Err(Denial::Denied),
         #[cfg(feature = "next-level")]
-        Command::Note(_) => Err(Denial::Denied),
+        Command::UpgradeProbe(_) => Err(Denial::Denied),
     };
     Ok(result.map(|()| std::borrow::Cow::Borrowed(command)))
 }
@@ -465,7 +467,7 @@ fn may_change(
         AccessChange::PutToken(put) => resolved.check_owner(&put.account),
         AccessChange::PutAccount(_)
         | AccessChange::DeleteAccount { .. }
-        | AccessChange::DeletePerson { .. }
+        | AccessChange::DeleteExternalUser { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutPolicy { .. }
         | AccessChange::DeletePolicy { .. }
@@ -477,16 +479,16 @@ fn may_change(
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
-        AccessChange::Upkeep(change) => return resources::authorize(records, resolved, change),
+        AccessChange::Resource(change) => return resources::authorize(records, resolved, change),
         // Only processes submit these, without a caller.
-        AccessChange::NoteUse { .. }
+        AccessChange::RecordTokenUse { .. }
         | AccessChange::PutKey { .. }
-        | AccessChange::OfferFirst { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateSetupToken { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::RenewSession { .. }
         | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendPerson { .. } => Err(Denial::Denied),
+        | AccessChange::SuspendExternalUser { .. } => Err(Denial::Denied),
     };
     let is_managed = result.is_err()
         && resolved.limits.is_none()

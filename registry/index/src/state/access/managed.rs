@@ -1,5 +1,5 @@
-//! What managers (team owners) may change. They have the verb `admin` on repositories, but do not administer the registry. They give access to
-//! these repositories, by policies and robots that are about nothing else.
+//! What repository administrators may change. They have the verb `admin` on repositories, but do not administer the registry. They give
+//! access to these repositories, by policies and robots that are about nothing else.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +11,13 @@ use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, PutAccount};
 use roadstead_protocol::access::policy::{Grant, Verb};
 
-/// Whether a manager may make a change.
-pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessChange) -> Result<bool, RecordsError> {
-    let area = manager.area(Verb::Admin);
+/// Whether a repository administrator may make a change.
+pub fn allows(
+    records: &dyn Records,
+    repository_admin: &ResolvedCaller,
+    change: &AccessChange,
+) -> Result<bool, RecordsError> {
+    let area = repository_admin.area(Verb::Admin);
     if area.is_empty() {
         return Ok(false);
     }
@@ -22,7 +26,7 @@ pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessCh
     };
     let manages_robot = |name: &str| {
         let robot = accounts::get(records, name)?;
-        Ok::<_, RecordsError>(robot.is_some_and(|robot| is_managed(manager, &area, name, &robot)))
+        Ok::<_, RecordsError>(robot.is_some_and(|robot| is_managed(repository_admin, &area, name, &robot)))
     };
     Ok(match change {
         AccessChange::PutPolicy { name, policy } => area.contains_policy(policy) && manages_policy(name)?,
@@ -37,7 +41,9 @@ pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessCh
             let grants = put.grants.as_deref();
             let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants));
             let may_exist = match put {
-                PutAccount { is_new: true, name, .. } => grants.is_some() && covers_robot_permissions(manager, name),
+                PutAccount { is_new: true, name, .. } => {
+                    grants.is_some() && covers_robot_permissions(repository_admin, name)
+                }
                 PutAccount { name, .. } => manages_robot(name)?,
             };
             is_unprivileged_robot && has_good_grants && may_exist
@@ -46,7 +52,7 @@ pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessCh
         AccessChange::PutToken(put) => manages_robot(&put.account)?,
         AccessChange::DeleteToken { account, .. } => manages_robot(account)?,
         AccessChange::SetPassword { .. }
-        | AccessChange::NoteUse { .. }
+        | AccessChange::RecordTokenUse { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutQuota { .. }
         | AccessChange::DeleteQuota { .. }
@@ -54,33 +60,34 @@ pub fn allows(records: &dyn Records, manager: &ResolvedCaller, change: &AccessCh
         | AccessChange::DeleteIssuer { .. }
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutKey { .. }
-        | AccessChange::OfferFirst { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateSetupToken { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::RenewSession { .. }
         | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendPerson { .. }
-        | AccessChange::DeletePerson { .. }
+        | AccessChange::SuspendExternalUser { .. }
+        | AccessChange::DeleteExternalUser { .. }
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. }
-        | AccessChange::Upkeep(_) => false,
+        | AccessChange::Resource(_) => false,
     })
 }
 
-/// Whether an account is a robot that can do nothing but what the manager could allow it.
-pub fn is_managed(manager: &ResolvedCaller, area: &ManagedArea, name: &str, account: &Account) -> bool {
+/// Whether an account is a robot that can do nothing but what the repository administrator could allow it.
+pub fn is_managed(repository_admin: &ResolvedCaller, area: &ManagedArea, name: &str, account: &Account) -> bool {
     account.kind == AccountKind::Robot
         && account.groups.is_empty()
         && are_in(area, &account.grants)
-        && covers_robot_permissions(manager, name)
+        && covers_robot_permissions(repository_admin, name)
 }
 
 fn are_in(area: &ManagedArea, grants: &[Grant]) -> bool {
     !grants.is_empty() && grants.iter().all(|grant| area.contains(&grant.repositories))
 }
 
-/// Whether the manager has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get more.
-fn covers_robot_permissions(manager: &ResolvedCaller, name: &str) -> bool {
-    let allowed = manager.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.into_str()));
-    allowed.iter().all(|(verbs, pattern)| verbs.iter().all(|verb| manager.area(verb).contains(pattern)))
+/// Whether the repository administrator has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get
+/// more.
+fn covers_robot_permissions(repository_admin: &ResolvedCaller, name: &str) -> bool {
+    let allowed = repository_admin.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.into_str()));
+    allowed.iter().all(|(verbs, pattern)| verbs.iter().all(|verb| repository_admin.area(verb).contains(pattern)))
 }

@@ -8,7 +8,7 @@ use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, SetManaged
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 
 fn key(kind: &str, name: &str) -> Vec<u8> {
     format!("{kind}/{name}").into_bytes()
@@ -40,23 +40,23 @@ fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
         AccessChange::EditPolicy(edit) if edit.after.is_none() => Some((vec!["policies"], &edit.name)),
         AccessChange::DeleteQuota { name } => Some((vec!["quotas"], name)),
         AccessChange::DeleteIssuer { name } => Some((vec!["issuers"], name)),
-        AccessChange::Upkeep(change) => match &**change {
-            UpkeepChange::DeleteRetention { name } => Some((vec!["retentions"], name)),
-            UpkeepChange::DeleteWebhook { name } => Some((vec!["webhooks"], name)),
-            UpkeepChange::DeleteResource { name } => name.split_once('/').map(|(kind, name)| (vec![kind], name)),
-            UpkeepChange::PutRetention { .. }
-            | UpkeepChange::PutResource { .. }
-            | UpkeepChange::ConfirmRetention { .. }
-            | UpkeepChange::PutWebhook { .. }
-            | UpkeepChange::ResendWebhook { .. }
-            | UpkeepChange::Describe { .. }
-            | UpkeepChange::Deprecate { .. } => None,
+        AccessChange::Resource(change) => match &**change {
+            ResourceChange::DeleteRetention { name } => Some((vec!["retentions"], name)),
+            ResourceChange::DeleteWebhook { name } => Some((vec!["webhooks"], name)),
+            ResourceChange::DeleteResource { name } => name.split_once('/').map(|(kind, name)| (vec![kind], name)),
+            ResourceChange::PutRetention { .. }
+            | ResourceChange::PutResource { .. }
+            | ResourceChange::ConfirmRetention { .. }
+            | ResourceChange::PutWebhook { .. }
+            | ResourceChange::ResendWebhook { .. }
+            | ResourceChange::Describe { .. }
+            | ResourceChange::Deprecate { .. } => None,
         },
         AccessChange::PutAccount(_)
         | AccessChange::SetPassword { .. }
         | AccessChange::PutToken(_)
         | AccessChange::DeleteToken { .. }
-        | AccessChange::NoteUse { .. }
+        | AccessChange::RecordTokenUse { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutPolicy { .. }
         | AccessChange::EditPolicy(_)
@@ -64,13 +64,13 @@ fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
         | AccessChange::PutIssuer { .. }
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutKey { .. }
-        | AccessChange::OfferFirst { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateSetupToken { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::RenewSession { .. }
         | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendPerson { .. }
-        | AccessChange::DeletePerson { .. }
+        | AccessChange::SuspendExternalUser { .. }
+        | AccessChange::DeleteExternalUser { .. }
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. } => None,
     }

@@ -106,7 +106,7 @@ pub fn change(
         }
         AccessChange::PutToken(put) => tokens::put(transaction, entry, put),
         AccessChange::DeleteToken { account, id } => tokens::delete(transaction, account, id),
-        AccessChange::NoteUse { tokens } => tokens::record_use(transaction, tokens),
+        AccessChange::RecordTokenUse { tokens } => tokens::record_use(transaction, tokens),
         AccessChange::ChangeGroup { group, add, remove } => accounts::change_group(transaction, group, add, remove),
         AccessChange::PutPolicy { name, policy } => policies::put(transaction, name, policy),
         AccessChange::DeletePolicy { name } => policies::delete(transaction, name),
@@ -117,20 +117,22 @@ pub fn change(
         AccessChange::DeleteIssuer { name } => issuers::delete(transaction, name),
         AccessChange::SetManagedBy(set) => managed_by::set(transaction, set).map(Ok),
         AccessChange::PutKey { key, unless_younger } => keys::put(transaction, entry, key, *unless_younger),
-        AccessChange::OfferFirst { hash, expires } => offer_first(transaction, hash, *expires),
-        AccessChange::TakeFirst { hash, name, password, .. } => {
+        AccessChange::CreateSetupToken { hash, expires } => offer_first(transaction, hash, *expires),
+        AccessChange::CreateFirstAdmin { hash, name, password, .. } => {
             accounts::take_first(transaction, entry, hash, name, password)
         }
         AccessChange::PutSession(put) => sessions::put(transaction, entry, put),
         AccessChange::RenewSession { id, step } => sessions::renew(transaction, entry, id, *step),
         AccessChange::DeleteSession { id } => sessions::delete(transaction, id),
-        AccessChange::SuspendPerson { subject } => people::suspend(transaction, subject),
-        AccessChange::PutMirror { name, mirror, keeper } => {
-            mirrors::definitions::put(transaction, entry, name, mirror, keeper)
+        AccessChange::SuspendExternalUser { subject } => people::suspend(transaction, subject),
+        AccessChange::PutMirror { name, mirror, managed_by } => {
+            mirrors::definitions::put(transaction, entry, name, mirror, managed_by)
         }
-        AccessChange::DeleteMirror { name, keeper } => mirrors::definitions::delete(transaction, entry, name, keeper),
-        AccessChange::Upkeep(change) => resources::change(transaction, entry, change),
-        AccessChange::DeletePerson { subject } => {
+        AccessChange::DeleteMirror { name, managed_by } => {
+            mirrors::definitions::delete(transaction, entry, name, managed_by)
+        }
+        AccessChange::Resource(change) => resources::change(transaction, entry, change),
+        AccessChange::DeleteExternalUser { subject } => {
             sessions::end_all(transaction, subject, entry.time)?;
             people::delete(transaction, subject)
         }
@@ -144,7 +146,7 @@ fn names(change: &AccessChange) -> Vec<&String> {
         AccessChange::SetPassword { account, .. } => vec![account],
         AccessChange::PutToken(put) => vec![&put.account, &put.id],
         AccessChange::DeleteToken { account, id } => vec![account, id],
-        AccessChange::NoteUse { tokens } => tokens.iter().map(|(id, _)| id).collect(),
+        AccessChange::RecordTokenUse { tokens } => tokens.iter().map(|(id, _)| id).collect(),
         AccessChange::ChangeGroup { group, add, remove } => std::iter::once(group).chain(add).chain(remove).collect(),
         AccessChange::DeleteAccount { name }
         | AccessChange::PutPolicy { name, .. }
@@ -155,15 +157,15 @@ fn names(change: &AccessChange) -> Vec<&String> {
         | AccessChange::DeleteIssuer { name }
         | AccessChange::PutMirror { name, .. }
         | AccessChange::DeleteMirror { name, .. }
-        | AccessChange::TakeFirst { name, .. } => vec![name],
+        | AccessChange::CreateFirstAdmin { name, .. } => vec![name],
         AccessChange::EditPolicy(edit) => vec![&edit.name],
         AccessChange::SetManagedBy(set) => vec![&set.name],
         AccessChange::PutKey { key, .. } => vec![&key.id],
         AccessChange::PutSession(put) => vec![&put.identity.subject, &put.id],
         AccessChange::RenewSession { id, .. } | AccessChange::DeleteSession { id } => vec![id],
-        AccessChange::SuspendPerson { subject } | AccessChange::DeletePerson { subject } => vec![subject],
-        AccessChange::Upkeep(change) => change.subject().into_iter().collect(),
-        AccessChange::OfferFirst { .. } => Vec::new(),
+        AccessChange::SuspendExternalUser { subject } | AccessChange::DeleteExternalUser { subject } => vec![subject],
+        AccessChange::Resource(change) => change.subject().into_iter().collect(),
+        AccessChange::CreateSetupToken { .. } => Vec::new(),
     }
 }
 

@@ -13,18 +13,19 @@ use super::{issuers, tokens};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
-use roadstead_protocol::access::messages::{PERSON_RETENTION_MS, SessionIdentity};
+use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, SessionIdentity};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
+pub struct ExternalUser {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The groups at the last login.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub groups: Groups,
-    pub vouched: IssuerVersion,
+    #[serde(rename = "vouched")]
+    pub issuer_version: IssuerVersion,
     /// When the issuer last said who the person is.
     pub seen: Time,
     /// When the queue looks whether the person is to be forgotten.
@@ -37,27 +38,27 @@ pub struct Person {
     pub is_suspended: bool,
 }
 
-impl Person {
+impl ExternalUser {
     pub fn ends(&self) -> Time {
-        self.seen.after(PERSON_RETENTION_MS)
+        self.seen.after(EXTERNAL_USER_RETENTION_MS)
     }
 
     /// Whether the issuer still stands for the person: not after its settings have changed.
     pub fn is_usable(&self, records: &dyn Records, now: Time) -> Result<bool, RecordsError> {
-        let issuer = issuers::get(records, &self.vouched.issuer)?;
+        let issuer = issuers::get(records, &self.issuer_version.issuer)?;
         Ok(!self.is_suspended
             && now < self.ends()
-            && issuer.is_some_and(|issuer| issuer.version == self.vouched.version))
+            && issuer.is_some_and(|issuer| issuer.version == self.issuer_version.version))
     }
 }
 
-pub fn get(records: &dyn Records, subject: &str) -> Result<Option<Person>, RecordsError> {
+pub fn get(records: &dyn Records, subject: &str) -> Result<Option<ExternalUser>, RecordsError> {
     load(records, Table::People, subject.as_bytes())
 }
 
 /// Like [`get`], for each request of the person.
-pub fn get_cached(records: &dyn Records, subject: &str) -> Result<Option<Arc<Person>>, RecordsError> {
-    static PEOPLE: LazyLock<RecordCache<Person>> = LazyLock::new(|| RecordCache::new(Table::People));
+pub fn get_cached(records: &dyn Records, subject: &str) -> Result<Option<Arc<ExternalUser>>, RecordsError> {
+    static PEOPLE: LazyLock<RecordCache<ExternalUser>> = LazyLock::new(|| RecordCache::new(Table::People));
     PEOPLE.load(records, subject)
 }
 
@@ -67,16 +68,16 @@ pub fn record_login(
     entry: &Entry<'_>,
     identity: &SessionIdentity,
 ) -> Result<(), RecordsError> {
-    let Some(vouched) = identity.vouched.clone() else { return Ok(()) };
+    let Some(issuer_version) = identity.issuer_version.clone() else { return Ok(()) };
     let before = get(transaction, &identity.subject)?;
-    let due = before.as_ref().map_or_else(|| entry.time.after(PERSON_RETENTION_MS), |before| before.due);
+    let due = before.as_ref().map_or_else(|| entry.time.after(EXTERNAL_USER_RETENTION_MS), |before| before.due);
     if before.is_none() {
-        queue::push(transaction, due, &Item::Person { subject: identity.subject.clone() });
+        queue::push(transaction, due, &Item::ExternalUser { subject: identity.subject.clone() });
     }
-    let person = Person {
+    let person = ExternalUser {
         name: identity.name.clone(),
         groups: identity.groups.clone().into(),
-        vouched,
+        issuer_version,
         seen: entry.time,
         due,
         tokens: before.map_or_else(Vec::new, |before| before.tokens),
@@ -107,7 +108,7 @@ pub fn expire(transaction: &mut Transaction<'_>, now: Time, subject: &str) -> Re
     let Some(mut person) = get(transaction, subject)? else { return Ok(()) };
     if now < person.ends() {
         person.due = person.ends();
-        queue::push(transaction, person.due, &Item::Person { subject: subject.to_owned() });
+        queue::push(transaction, person.due, &Item::ExternalUser { subject: subject.to_owned() });
         transaction.save(Table::People, subject.as_bytes(), &person);
         return Ok(());
     }
@@ -117,7 +118,7 @@ pub fn expire(transaction: &mut Transaction<'_>, now: Time, subject: &str) -> Re
 /// Suspends the tokens of a person until the next login.
 pub fn suspend(transaction: &mut Transaction<'_>, subject: &str) -> Result<Reply, RecordsError> {
     if let Some(person) = get(transaction, subject)? {
-        transaction.save(Table::People, subject.as_bytes(), &Person { is_suspended: true, ..person });
+        transaction.save(Table::People, subject.as_bytes(), &ExternalUser { is_suspended: true, ..person });
     }
     Ok(Ok(Outcome::Done))
 }

@@ -24,7 +24,7 @@ use roadstead_protocol::access::policy::{Policy, Verb, Verbs};
 use roadstead_protocol::browse::{GetImage, ListTagDetails};
 use roadstead_protocol::changes::{ListDeleted, ListTagsAt};
 use roadstead_protocol::query::{GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, Page, TagHistory};
-use roadstead_protocol::uses::GetUses;
+use roadstead_protocol::uses::GetImageUsage;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -149,7 +149,7 @@ impl Query for ListTokens {
         let mut found = Vec::new();
         for id in ids {
             if let Some(token) = tokens::get(records, &id)? {
-                let author = token.managers.first().map(|id| authors::get(records, *id)).transpose()?;
+                let author = token.repository_admins.first().map(|id| authors::get(records, *id)).transpose()?;
                 found.push(token_view(id, token, author.map(|author| author.subject.clone())));
             }
         }
@@ -379,7 +379,7 @@ repository_query!(ListReferrers, "asked_list_referrers", Pull);
 repository_query!(TagHistory, "asked_tag_history", Pull);
 repository_query!(ListTagsAt, "asked_list_tags_at", Pull);
 repository_query!(ListDeleted, "asked_list_deleted", Pull);
-repository_query!(GetUses, "asked_get_uses", Pull);
+repository_query!(GetImageUsage, "asked_get_uses", Pull);
 repository_query!(ListTagDetails, "asked_list_tag_details", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
 

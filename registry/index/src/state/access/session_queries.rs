@@ -2,16 +2,16 @@
 
 use super::super::{queries, settings};
 use super::guard::{self, ResolvedCaller};
-use super::people::Person;
+use super::people::ExternalUser;
 use super::sessions;
 use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::query::Query;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::delegation::Reach;
-use roadstead_protocol::access::managed_area::Manager;
+use roadstead_protocol::access::managed_area::RepositoryAdmin;
 use roadstead_protocol::access::messages::{
-    AuthorizedAnswer, GetManager, GetSession, ListPeople, ListSessions, PersonView, SessionView,
+    AuthorizedAnswer, ExternalUserView, GetRepositoryAdmin, GetSession, ListExternalUsers, ListSessions, SessionView,
 };
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_protocol::query::Page;
@@ -40,8 +40,8 @@ impl Query for ListSessions {
     }
 }
 
-impl Query for ListPeople {
-    type Answer = Page<PersonView>;
+impl Query for ListExternalUsers {
+    type Answer = Page<ExternalUserView>;
     const NAME: &'static str = "list_people";
 
     fn is_scan(&self) -> bool {
@@ -51,28 +51,28 @@ impl Query for ListPeople {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(String::as_bytes);
         queries::list_page(records, Table::People, &[], last, self.limit, |key, value| {
-            let Person { groups, seen, tokens, is_suspended, .. } = decode(Table::People, value)?;
+            let ExternalUser { groups, seen, tokens, is_suspended, .. } = decode(Table::People, value)?;
             let subject = queries::parse_key_text(Table::People, key)?;
-            Ok(PersonView { subject, groups: (*groups).clone(), seen, tokens: tokens.len(), is_suspended })
+            Ok(ExternalUserView { subject, groups: (*groups).clone(), seen, tokens: tokens.len(), is_suspended })
         })
     }
 }
 
-impl Query for GetManager {
-    type Answer = AuthorizedAnswer<Manager>;
+impl Query for GetRepositoryAdmin {
+    type Answer = AuthorizedAnswer<RepositoryAdmin>;
     const NAME: &'static str = "get_manager";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let has_managers = settings::level(records)? >= SESSIONS_LEVEL;
-        let manager = |resolved: ResolvedCaller| match resolved.check_administrator() {
-            Ok(()) => Manager::administrator(),
-            Err(_) if has_managers => {
+        let has_repository_admins = settings::level(records)? >= SESSIONS_LEVEL;
+        let repository_admin = |resolved: ResolvedCaller| match resolved.check_administrator() {
+            Ok(()) => RepositoryAdmin::administrator(),
+            Err(_) if has_repository_admins => {
                 let area = resolved.managed_area();
                 let reach = (!area.is_empty()).then(|| Reach::of(|verb| resolved.area(verb)));
-                Manager { is_administrator: false, area, reach }
+                RepositoryAdmin { is_administrator: false, area, reach }
             }
-            Err(_) => Manager::default(),
+            Err(_) => RepositoryAdmin::default(),
         };
-        Ok(guard::resolve_caller(records, &self.caller)?.map(manager))
+        Ok(guard::resolve_caller(records, &self.caller)?.map(repository_admin))
     }
 }

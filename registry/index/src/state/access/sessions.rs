@@ -95,7 +95,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
             end(transaction, &old.id)?;
         }
     }
-    if put.identity.vouched.is_some() && put.identity.proof.is_none() {
+    if put.identity.issuer_version.is_some() && put.identity.proof.is_none() {
         people::record_login(transaction, entry, &put.identity)?;
     }
     let session = Session {

@@ -28,8 +28,8 @@ pub struct Token {
     #[serde(default)]
     pub last_used: Option<Time>,
     /// The [`authors`] whose permissions bound it, besides those of its robot.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub managers: Vec<u64>,
+    #[serde(rename = "managers", default, skip_serializing_if = "Vec::is_empty")]
+    pub repository_admins: Vec<u64>,
 }
 
 impl Token {
@@ -59,8 +59,8 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
     if get(transaction, &put.id)?.is_some() {
         return Ok(invalid("there is a token of this id already"));
     }
-    let managers = match authors::managers_of_token(transaction, entry, put)? {
-        Ok(managers) => managers,
+    let repository_admins = match authors::repository_admins_of_token(transaction, entry, put)? {
+        Ok(repository_admins) => repository_admins,
         Err(refusal) => return Ok(Err(refusal)),
     };
     let most = limits::in_force(transaction)?.tokens;
@@ -91,7 +91,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
         expires: put.expires,
         limits: put.limits.clone(),
         last_used: None,
-        managers,
+        repository_admins,
     };
     transaction.save(Table::Tokens, put.id.as_bytes(), &token);
     Ok(Ok(Outcome::Done))

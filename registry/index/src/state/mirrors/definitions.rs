@@ -10,7 +10,7 @@ use super::{Kind, pins, restrictions, usage};
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorKeeper, PullLimit, split_mirror};
+use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror};
 use roadstead_types::repository_name::RepositoryName;
 
 const SUMMARY_KEY: &[u8] = b"mirrors";
@@ -83,12 +83,12 @@ fn save(transaction: &mut Transaction<'_>, defined: &DefinedMirror) -> Result<Re
     Ok(Ok(Outcome::Done))
 }
 
-/// A Registry can be renamed, so only the kind of keeper counts.
-fn check_keeper(defined: &DefinedMirror, keeper: &MirrorKeeper) -> Result<(), Refusal> {
-    if defined.is_deleted || std::mem::discriminant(&defined.keeper) == std::mem::discriminant(keeper) {
+/// A Registry can be renamed, so only the kind of the managing side counts.
+fn check_managed_by(defined: &DefinedMirror, managed_by: &MirrorManagedBy) -> Result<(), Refusal> {
+    if defined.is_deleted || std::mem::discriminant(&defined.managed_by) == std::mem::discriminant(managed_by) {
         return Ok(());
     }
-    Err(Refusal::MirrorManaged { name: defined.name.clone(), keeper: defined.keeper.clone() })
+    Err(Refusal::MirrorManaged { name: defined.name.clone(), managed_by: defined.managed_by.clone() })
 }
 
 pub fn put(
@@ -96,11 +96,11 @@ pub fn put(
     entry: &Entry<'_>,
     name: &str,
     mirror: &Mirror,
-    keeper: &MirrorKeeper,
+    managed_by: &MirrorManagedBy,
 ) -> Result<Reply, RecordsError> {
     let (before, others): (Vec<_>, Vec<_>) = all(transaction)?.into_iter().partition(|other| other.name == name);
     let before = before.into_iter().next();
-    if let Some(Err(refusal)) = before.as_ref().map(|before| check_keeper(before, keeper)) {
+    if let Some(Err(refusal)) = before.as_ref().map(|before| check_managed_by(before, managed_by)) {
         return Ok(Err(refusal));
     }
     if others.len() >= MAX_MIRRORS {
@@ -109,8 +109,8 @@ pub fn put(
     let had_upstream = before.as_ref().is_some_and(|before| before.mirror.has_upstream());
     let mut limits = before.map(|before| before.limits).unwrap_or_default();
     limits.retain(|url, _| mirror.from.iter().any(|source| source.url == *url));
-    let (name, keeper) = (name.to_owned(), keeper.clone());
-    let defined = DefinedMirror { name, mirror: mirror.clone(), keeper, is_deleted: false, limits };
+    let (name, managed_by) = (name.to_owned(), managed_by.clone());
+    let defined = DefinedMirror { name, mirror: mirror.clone(), managed_by, is_deleted: false, limits };
     for other in others.iter().filter(|other| !other.is_deleted) {
         let name = defined.names().find(|name| other.names().any(|taken| taken == *name));
         let host = mirror.hosts.iter().find(|host| other.mirror.hosts.contains(host));
@@ -152,12 +152,12 @@ pub fn delete(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &str,
-    keeper: &MirrorKeeper,
+    managed_by: &MirrorManagedBy,
 ) -> Result<Reply, RecordsError> {
     let Some(defined) = get(transaction, name)?.filter(|defined| !defined.is_deleted) else {
         return Ok(Err(Refusal::MirrorUnknown { name: name.to_owned() }));
     };
-    if let Err(refusal) = check_keeper(&defined, keeper) {
+    if let Err(refusal) = check_managed_by(&defined, managed_by) {
         return Ok(Err(refusal));
     }
     let reply = save(transaction, &DefinedMirror { is_deleted: true, ..defined })?;
@@ -215,7 +215,7 @@ pub fn command_refusal(records: &dyn Records, command: &Command) -> Result<Optio
         Command::PutManifest(put) => push_refusal(records, &put.repository),
         Command::MountManifest(mount) => push_refusal(records, &mount.repository),
         Command::Bootstrap(_)
-        | Command::SetPolicy(_)
+        | Command::SetGcSettings(_)
         | Command::CancelUpload(_)
         | Command::RenewLink(_)
         | Command::DeleteBlob(_)
@@ -236,12 +236,12 @@ pub fn command_refusal(records: &dyn Records, command: &Command) -> Result<Optio
         | Command::DeleteImages(_)
         | Command::Undo(_)
         | Command::RecordPulls(_)
-        | Command::ReportUses(_)
-        | Command::ForgetUses(_)
+        | Command::ReportImageUsage(_)
+        | Command::ForgetImageUsage(_)
         | Command::Mirror(_)
-        | Command::Upkeep(_) => Ok(None),
+        | Command::Worker(_) => Ok(None),
         #[cfg(feature = "next-level")]
-        Command::Note(_) => Ok(None),
+        Command::UpgradeProbe(_) => Ok(None),
     }
 }
 

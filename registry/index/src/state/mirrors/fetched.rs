@@ -256,7 +256,7 @@ pub fn forget(
         }
         transaction.remove(Table::Mirrors, &size_key(name, blob));
         if was_copy && links::get(transaction, name, blob)?.is_some_and(|link| link.fill.is_some()) {
-            links::remove(transaction, entry.time, entry.policy, name, blob)?;
+            links::remove(transaction, entry.time, entry.gc, name, blob)?;
         }
     }
     eviction::forget(transaction, name, digest)?;

@@ -1,4 +1,4 @@
-//! Fills: downloads of blobs into a mirror. One process holds the lease of a fill and records its segments. When the lease expires,
+//! Fills: downloads of blobs into a mirror. One process holds the lease of a cache fill and records its segments. When the lease expires,
 //! another process can take it and continue. From then on the commands of the first one are refused.
 //!
 //! The public repositories of a mirror share a fill, and a blob that one of them has. Everyone can put any digest into a manifest at the
@@ -15,9 +15,11 @@ use super::super::{Entry, blobs, links, queries};
 use super::{definitions, eviction, fetched, mirror_of, restrictions, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_prefix};
-use roadstead_protocol::command::{HashState, Outcome, Refusal, Reply, RetentionSettings, UploadId};
+use roadstead_protocol::command::{GcSettings, HashState, Outcome, Refusal, Reply, UploadId};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::mirror::{ClaimFill, Fill, FillLease, FillState, FinishFill, GetFill, RecordFill};
+use roadstead_protocol::mirror::{
+    CacheFill, CacheFillLease, CacheFillState, ClaimFill, FinishFill, GetCacheFill, RecordFill,
+};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::Segment;
@@ -26,13 +28,13 @@ use roadstead_types::time::Time;
 /// The first byte of the keys in [`Table::Fills`]: `f` + digest + size + scope, `s` + id + offset.
 pub(super) const FILL_KEY: u8 = b'f';
 const SEGMENT_KEY: u8 = b's';
-/// How long the segments of a fill wait for another holder.
+/// How long the segments of a cache fill wait for another holder.
 const ABANDONED_FILL_MS: u64 = 3_600_000;
 /// The repositories that are examined for a blob to share.
 const MAX_EXAMINED_SOURCES: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct FillRecord {
+pub(super) struct CacheFillRecord {
     id: u64,
     mirror: String,
     size: u64,
@@ -43,7 +45,7 @@ pub(super) struct FillRecord {
     due: Time,
 }
 
-impl FillRecord {
+impl CacheFillRecord {
     fn offset(&self) -> u64 {
         self.hash.as_ref().map_or(0, |hash| hash.length)
     }
@@ -74,7 +76,7 @@ fn segment_key(id: u64, offset: u64) -> Vec<u8> {
     [segments_prefix(id).as_slice(), &offset.to_be_bytes()].concat()
 }
 
-/// The recorded segments of a fill from an offset on.
+/// The recorded segments of a cache fill from an offset on.
 fn segments(records: &dyn Records, id: u64, from: u64) -> Result<Vec<Segment>, RecordsError> {
     let mut found = Vec::new();
     records.scan(Table::Fills, &segment_key(id, from), &prefix_end(&segments_prefix(id)), false, &mut |_, value| {
@@ -84,21 +86,25 @@ fn segments(records: &dyn Records, id: u64, from: u64) -> Result<Vec<Segment>, R
     found.into_iter().collect()
 }
 
-pub fn state(records: &dyn Records, query: &GetFill) -> Result<FillState, RecordsError> {
-    let GetFill { repository, digest, known } = query;
+pub fn state(records: &dyn Records, query: &GetCacheFill) -> Result<CacheFillState, RecordsError> {
+    let GetCacheFill { repository, digest, known } = query;
     if let Some(link) = links::get(records, repository, digest)?
         && let Some(blob) = blobs::get(records, digest)?.filter(|blob| !blob.damaged)
     {
-        return Ok(FillState::Stored { size: blob.size, segments: blob.segments, fill: link.fill.unwrap_or_default() });
+        return Ok(CacheFillState::Stored {
+            size: blob.size,
+            segments: blob.segments,
+            fill: link.fill.unwrap_or_default(),
+        });
     }
     let Some(Listed { key, size, is_restricted }) = listed(records, repository, digest)? else {
-        return Ok(FillState::Unlisted);
+        return Ok(CacheFillState::Unlisted);
     };
-    let view = |FillRecord { id, holder, until, hash, .. }| {
+    let view = |CacheFillRecord { id, holder, until, hash, .. }| {
         let from = known.filter(|(known, _)| *known == id).map_or(0, |(_, offset)| offset);
-        Ok(Fill { id, holder, until, hash, segments: segments(records, id, from)? })
+        Ok(CacheFill { id, holder, until, hash, segments: segments(records, id, from)? })
     };
-    Ok(FillState::Missing { size, is_restricted, fill: load(records, Table::Fills, &key)?.map(view).transpose()? })
+    Ok(CacheFillState::Missing { size, is_restricted, fill: load(records, Table::Fills, &key)?.map(view).transpose()? })
 }
 
 /// The fill by which a public repository of the same mirror has got the blob.
@@ -117,7 +123,7 @@ fn shared_fill(records: &dyn Records, name: &RepositoryName, digest: &Digest) ->
 }
 
 pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &ClaimFill) -> Result<Reply, RecordsError> {
-    let FillLease { repository: name, digest, holder } = &claim.lease;
+    let CacheFillLease { repository: name, digest, holder } = &claim.lease;
     let defined = match definitions::fetching(transaction, name)? {
         Ok(defined) => defined,
         Err(refusal) => return Ok(Err(refusal)),
@@ -136,9 +142,9 @@ pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &Claim
         return Ok(Ok(Outcome::Done));
     }
     let until = entry.time.after(claim.duration);
-    if let Some(fill) = load::<FillRecord>(transaction, Table::Fills, &key)? {
+    if let Some(fill) = load::<CacheFillRecord>(transaction, Table::Fills, &key)? {
         if fill.until <= entry.time {
-            transaction.save(Table::Fills, &key, &FillRecord { holder: *holder, until, ..fill });
+            transaction.save(Table::Fills, &key, &CacheFillRecord { holder: *holder, until, ..fill });
         }
         return Ok(Ok(Outcome::Done));
     }
@@ -152,17 +158,17 @@ pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &Claim
         })?;
         let due = until.after(ABANDONED_FILL_MS);
         let fill =
-            FillRecord { id: entry.position, mirror: defined.name, size, holder: *holder, until, hash: None, due };
+            CacheFillRecord { id: entry.position, mirror: defined.name, size, holder: *holder, until, hash: None, due };
         transaction.save(Table::Fills, &key, &fill);
-        queue::push(transaction, due, &Item::Fill { key: key.into() });
+        queue::push(transaction, due, &Item::CacheFill { key: key.into() });
     }
     Ok(Ok(Outcome::Done))
 }
 
 /// The fill whose lease the sender of a command holds, with its key. An expired lease counts until another process takes it.
-fn held(records: &dyn Records, lease: &FillLease) -> Result<Option<(Vec<u8>, FillRecord)>, RecordsError> {
+fn held(records: &dyn Records, lease: &CacheFillLease) -> Result<Option<(Vec<u8>, CacheFillRecord)>, RecordsError> {
     let Some(Listed { key, .. }) = listed(records, &lease.repository, &lease.digest)? else { return Ok(None) };
-    let fill = load::<FillRecord>(records, Table::Fills, &key)?;
+    let fill = load::<CacheFillRecord>(records, Table::Fills, &key)?;
     Ok(fill.filter(|fill| fill.holder == lease.holder).map(|fill| (key, fill)))
 }
 
@@ -192,14 +198,14 @@ pub fn record(
 }
 
 /// Removes a fill, and returns its segments.
-fn take(transaction: &mut Transaction<'_>, key: &[u8], fill: &FillRecord) -> Result<Vec<Segment>, RecordsError> {
+fn take(transaction: &mut Transaction<'_>, key: &[u8], fill: &CacheFillRecord) -> Result<Vec<Segment>, RecordsError> {
     let (all, mut offset) = (segments(transaction, fill.id, 0)?, 0);
     for segment in &all {
         transaction.remove(Table::Fills, &segment_key(fill.id, offset));
         offset += segment.length;
     }
     transaction.remove(Table::Fills, key);
-    queue::remove(transaction, fill.due, &Item::Fill { key: key.to_vec().into() });
+    queue::remove(transaction, fill.due, &Item::CacheFill { key: key.to_vec().into() });
     usage::update(transaction, &fill.mirror, |usage| {
         usage.reserved_bytes = usage.reserved_bytes.saturating_sub(fill.size);
     })?;
@@ -209,9 +215,9 @@ fn take(transaction: &mut Transaction<'_>, key: &[u8], fill: &FillRecord) -> Res
 pub(super) fn discard(
     transaction: &mut Transaction<'_>,
     now: Time,
-    policy: &RetentionSettings,
+    policy: &GcSettings,
     key: &[u8],
-    fill: &FillRecord,
+    fill: &CacheFillRecord,
 ) -> Result<(), RecordsError> {
     let segments = take(transaction, key, fill)?;
     objects::condemn_as(transaction, now, policy, &segments, true)
@@ -232,7 +238,7 @@ pub fn finish(
     let mut segments = take(transaction, &key, &fill)?;
     segments.push(segment.clone());
     let blob = blobs::Blob { size: fill.size, segments, damaged: false, is_mirrored: true };
-    let known = blobs::store(transaction, entry.time, entry.policy, &lease.digest, blob)?;
+    let known = blobs::store(transaction, entry.time, entry.gc, &lease.digest, blob)?;
     links::add_fetched(transaction, entry, &lease.repository, &lease.digest, fill.size, fill.id)?;
     if entry.level >= DRAFT_LEVEL && definitions::fetching(transaction, &lease.repository)?.is_err() {
         blobs::pin(transaction, &lease.digest)?;
@@ -243,26 +249,26 @@ pub fn finish(
 pub fn release(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    lease: &FillLease,
+    lease: &CacheFillLease,
     is_discarded: bool,
 ) -> Result<Reply, RecordsError> {
     let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
     if is_discarded || fill.offset() == 0 {
-        discard(transaction, entry.time, entry.policy, &key, &fill)?;
+        discard(transaction, entry.time, entry.gc, &key, &fill)?;
     } else {
-        transaction.save(Table::Fills, &key, &FillRecord { holder: 0, until: entry.time, ..fill });
+        transaction.save(Table::Fills, &key, &CacheFillRecord { holder: 0, until: entry.time, ..fill });
     }
     Ok(Ok(Outcome::Done))
 }
 
 /// Discards a fill that has had no holder for long.
 pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, key: &[u8]) -> Result<(), RecordsError> {
-    let Some(fill) = load::<FillRecord>(transaction, Table::Fills, key)? else { return Ok(()) };
+    let Some(fill) = load::<CacheFillRecord>(transaction, Table::Fills, key)? else { return Ok(()) };
     let due = fill.until.after(ABANDONED_FILL_MS);
     if due <= entry.time {
-        return discard(transaction, entry.time, entry.policy, key, &fill);
+        return discard(transaction, entry.time, entry.gc, key, &fill);
     }
-    transaction.save(Table::Fills, key, &FillRecord { due, ..fill });
-    queue::push(transaction, due, &Item::Fill { key: key.to_vec().into() });
+    transaction.save(Table::Fills, key, &CacheFillRecord { due, ..fill });
+    queue::push(transaction, due, &Item::CacheFill { key: key.to_vec().into() });
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::definitions::{self, Summary};
 use super::{eviction, fills, restrictions, usage};
 use crate::db::records::{Records, RecordsError};
 use roadstead_protocol::mirror::{
-    DefinedMirror, FillState, GetFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet, MirrorStatus,
+    CacheFillState, DefinedMirror, GetCacheFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet, MirrorStatus,
 };
 use roadstead_types::digest::Digest;
 
@@ -45,8 +45,8 @@ impl Query for GetRestriction {
     }
 }
 
-impl Query for GetFill {
-    type Answer = FillState;
+impl Query for GetCacheFill {
+    type Answer = CacheFillState;
     const NAME: &'static str = "get_fill";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {

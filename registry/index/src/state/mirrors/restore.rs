@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use super::super::{blobs, links, queries, settings};
-use super::fills::{self, FILL_KEY, FillRecord};
+use super::fills::{self, CacheFillRecord, FILL_KEY};
 use super::{Kind, definitions};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
 use roadstead_protocol::mirror::DefinedMirror;
@@ -69,8 +69,8 @@ pub fn unpinned_blobs(records: &dyn Records) -> Result<Vec<(Digest, Vec<ObjectKe
 
 /// Removes these blobs, and all fills.
 pub fn remove_lost(transaction: &mut Transaction<'_>, lost: &BTreeSet<Digest>) -> Result<(), RecordsError> {
-    let (now, policy) = (settings::clock(transaction)?.time, settings::policy(transaction)?);
-    for (key, fill) in scan_prefix_decoded::<FillRecord>(transaction, Table::Fills, &[FILL_KEY], usize::MAX)? {
+    let (now, policy) = (settings::clock(transaction)?.time, settings::gc(transaction)?);
+    for (key, fill) in scan_prefix_decoded::<CacheFillRecord>(transaction, Table::Fills, &[FILL_KEY], usize::MAX)? {
         fills::discard(transaction, now, &policy, &key, &fill)?;
     }
     for digest in lost {

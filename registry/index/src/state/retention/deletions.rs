@@ -1,4 +1,4 @@
-//! Applies retention to tags and untagged images. The leader only names them: the entry judges each one again, so that what was pushed,
+//! Applies retention to tags and untagged images. The leader only names them: the entry evaluates each one again, so that what was pushed,
 //! pulled or started meanwhile stays.
 
 use std::collections::BTreeMap;
@@ -7,12 +7,12 @@ use super::super::resources::Summary;
 use super::super::retention::{self, CAUSE_PREFIX, RepositoryState};
 use super::super::tags::TagRecord;
 use super::super::{Entry, images, manifests, tag_moves, tags};
-use super::evaluation::Judge;
+use super::evaluation::Evaluator;
 use crate::db::keys;
 use crate::db::records::{RecordsError, Table, Transaction};
 use roadstead_protocol::changes::{Changed, MoveTags, TagMove};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
-use roadstead_protocol::retention::{Action, ApplyRetention, MAX_RETENTION_BATCH, Target, Verdict};
+use roadstead_protocol::retention::{Action, ApplyRetention, MAX_RETENTION_BATCH, RetentionDecision, Target};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 
@@ -20,11 +20,11 @@ use roadstead_types::reference::Tag;
 const MAX_RETENTION_CHANGES: usize = 5000;
 
 struct Application<'a> {
-    judge: Judge<'a>,
+    evaluator: Evaluator<'a>,
     command: &'a ApplyRetention,
     entry: &'a Entry<'a>,
     state: RepositoryState,
-    /// A hold or the brake is on, so only notices are withdrawn.
+    /// A hold or the deletion limit is exceeded, so only notices are withdrawn.
     is_stopped: bool,
     /// The tags to delete, by the name of the retention.
     moves: BTreeMap<String, Vec<TagMove>>,
@@ -41,14 +41,15 @@ pub fn apply(
         return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_RETENTION_BATCH as u64 }));
     }
     let all = retention::of_repository(transaction, name)?;
-    let judge = Judge::new(transaction, (&all, None), name, entry.time)?;
-    let (state, _) = judge.state(transaction)?;
+    let evaluator = Evaluator::new(transaction, (&all, None), name, entry.time)?;
+    let (state, _) = evaluator.state(transaction)?;
     if basis.revision != Summary::load(transaction)?.retentions || basis.deletions != state.deletions {
         return Ok(Err(Refusal::Outdated));
     }
-    let is_stopped = judge.hold(transaction)?.is_some() || retention::brake(transaction, name)?.is_some();
+    let is_stopped =
+        evaluator.pause_reason(transaction)?.is_some() || retention::exceeded_limit(transaction, name)?.is_some();
     let changed = Changed { position: entry.position, ..Changed::default() };
-    let mut application = Application { judge, command, entry, state, is_stopped, moves: BTreeMap::new(), changed };
+    let mut application = Application { evaluator, command, entry, state, is_stopped, moves: BTreeMap::new(), changed };
     for target in targets {
         match target {
             Target::Tag(tag, position) => application.tag(transaction, tag, *position)?,
@@ -76,14 +77,16 @@ impl Application<'_> {
         let Some(record) = tags::get(transaction, name, tag)?.filter(|record| record.position == position) else {
             return Ok(());
         };
-        let notice = match self.judge.tag(transaction, &self.command.basis.newest, tag, &record)? {
+        let notice = match self.evaluator.tag(transaction, &self.command.basis.newest, tag, &record)? {
             (_, Action::Withdraw) => None,
             _ if self.is_stopped => return Ok(()),
-            (Verdict::Goes(removal), Action::Announce) if !removal.counts_for_brake || self.state.allowance.take() => {
+            (RetentionDecision::Expires(removal), Action::Announce)
+                if !removal.counts_for_limit || self.state.allowance.take() =>
+            {
                 retention::save_state(transaction, name, self.state);
                 Some(removal.notice(self.entry.time))
             }
-            (Verdict::Goes(removal), Action::Delete) => {
+            (RetentionDecision::Expires(removal), Action::Delete) => {
                 let (repository, tag) = (name.clone(), tag.clone());
                 let deletion = TagMove { repository, tag, to: None, condition: None, unchanged_since: Some(position) };
                 self.moves.entry(removal.by).or_default().push(deletion);
@@ -104,12 +107,12 @@ impl Application<'_> {
         let Some(record) = manifests::get(transaction, name, digest)?.filter(|_| !self.is_stopped) else {
             return Ok(Ok(()));
         };
-        match self.judge.untagged(transaction, digest, &record)? {
+        match self.evaluator.untagged(transaction, digest, &record)? {
             Some((_, Action::Announce)) => retention::record_untagged(transaction, name, digest, self.entry.time),
             Some((_, Action::Delete)) if transaction.changes_since_savepoint() > MAX_RETENTION_CHANGES => {
                 self.changed.more = true;
             }
-            Some((Verdict::Goes(removal), Action::Delete)) => {
+            Some((RetentionDecision::Expires(removal), Action::Delete)) => {
                 let cause = format!("{CAUSE_PREFIX}{}", removal.by);
                 let entry = Entry { cause: Some(&cause), ..*self.entry };
                 return images::delete_image(transaction, |_| entry, name, digest, &mut self.changed);

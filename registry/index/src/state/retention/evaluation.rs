@@ -1,4 +1,4 @@
-//! Collects the facts about the tags and images of a repository, and asks [`Rules`] for the verdict. Queries and entries share it.
+//! Collects the facts about the tags and images of a repository, and asks [`Rules`] for the decision. Queries and entries share it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{
-    Action, Hold, Newest, Ranking, Retention, Rules, TagFacts, TagPush, Usage, Verdict, is_attachment,
+    Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -25,7 +25,7 @@ use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 #[derive(Debug)]
-pub struct Judge<'j> {
+pub struct Evaluator<'j> {
     pub rules: Rules<'j>,
     pub usage: UsageReader,
     name: &'j RepositoryName,
@@ -34,11 +34,11 @@ pub struct Judge<'j> {
     can_undo: bool,
     /// See [`Self::for_query`].
     draft_usage: Option<UsageReader>,
-    /// The tags of the images that were judged, if a rule counts images.
+    /// The tags of the images that were evaluated, if a rule counts images.
     siblings: RefCell<BTreeMap<Digest, Rc<[TagPush]>>>,
 }
 
-impl<'j> Judge<'j> {
+impl<'j> Evaluator<'j> {
     /// `proposed` takes the place of the retention of its name.
     pub fn new(
         records: &dyn Records,
@@ -58,13 +58,13 @@ impl<'j> Judge<'j> {
             draft_usage: None,
             siblings: RefCell::default(),
             policies: policies::in_force(records)?,
-            can_undo: settings::policy(records)?.undo > 0,
+            can_undo: settings::gc(records)?.undo > 0,
             name,
             now,
         })
     }
 
-    /// Below [`DRAFT_LEVEL`], entries judge by the older rules. A query also asks those of that level, so that the leader proposes no
+    /// Below [`DRAFT_LEVEL`], entries evaluate by the older rules. A query also asks those of that level, so that the leader proposes no
     /// deletion that they would prevent.
     pub fn for_query(mut self, records: &dyn Records) -> Result<Self, RecordsError> {
         if self.usage.level < DRAFT_LEVEL && !self.rules.is_empty() {
@@ -73,27 +73,29 @@ impl<'j> Judge<'j> {
         Ok(self)
     }
 
-    /// Judges by the rules in force, and for a query also by the newest ones.
+    /// Evaluates by the rules in force, and for a query also by the newest ones.
     fn decide(
         &self,
-        judge: impl Fn(&UsageReader) -> Result<(Verdict, Action), RecordsError>,
-    ) -> Result<(Verdict, Action), RecordsError> {
-        let (verdict, action) = judge(&self.usage)?;
-        let (Some(usage), Verdict::Goes(_)) = (&self.draft_usage, &verdict) else { return Ok((verdict, action)) };
-        let (verdict, wanted) = judge(usage)?;
+        evaluate: impl Fn(&UsageReader) -> Result<(RetentionDecision, Action), RecordsError>,
+    ) -> Result<(RetentionDecision, Action), RecordsError> {
+        let (decision, action) = evaluate(&self.usage)?;
+        let (Some(usage), RetentionDecision::Expires(_)) = (&self.draft_usage, &decision) else {
+            return Ok((decision, action));
+        };
+        let (decision, wanted) = evaluate(usage)?;
         let is_harmless = matches!(action, Action::Wait(_) | Action::Withdraw);
-        Ok((verdict, if is_harmless || wanted == action { action } else { Action::Wait(None) }))
+        Ok((decision, if is_harmless || wanted == action { action } else { Action::Wait(None) }))
     }
 
     /// What keeps retention from deleting anything in the repository.
-    pub fn hold(&self, records: &dyn Records) -> Result<Option<Hold>, RecordsError> {
+    pub fn pause_reason(&self, records: &dyn Records) -> Result<Option<PauseReason>, RecordsError> {
         if self.rules.retentions().any(Retention::needs_report) && !usage::has_own_report(records, self.now)? {
-            return Ok(Some(Hold::NoReport));
+            return Ok(Some(PauseReason::NoReport));
         }
         let level = self.draft_usage.as_ref().unwrap_or(&self.usage).level;
         for cluster in usage::silent_clusters(records, self.now)? {
             if usage::is_used_by(records, self.name, &cluster, level)? {
-                return Ok(Some(Hold::SilentCluster { cluster }));
+                return Ok(Some(PauseReason::SilentCluster { cluster }));
             }
         }
         Ok(None)
@@ -142,7 +144,7 @@ impl<'j> Judge<'j> {
         let (name, newest, mut warnings) = (self.name, ranking.newest(), Vec::new());
         for (pattern, tag) in ranking.highest_versions(by) {
             if let Some(record) = tags::get(records, name, tag)?
-                && let (Verdict::Goes(_), _) = self.tag(records, &newest, tag, &record)?
+                && let (RetentionDecision::Expires(_), _) = self.tag(records, &newest, tag, &record)?
             {
                 warnings.push(format!(
                     "{name}:{tag} would go, although it is the highest version of {pattern}; to keep the highest versions, add \
@@ -181,9 +183,9 @@ impl<'j> Judge<'j> {
         newest: &Newest,
         tag: &Tag,
         record: &TagRecord,
-    ) -> Result<(Verdict, Action), RecordsError> {
+    ) -> Result<(RetentionDecision, Action), RecordsError> {
         let push = &self.push(tag.clone(), record);
-        let is_named = self.rules.stay_by_name(push).is_none();
+        let is_named = self.rules.kept_by_name(push).is_none();
         let siblings =
             (is_named && self.rules.counts_images()).then(|| self.siblings(records, &record.digest)).transpose()?;
         let siblings = siblings.as_deref().unwrap_or_default();
@@ -192,12 +194,16 @@ impl<'j> Judge<'j> {
             let mut usage =
                 if is_named { reader.read(records, self.name, &record.digest, Some(tag))? } else { Usage::default() };
             usage.is_unknown |= siblings.len() >= MAX_RELATED_MANIFESTS;
-            Ok(self.rules.judge(newest, &TagFacts { push, siblings, pushed, is_write_once, usage, notice }, self.now))
+            Ok(self.rules.evaluate(
+                newest,
+                &TagFacts { push, siblings, pushed, is_write_once, usage, notice },
+                self.now,
+            ))
         })
     }
 
-    /// Whether untagged images are judged. They stay if their deletion could not be undone.
-    pub fn judges_untagged(&self) -> bool {
+    /// Whether untagged images are evaluated. They stay if their deletion could not be undone.
+    pub fn evaluates_untagged(&self) -> bool {
         self.can_undo && self.rules.retentions().any(|retention| retention.untagged_for.is_some())
     }
 
@@ -207,13 +213,13 @@ impl<'j> Judge<'j> {
         records: &dyn Records,
         digest: &Digest,
         record: &ManifestRecord,
-    ) -> Result<Option<(Verdict, Action)>, RecordsError> {
-        if !self.judges_untagged() || manifests::is_in_use(records, self.name, digest, record)? {
+    ) -> Result<Option<(RetentionDecision, Action)>, RecordsError> {
+        if !self.evaluates_untagged() || manifests::is_in_use(records, self.name, digest, record)? {
             return Ok(None);
         }
         let since = retention::untagged_since(records, self.name, digest)?;
         self.decide(|reader| {
-            Ok(self.rules.judge_untagged(&reader.read(records, self.name, digest, None)?, since, self.now))
+            Ok(self.rules.evaluate_untagged(&reader.read(records, self.name, digest, None)?, since, self.now))
         })
         .map(Some)
     }

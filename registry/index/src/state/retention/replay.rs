@@ -1,4 +1,4 @@
-//! Reads the history of a repository for the replay of a retention.
+//! Reads the history of a repository for the replay of a retention policy.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::super::query::Query;
 use super::super::retention;
 use super::super::tag_history::Change;
 use super::super::{tags, undo};
-use super::evaluation::Judge;
+use super::evaluation::Evaluator;
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -31,7 +31,7 @@ impl Query for ReplayRetention {
             &self.repository,
             keys::repository(&self.repository),
         );
-        let judge = Judge::new(records, (&all, Some(&self.proposed)), name, self.now)?;
+        let evaluator = Evaluator::new(records, (&all, Some(&self.proposed)), name, self.now)?;
         let changes = scan_prefix_decoded::<Change>(records, Table::History, &prefix, MAX_REPLAYED_CHANGES + 1)?;
         if changes.len() > MAX_REPLAYED_CHANGES {
             return Ok(None);
@@ -50,22 +50,22 @@ impl Query for ReplayRetention {
             let last = pushes.last().map_or(0, |(position, ..)| *position);
             let again = tags::get(records, name, &tag)?.filter(|record| record.position > last);
             pushes.extend(again.map(|record| (record.position, record.time, Some(record.digest), record.is_restored)));
-            let (level, mut earlier) = (judge.usage.level, BTreeSet::new());
+            let (level, mut earlier) = (evaluator.usage.level, BTreeSet::new());
             for (number, &(position, pushed, digest, is_restored)) in pushes.iter().enumerate() {
                 let Some(digest) = digest else { continue };
                 let was_here = !earlier.insert(digest) && position <= last;
                 let is_restored = is_restored || (was_here && level >= DRAFT_LEVEL);
                 let is_attachment = is_attachment(&tag, &digest, level);
                 let push = TagPush { tag: tag.clone(), digest, position, is_restored, is_attachment };
-                if judge.rules.stay_by_name(&push).is_some() {
+                if evaluator.rules.kept_by_name(&push).is_some() {
                     continue;
                 }
                 let until = pushes.get(number + 1).map(|(_, time, ..)| *time);
-                let usage = judge.usage.read(records, name, &digest, Some(&tag))?;
-                let is_write_once = judge.is_write_once(&tag);
+                let usage = evaluator.usage.read(records, name, &digest, Some(&tag))?;
+                let is_write_once = evaluator.is_write_once(&tag);
                 lives.push(TagLife { push, pushed, until, is_write_once, usage });
             }
         }
-        Ok(Some(replay(&judge.rules, &lives, self.since, self.now)))
+        Ok(Some(replay(&evaluator.rules, &lives, self.since, self.now)))
     }
 }

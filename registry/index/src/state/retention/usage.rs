@@ -11,7 +11,7 @@ use super::super::{Entry, images, manifests, mirrors, pulls, referrers, tags};
 use super::knowledge::{self, Silences};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::mirror::split_mirror;
 use roadstead_protocol::retention::{FRESH_REPORT_MS, Usage};
 use roadstead_protocol::uses::UsedImage;
@@ -31,7 +31,7 @@ fn ran_key(digest: &Digest) -> Vec<u8> {
 pub fn record_end(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &UsedImage) -> Result<(), RecordsError> {
     let mut digests = Vec::new();
     match image {
-        _ if entry.level < UPKEEP_LEVEL => {}
+        _ if entry.level < RETENTION_LEVEL => {}
         UsedImage::Digest(digest) => digests.extend(manifests::is_stored(transaction, digest)?.then_some(*digest)),
         UsedImage::Tag { repository, tag } => {
             let is_draft = entry.level >= DRAFT_LEVEL;

@@ -31,8 +31,8 @@ fn changes() -> Vec<AccessChange> {
         keep: None,
     };
     vec![
-        AccessChange::OfferFirst { hash: hash(), expires: Time(START + HOUR) },
-        AccessChange::TakeFirst { hash: hash(), name: "root".into(), password: password(), from: None },
+        AccessChange::CreateSetupToken { hash: hash(), expires: Time(START + HOUR) },
+        AccessChange::CreateFirstAdmin { hash: hash(), name: "root".into(), password: password(), from: None },
         AccessChange::PutAccount(account),
         AccessChange::SetPassword { account: "alice".into(), password: Some(password()) },
         AccessChange::PutToken(token),
@@ -78,7 +78,7 @@ fn below_level_4_the_audit_does_not_store_changes_as_in_the_previous_release() {
 #[test]
 fn the_audit_records_the_address_from_which_the_first_administrator_was_created() {
     let from = Some("192.0.2.7".parse().unwrap());
-    let take = AccessChange::TakeFirst { hash: hash(), name: "root".into(), password: password(), from };
+    let take = AccessChange::CreateFirstAdmin { hash: hash(), name: "root".into(), password: password(), from };
     let take = Command::Access(Box::new(take));
     assert_eq!(take.traits().level, 4, "a member that does not know the field would leave it out");
     let mut world = World::new();

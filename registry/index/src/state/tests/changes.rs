@@ -17,7 +17,7 @@ const WINDOW: u64 = 3 * DAY;
 pub(super) fn world() -> World {
     let mut world = World::new();
     world.ok(Command::RaiseLevel(RaiseLevel { level: CHANGES_LEVEL }));
-    world.ok(Command::SetPolicy(RetentionSettings { undo: WINDOW, ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { undo: WINDOW, ..GcSettings::default() }));
     world
 }
 
@@ -380,7 +380,7 @@ fn the_tags_of_a_moment_in_the_past_are_listed() {
 #[test]
 fn a_history_that_does_not_go_back_far_enough_says_so() {
     let mut world = world();
-    world.ok(Command::SetPolicy(RetentionSettings { history_count: 3, undo: WINDOW, ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { history_count: 3, undo: WINDOW, ..GcSettings::default() }));
     world.push_image("a", b"0", &["t"]);
     let position = world.position;
     for number in 1..9_u8 {

@@ -227,7 +227,7 @@ fn untagged_manifests_stay_by_default() {
 
 #[test]
 fn untagged_manifests_expire_by_policy_with_their_children_and_referrers() {
-    let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
     let child = manifest("a", b"child", &[], &[], &[]);
     let parent = manifest("a", b"parent", &[], &[(child.digest, child.bytes.len())], &["t"]);
     world.ok(put(child.clone()));
@@ -270,7 +270,7 @@ fn a_policy_turned_on_later_finds_what_was_untagged_before() {
     let mut world = World::new();
     let kept = world.push_image("a", b"kept", &["t"]);
     let images: Vec<_> = (0..450u32).map(|n| world.push_image("a", &n.to_be_bytes(), &[])).collect();
-    world.ok(Command::SetPolicy(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { untagged: Some(HOUR), ..GcSettings::default() }));
     world.expire();
     world.later(HOUR);
     world.expire();
@@ -280,7 +280,7 @@ fn a_policy_turned_on_later_finds_what_was_untagged_before() {
 
 #[test]
 fn a_manifest_that_is_tagged_again_in_time_does_not_expire() {
-    let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
     let image = world.push_image("a", b"data", &[]);
     world.later(HOUR - 1);
     world.push_image("a", b"data", &["t"]);
@@ -291,7 +291,7 @@ fn a_manifest_that_is_tagged_again_in_time_does_not_expire() {
 
 #[test]
 fn a_referrer_pushed_after_its_subject_was_deleted_has_an_age_of_its_own() {
-    let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
     let subject = manifest("a", b"subject", &[], &[], &["t"]);
     let of_it = |salt: &[u8]| PutManifest { subject: Some(subject.digest), ..manifest("a", salt, &[], &[], &[]) };
     let (old, new) = (of_it(b"old"), of_it(b"new"));
@@ -328,7 +328,7 @@ fn a_manifest_with_too_many_tags_for_one_entry_is_deleted_after_some_of_its_tags
 
 #[test]
 fn the_changes_of_one_entry_are_bounded_however_many_blobs_each_manifest_references() {
-    let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
     world.expire(); // the sweep that a new policy starts
     let images: Vec<Digest> = (0..4_u32)
         .map(|image| {

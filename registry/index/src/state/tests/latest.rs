@@ -100,7 +100,7 @@ fn a_deleted_repository_leaves_no_place_in_the_list() {
     let mut world = world(SESSIONS_LEVEL);
     let digest = world.push_image("a/b", b"1", &["one"]);
     world.ok(delete_manifest("a/b", digest));
-    world.later(RetentionSettings::default().grace + 1);
+    world.later(GcSettings::default().grace + 1);
     world.expire();
     assert!(repository_names(&world).is_empty());
     let left: Vec<_> = world.content().into_iter().map(|(key, _)| key).filter(|key| key.contains("ByPush")).collect();

@@ -39,7 +39,7 @@ fn what_is_above_the_level_in_force_is_refused() {
     assert_eq!(raise(9).reader_level(), 9, "a member that does not know level 9 must stop at this entry");
     #[cfg(feature = "next-level")]
     {
-        let note = || Command::Note(roadstead_protocol::command::Note { text: "x".into() });
+        let note = || Command::UpgradeProbe(roadstead_protocol::command::UpgradeProbe { text: "x".into() });
         let mut world = World::new();
         assert_eq!(world.refused(note()), Refusal::LevelNotInForce { needed: MAX_SUPPORTED_LEVEL, in_force: 1 });
         world.ok(raise(MAX_SUPPORTED_LEVEL));

@@ -11,8 +11,8 @@ use roadstead_protocol::changes::{MountManifest, MoveTags, TagMove, Undo};
 use roadstead_protocol::command::{MountBlob, RaiseLevel};
 use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::mirror::{
-    CheckTag, ClaimFill, FetchedManifest, FillLease, FillState, FinishFill, GetFill, ListMirrors, Mirror,
-    MirrorCommand, MirrorKeeper, MirrorUsage, TagAtUpstream,
+    CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, ListMirrors,
+    Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream,
 };
 use roadstead_protocol::query::{GetManifest, Manifest};
 use roadstead_types::reference::Reference;
@@ -31,7 +31,7 @@ pub(super) fn define_as(name: &str, change: impl FnOnce(&mut Mirror)) -> Command
     Command::Access(Box::new(AccessChange::PutMirror {
         name: name.into(),
         mirror,
-        keeper: MirrorKeeper::Administrator,
+        managed_by: MirrorManagedBy::Administrator,
     }))
 }
 
@@ -39,15 +39,15 @@ fn mirror(command: MirrorCommand) -> Command {
     Command::Mirror(Box::new(command))
 }
 
-fn lease(repository: &str, content: &[u8], holder: u64) -> FillLease {
-    FillLease { repository: name(repository), digest: Digest::of(content), holder }
+fn lease(repository: &str, content: &[u8], holder: u64) -> CacheFillLease {
+    CacheFillLease { repository: name(repository), digest: Digest::of(content), holder }
 }
 
-fn claim(lease: &FillLease) -> Command {
+fn claim(lease: &CacheFillLease) -> Command {
     mirror(MirrorCommand::ClaimFill(ClaimFill { lease: lease.clone(), duration: LEASE_MS }))
 }
 
-fn finish_fill(lease: &FillLease, segment: Segment) -> Command {
+fn finish_fill(lease: &CacheFillLease, segment: Segment) -> Command {
     mirror(MirrorCommand::FinishFill(FinishFill { lease: lease.clone(), segment }))
 }
 
@@ -60,11 +60,7 @@ impl World {
     fn mirroring(change: impl FnOnce(&mut Mirror)) -> Self {
         let mut world = Self::new();
         world.ok(Command::RaiseLevel(RaiseLevel { level: MIRRORS_LEVEL }));
-        world.ok(Command::SetPolicy(RetentionSettings {
-            undo: 3 * DAY,
-            untagged: Some(HOUR),
-            ..RetentionSettings::default()
-        }));
+        world.ok(Command::SetGcSettings(GcSettings { undo: 3 * DAY, untagged: Some(HOUR), ..GcSettings::default() }));
         world.ok(define(change));
         world
     }
@@ -106,8 +102,8 @@ impl World {
         digest
     }
 
-    fn fill(&self, lease: &FillLease) -> FillState {
-        self.ask(GetFill { repository: lease.repository.clone(), digest: lease.digest, known: None })
+    fn fill(&self, lease: &CacheFillLease) -> CacheFillState {
+        self.ask(GetCacheFill { repository: lease.repository.clone(), digest: lease.digest, known: None })
     }
 
     fn usage(&self) -> MirrorUsage {

@@ -246,7 +246,7 @@ fn the_history_of_a_tag_tells_every_change_newest_first() {
 
 #[test]
 fn the_history_of_a_tag_is_bounded_by_count_and_age() {
-    let policy = RetentionSettings { history_count: 3, history_age: 10 * HOUR, ..RetentionSettings::default() };
+    let policy = GcSettings { history_count: 3, history_age: 10 * HOUR, ..GcSettings::default() };
     let mut world = World::with(policy);
     let ask = |world: &World| {
         let found = world.ask(TagHistory { repository: name("a"), tag: tag("t"), limit: 100 });
@@ -267,11 +267,11 @@ fn the_history_of_a_tag_is_bounded_by_count_and_age() {
 
 #[test]
 fn the_history_of_a_deleted_tag_expires_after_an_extended_retention_time() {
-    let mut world = World::with(RetentionSettings { history_age: 10 * HOUR, ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { history_age: 10 * HOUR, ..GcSettings::default() });
     let kept = |world: &World| world.records.all().filter(|((table, _), _)| *table == Table::History).count();
     world.push_image("a", b"1", &["t"]);
     world.ok(delete_tag("a", "t", None));
-    world.ok(Command::SetPolicy(RetentionSettings { history_age: 20 * HOUR, ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { history_age: 20 * HOUR, ..GcSettings::default() }));
     world.later(11 * HOUR);
     world.expire();
     assert_eq!(kept(&world), 2);

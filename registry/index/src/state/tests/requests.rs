@@ -75,7 +75,7 @@ fn time_never_goes_back() {
 
 #[test]
 fn old_events_are_removed_as_new_entries_are_applied() {
-    let mut world = World::with(RetentionSettings { events_age: HOUR, ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { events_age: HOUR, ..GcSettings::default() });
     for number in 0..20u32 {
         world.push_image("a", &number.to_be_bytes(), &["t"]);
     }
@@ -104,13 +104,13 @@ fn an_entry_scans_for_expired_records_only_when_there_may_be_some() {
     assert_eq!(scanned_tables(&world), []);
     world.later(11 * 60_000);
     assert_eq!(scanned_tables(&world), [Table::Requests]);
-    world.later(RetentionSettings::default().events_age);
+    world.later(GcSettings::default().events_age);
     assert_eq!(scanned_tables(&world), [Table::Requests, Table::Events]);
 }
 
 #[test]
 fn one_entry_may_change_the_same_thing_in_several_repositories() {
-    let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+    let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
     let put = |repository| {
         let put = PutManifest {
             bytes: Bytes::from_static(b"same"),
@@ -137,7 +137,7 @@ fn one_entry_may_change_the_same_thing_in_several_repositories() {
 #[test]
 fn the_same_entries_make_the_same_tables() {
     let build = || {
-        let mut world = World::with(RetentionSettings { untagged: Some(HOUR), ..RetentionSettings::default() });
+        let mut world = World::with(GcSettings { untagged: Some(HOUR), ..GcSettings::default() });
         for number in 0..30u32 {
             world.push_image("a", &number.to_be_bytes(), &["t", "u"]);
             world.later(HOUR / 3);

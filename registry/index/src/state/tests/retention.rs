@@ -1,12 +1,12 @@
-//! Retention. [`stories`] has a test for each way in which other registries have deleted what was needed, [`races`] what the entry
-//! leaves alone, and [`limits`] the brake, the holds and who may manage it. [`newest`] is about `beyondNewest`, and [`unknown`] and
-//! [`histories`] about uses that the index does not know.
+//! Retention. [`incidents`] has a test for each way in which other registries have deleted what was needed, [`races`] what the entry
+//! leaves alone, and [`limits`] the deletion limit, the holds and who may manage it. [`newest`] is about `beyondNewest`, and [`unknown`]
+//! and [`histories`] about uses that the index does not know.
 
 mod histories;
+mod incidents;
 mod limits;
 mod newest;
 mod races;
-mod stories;
 mod unknown;
 
 use super::changes::{changed, has_manifest, undo};
@@ -15,25 +15,25 @@ use roadstead_api::retention::RetentionBody;
 use roadstead_config::input::document;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::RaiseLevel;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::query::ListRepositories;
-use roadstead_protocol::resource::UpkeepChange;
-use roadstead_protocol::retention::{ApplyRetention, DAY_MS as DAY, Retention, Survey, SurveyCursor, SurveyPage};
-use roadstead_protocol::uses::{ImageUse, ListClusters, ListUsedImages, RecordPulls, ReportUses, UsedImage};
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::resource::ResourceChange;
+use roadstead_protocol::retention::{ApplyRetention, DAY_MS as DAY, Retention, RetentionScan, ScanCursor, ScanPage};
+use roadstead_protocol::uses::{ImageUse, ListClusters, ListUsedImages, RecordPulls, ReportImageUsage, UsedImage};
+use roadstead_protocol::worker::WorkerCommand;
 
 fn world() -> World {
-    world_at(UPKEEP_LEVEL)
+    world_at(RETENTION_LEVEL)
 }
 
 fn world_at(level: u32) -> World {
     let mut world = World::new();
     world.ok(Command::RaiseLevel(RaiseLevel { level }));
-    world.ok(Command::SetPolicy(RetentionSettings { undo: 3 * DAY, ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { undo: 3 * DAY, ..GcSettings::default() }));
     world
 }
 
-/// A retention of all repositories that deletes at once and without a brake, unless the YAML says otherwise.
+/// A retention policy of all repositories that deletes at once and without a deletion limit, unless the YAML says otherwise.
 pub(super) fn retention(yaml: &str) -> Retention {
     let defaults = [("repositories", "['**']"), ("mode", "Remove"), ("warnFor", "0s"), ("brake", "false")];
     let missing = defaults.iter().filter(|(key, _)| !yaml.contains(key)).map(|(key, value)| format!("{key}: {value}"));
@@ -41,16 +41,16 @@ pub(super) fn retention(yaml: &str) -> Retention {
     document::read::<RetentionBody>(&text).unwrap().parse(false).unwrap()
 }
 
-pub(super) fn change(change: UpkeepChange) -> Command {
-    Command::Access(Box::new(AccessChange::Upkeep(Box::new(change))))
+pub(super) fn change(change: ResourceChange) -> Command {
+    Command::Access(Box::new(AccessChange::Resource(Box::new(change))))
 }
 
 pub(super) fn put_retention(name: &str, retention: Retention) -> Command {
-    change(UpkeepChange::PutRetention { name: name.into(), retention })
+    change(ResourceChange::PutRetention { name: name.into(), retention })
 }
 
-fn upkeep(command: UpkeepCommand) -> Command {
-    Command::Upkeep(Box::new(command))
+fn worker(command: WorkerCommand) -> Command {
+    Command::Worker(Box::new(command))
 }
 
 impl World {
@@ -58,12 +58,19 @@ impl World {
         self.ok(put_retention("team", retention(yaml)));
     }
 
-    /// All pages of the survey of a repository as one.
-    pub(super) fn survey(&self, repository: &str, only_actions: bool) -> SurveyPage {
+    /// All pages of the scan of a repository as one.
+    pub(super) fn scan(&self, repository: &str, only_actions: bool) -> ScanPage {
         let ask = |basis, from| {
-            self.ask(Survey { repository: name(repository), now: self.now, proposed: None, basis, from, only_actions })
+            self.ask(RetentionScan {
+                repository: name(repository),
+                now: self.now,
+                proposed: None,
+                basis,
+                from,
+                only_actions,
+            })
         };
-        let mut all = ask(None, SurveyCursor::Tags(None));
+        let mut all = ask(None, ScanCursor::Tags(None));
         while let Some(next) = all.next.take() {
             let page = ask(Some(all.basis.clone()), next);
             all.items.extend(page.items);
@@ -74,9 +81,9 @@ impl World {
 
     /// What the leader would propose now.
     fn proposed(&self, repository: &str) -> Command {
-        let SurveyPage { basis, items, .. } = self.survey(repository, true);
-        let targets = items.into_iter().map(|judged| judged.target).collect();
-        upkeep(UpkeepCommand::ApplyRetention(ApplyRetention { repository: name(repository), basis, targets }))
+        let ScanPage { basis, items, .. } = self.scan(repository, true);
+        let targets = items.into_iter().map(|evaluated| evaluated.target).collect();
+        worker(WorkerCommand::ApplyRetention(ApplyRetention { repository: name(repository), basis, targets }))
     }
 
     /// Does all that is due. Returns the positions of the deletions.
@@ -138,6 +145,6 @@ impl World {
         let remove = listed.into_iter().map(|used| used.image).filter(|image| !images.contains(image)).collect();
         let put =
             images.iter().map(|image| ImageUse { image: image.clone(), workloads: Vec::new(), more: 0 }).collect();
-        Command::ReportUses(ReportUses { cluster: "prod".into(), revision, put, remove, is_complete: true })
+        Command::ReportImageUsage(ReportImageUsage { cluster: "prod".into(), revision, put, remove, is_complete: true })
     }
 }

@@ -5,7 +5,7 @@ use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial, IssuerVersion};
 use roadstead_protocol::access::issuer::{Issuer, IssuerRule};
 use roadstead_protocol::access::messages::{
-    AccessChange, AccountKind, Authorize, GetSession, GetToken, ListSessions, OnBehalf, PERSON_RETENTION_MS,
+    AccessChange, AccountKind, Authorize, EXTERNAL_USER_RETENTION_MS, GetSession, GetToken, ListSessions, OnBehalf,
     PutAccount, PutSession, PutToken, RequestedPermission, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity,
 };
 use roadstead_protocol::access::secret::{PasswordHash, SessionSecret, TokenSecret};
@@ -42,7 +42,7 @@ fn alice() -> SessionIdentity {
         name: Some("alice".into()),
         groups: [].into(),
         proof: Some(AccountCredentials { account: "alice".into(), by }),
-        vouched: None,
+        issuer_version: None,
     }
 }
 
@@ -166,9 +166,15 @@ fn a_person_of_an_issuer_has_tokens_until_the_last_login_is_long_ago() {
     let mut world = world();
     world.ok(access(AccessChange::PutIssuer { name: "google".into(), issuer: issuer() }));
     let subject = "google:bob@example.com";
-    let vouched = IssuerVersion { issuer: "google".into(), version: world.position };
+    let issuer_version = IssuerVersion { issuer: "google".into(), version: world.position };
     let groups = ["google:dev".to_owned()].into();
-    let bob = SessionIdentity { subject: subject.into(), name: None, groups, proof: None, vouched: Some(vouched) };
+    let bob = SessionIdentity {
+        subject: subject.into(),
+        name: None,
+        groups,
+        proof: None,
+        issuer_version: Some(issuer_version),
+    };
     let secret = SessionSecret::new(subject).unwrap();
     world.ok(session(&secret, bob.clone(), true));
     let token = TokenSecret::new().unwrap();
@@ -192,7 +198,7 @@ fn a_person_of_an_issuer_has_tokens_until_the_last_login_is_long_ago() {
         proof: Some(AccountCredentials { account: subject.into(), by: CredentialKind::Token(token.id.clone()) }),
         ..Caller::anonymous(AnonymousAccess::Nothing, None, world.now)
     };
-    world.later(PERSON_RETENTION_MS - 1000);
+    world.later(EXTERNAL_USER_RETENTION_MS - 1000);
     assert!(is_logged_in(&world, with_token(&world)));
     // A new login counts from then on.
     let again = SessionSecret::new(subject).unwrap();
@@ -200,7 +206,7 @@ fn a_person_of_an_issuer_has_tokens_until_the_last_login_is_long_ago() {
     world.later(2000);
     world.expire();
     assert!(is_logged_in(&world, with_token(&world)));
-    world.later(PERSON_RETENTION_MS);
+    world.later(EXTERNAL_USER_RETENTION_MS);
     assert!(!is_logged_in(&world, with_token(&world)));
     world.expire();
     assert!(world.ask(GetToken { id: token.id.clone() }).is_none());

@@ -4,8 +4,8 @@ use super::*;
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::uses::{
-    ForgetUses, GetUses, ImageUse, ListClusters, ListUsedImages, PULL_RESOLUTION_MS, RecordPulls, ReportUses,
-    UsedImage, Uses,
+    ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ListUsedImages, PULL_RESOLUTION_MS, RecordPulls,
+    ReportImageUsage, UsedImage, Uses,
 };
 
 fn world() -> World {
@@ -15,7 +15,7 @@ fn world() -> World {
 }
 
 fn uses(world: &World, repository: &str, digest: Option<Digest>) -> Uses {
-    world.ask(GetUses { repository: name(repository), digest, limit: 100 })
+    world.ask(GetImageUsage { repository: name(repository), digest, limit: 100 })
 }
 
 fn workloads(uses: &Uses) -> Vec<&str> {
@@ -27,7 +27,7 @@ fn used(image: UsedImage, workload: &str) -> ImageUse {
 }
 
 fn report(cluster: &str, revision: u64, put: Vec<ImageUse>, remove: Vec<UsedImage>) -> Command {
-    Command::ReportUses(ReportUses { cluster: cluster.into(), revision, put, remove, is_complete: true })
+    Command::ReportImageUsage(ReportImageUsage { cluster: cluster.into(), revision, put, remove, is_complete: true })
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn a_list_changes_only_from_the_revision_that_its_reporter_knows() {
         Refusal::ClusterUnknown { name: "../etc".into() }
     );
 
-    let forget = || Command::ForgetUses(ForgetUses { cluster: "prod".into() });
+    let forget = || Command::ForgetImageUsage(ForgetImageUsage { cluster: "prod".into() });
     while matches!(world.ok(forget()), Outcome::Changed(changed) if changed.more) {}
     assert_eq!(world.refused(forget()), Refusal::ClusterUnknown { name: "prod".into() });
     assert!(world.records.all().all(|((table, _), _)| *table != Table::Uses));
@@ -114,7 +114,7 @@ fn a_pull_is_recorded_once_a_day_and_forgotten_with_its_image() {
 fn an_untagged_image_that_a_cluster_uses_does_not_expire() {
     let mut world = world();
     let age = 24 * HOUR;
-    world.ok(Command::SetPolicy(RetentionSettings { untagged: Some(age), ..RetentionSettings::default() }));
+    world.ok(Command::SetGcSettings(GcSettings { untagged: Some(age), ..GcSettings::default() }));
     let image = world.push_image("a", b"1", &["t"]);
     world.ok(report("prod", 0, vec![used(UsedImage::Digest(image), "shop/Deployment/cart")], Vec::new()));
     let revision = world.position;

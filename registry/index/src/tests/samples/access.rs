@@ -75,7 +75,7 @@ pub fn access_commands() -> Vec<Command> {
         name: Some("ci".into()),
         groups: ["outside".to_owned()].into(),
         proof: Some(AccountCredentials { account: "ci".into(), by: CredentialKind::Token("0123456789abcdef".into()) }),
-        vouched: None,
+        issuer_version: None,
         session: None,
         grants: vec![],
         limits: Some(TokenLimits { grants: vec![grant()], ..TokenLimits::default() }),
@@ -85,8 +85,8 @@ pub fn access_commands() -> Vec<Command> {
     };
     let hello = BlobLink { repository: "team/app".parse().unwrap(), digest: Digest::of(b"hello") };
     let changes = vec![
-        AccessChange::OfferFirst { hash: Bytes::from_static(&[6; 32]), expires: TIME.after(86_400_000) },
-        AccessChange::TakeFirst {
+        AccessChange::CreateSetupToken { hash: Bytes::from_static(&[6; 32]), expires: TIME.after(86_400_000) },
+        AccessChange::CreateFirstAdmin {
             hash: Bytes::from_static(&[6; 32]),
             name: "root".into(),
             password: password(),
@@ -96,7 +96,7 @@ pub fn access_commands() -> Vec<Command> {
         AccessChange::PutAccount(user),
         AccessChange::SetPassword { account: "alice".into(), password: Some(password()) },
         AccessChange::PutToken(token),
-        AccessChange::NoteUse { tokens: vec![("0123456789abcdef".into(), TIME)] },
+        AccessChange::RecordTokenUse { tokens: vec![("0123456789abcdef".into(), TIME)] },
         AccessChange::ChangeGroup { group: "ops".into(), add: vec!["alice".into()], remove: vec![] },
         AccessChange::PutPolicy { name: "team".into(), policy },
         AccessChange::PutPolicy { name: "other".into(), policy: AccessPolicy::default() },
@@ -139,10 +139,10 @@ pub fn issuer_commands() -> Vec<Command> {
         scopes: vec!["openid".into()],
     };
     let least = Issuer { rules: vec![IssuerRule::default()], keys: None, ..issuer.clone() };
-    let vouched = IssuerVersion { issuer: "github".into(), version: 7 };
+    let issuer_version = IssuerVersion { issuer: "github".into(), version: 7 };
     let caller = Caller {
         subject: Some("github:x".into()),
-        vouched: Some(vouched),
+        issuer_version: Some(issuer_version),
         ..Caller::anonymous(AnonymousAccess::Nothing, None, TIME)
     };
     let granted = Caller {
@@ -177,7 +177,7 @@ pub fn audit_commands() -> Vec<Command> {
     let change = |change| Command::Access(Box::new(change));
     vec![
         Command::RaiseLevel(RaiseLevel { level: 4 }),
-        change(AccessChange::TakeFirst { hash, name: "root".into(), password, from }),
+        change(AccessChange::CreateFirstAdmin { hash, name: "root".into(), password, from }),
         change(AccessChange::ChangeGroup { group: "ops".into(), add: vec![], remove: vec!["alice".into()] }),
     ]
 }

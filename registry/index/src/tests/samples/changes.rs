@@ -8,9 +8,11 @@ use roadstead_protocol::access::messages::{AccessChange, ListKeys, SigningKey};
 use roadstead_protocol::changes::{
     DeleteImages, EventOrder, EventPage, ListDeleted, ListEvents, MountManifest, MoveTags, TagMove, Undo,
 };
-use roadstead_protocol::command::{Command, Condition, RaiseLevel, RetentionSettings};
+use roadstead_protocol::command::{Command, Condition, GcSettings, RaiseLevel};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
-use roadstead_protocol::uses::{ForgetUses, GetUses, ImageUse, ListClusters, RecordPulls, ReportUses, UsedImage};
+use roadstead_protocol::uses::{
+    ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, RecordPulls, ReportImageUsage, UsedImage,
+};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -52,20 +54,20 @@ pub fn change_commands(first: u64) -> Vec<Command> {
     };
     vec![
         Command::RaiseLevel(RaiseLevel { level: CHANGES_LEVEL }),
-        Command::SetPolicy(RetentionSettings { undo: 259_200_000, ..RetentionSettings::default() }),
+        Command::SetGcSettings(GcSettings { undo: 259_200_000, ..GcSettings::default() }),
         Command::MoveTags(MoveTags { moves: vec![deletion], partial: true, cause: Some("release:2027.1".into()) }),
         Command::Undo(Undo { position: first + 2, repository: Some(app.clone()) }),
         Command::MountManifest(MountManifest { repository: production.clone(), from: app.clone(), digest: latest() }),
         Command::DeleteImages(DeleteImages { repository: production, digest: Some(latest()), now: false }),
         Command::RecordPulls(RecordPulls { manifests: vec![(app, latest())], reader: None }),
-        Command::ReportUses(ReportUses {
+        Command::ReportImageUsage(ReportImageUsage {
             cluster: "main".into(),
             revision: 0,
             put: vec![used(UsedImage::Digest(latest())), used(by_name)],
             remove: vec![UsedImage::Digest(Digest::of(b"gone"))],
             is_complete: true,
         }),
-        Command::ForgetUses(ForgetUses { cluster: "other".into() }),
+        Command::ForgetImageUsage(ForgetImageUsage { cluster: "other".into() }),
         Command::Access(Box::new(AccessChange::PutKey { key, unless_younger: 0 })),
     ]
 }
@@ -76,7 +78,7 @@ fn snapshots_with_undo_events_and_uses_of_all_released_versions_can_be_read_and_
         let deleted = ListDeleted { repository: "prod/app".parse().unwrap(), last: None, limit: 9 };
         let deleted = deleted.answer(&records).unwrap().items;
         assert_eq!(deleted.iter().map(|manifest| manifest.digest).collect::<Vec<_>>(), [latest()], "{name}");
-        let uses = GetUses { repository: "team/app".parse().unwrap(), digest: Some(latest()), limit: 9 };
+        let uses = GetImageUsage { repository: "team/app".parse().unwrap(), digest: Some(latest()), limit: 9 };
         let uses = uses.answer(&records).unwrap();
         assert_eq!((uses.uses.len(), uses.pulled.is_some(), uses.pulls_since.is_some()), (2, true, true), "{name}");
         assert_eq!(ListClusters.answer(&records).unwrap().len(), 1, "{name}");

@@ -12,9 +12,9 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, HashState, ManifestPart, PutManifest, RaiseLevel};
 use roadstead_protocol::feature_level::MIRRORS_LEVEL;
 use roadstead_protocol::mirror::{
-    CheckTag, ClaimFill, FetchedManifest, FillLease, FillState, FinishFill, GetFill, GetRestriction, ListMirrors,
-    Mirror, MirrorCommand, MirrorKeeper, MirrorSource, MirrorTraffic, PullLimit, RecordFill, TagAtUpstream,
-    TagFreshness, Vanished,
+    CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, GetRestriction,
+    ListMirrors, Mirror, MirrorCommand, MirrorManagedBy, MirrorSource, MirrorTraffic, PullLimit, RecordFill,
+    TagAtUpstream, TagFreshness, Vanished,
 };
 use roadstead_types::checksum::Checksums;
 use roadstead_types::digest::{Algorithm, Digest};
@@ -48,9 +48,13 @@ fn definitions() -> Vec<AccessChange> {
     });
     let gone = Box::new(Mirror { aliases: Vec::new(), hosts: Vec::new(), ..*mirror.clone() });
     vec![
-        AccessChange::PutMirror { name: "docker.io".into(), mirror, keeper: MirrorKeeper::Registry("a/b".into()) },
-        AccessChange::PutMirror { name: "quay.io".into(), mirror: gone, keeper: MirrorKeeper::Configuration },
-        AccessChange::DeleteMirror { name: "quay.io".into(), keeper: MirrorKeeper::Configuration },
+        AccessChange::PutMirror {
+            name: "docker.io".into(),
+            mirror,
+            managed_by: MirrorManagedBy::Registry("a/b".into()),
+        },
+        AccessChange::PutMirror { name: "quay.io".into(), mirror: gone, managed_by: MirrorManagedBy::Configuration },
+        AccessChange::DeleteMirror { name: "quay.io".into(), managed_by: MirrorManagedBy::Configuration },
     ]
 }
 
@@ -74,7 +78,8 @@ pub fn mirror_commands() -> Vec<Command> {
         sparse: true,
     };
     let asked = |tag: &str| TagAtUpstream { tag: tag.parse().unwrap(), revision: 0, time: TIME };
-    let [a, b] = [b"aa", b"bb"].map(|blob| FillLease { repository: repository(), digest: Digest::of(blob), holder: 7 });
+    let [a, b] =
+        [b"aa", b"bb"].map(|blob| CacheFillLease { repository: repository(), digest: Digest::of(blob), holder: 7 });
     let segment = |content: &'static [u8]| Segment {
         length: content.len() as u64,
         place: SegmentLocation::Inline(Bytes::from_static(content)),
@@ -121,11 +126,11 @@ fn snapshots_with_mirrors_of_all_released_versions_can_be_read_and_queried() {
         assert_eq!(status.defined.limits[URL].remaining, 9, "{name}");
         assert!(GetRestriction { repository: repository() }.answer(&records).unwrap().is_some(), "{name}");
         let fill = |blob| {
-            GetFill { repository: repository(), digest: Digest::of(blob), known: None }.answer(&records).unwrap()
+            GetCacheFill { repository: repository(), digest: Digest::of(blob), known: None }.answer(&records).unwrap()
         };
-        assert!(matches!(fill(b"aa"), FillState::Stored { size: 2, .. }), "{name}");
+        assert!(matches!(fill(b"aa"), CacheFillState::Stored { size: 2, .. }), "{name}");
         assert!(
-            matches!(fill(b"bb"), FillState::Missing { fill: Some(fill), .. } if fill.segments.len() == 1),
+            matches!(fill(b"bb"), CacheFillState::Missing { fill: Some(fill), .. } if fill.segments.len() == 1),
             "{name}"
         );
     }

@@ -4,7 +4,7 @@ use super::sessions::{BOB, session_entries};
 use super::{followed, header, snapshots};
 use crate::raft::types::StoredEntry;
 use crate::state::query::Query;
-use roadstead_protocol::access::messages::{AccessChange, ListPeople};
+use roadstead_protocol::access::messages::{AccessChange, ListExternalUsers};
 use roadstead_protocol::command::{Command, RaiseLevel};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 
@@ -18,15 +18,15 @@ pub fn people_commands() -> Vec<Command> {
     let access = |change| Command::Access(Box::new(change));
     vec![
         Command::RaiseLevel(RaiseLevel { level: RESTORE_LEVEL }),
-        access(AccessChange::SuspendPerson { subject: BOB.into() }),
-        access(AccessChange::DeletePerson { subject: "google:eve@example.com".into() }),
+        access(AccessChange::SuspendExternalUser { subject: BOB.into() }),
+        access(AccessChange::DeleteExternalUser { subject: "google:eve@example.com".into() }),
     ]
 }
 
 #[test]
 fn snapshots_with_suspended_people_of_all_released_versions_can_be_read_and_queried() {
     for (name, records) in snapshots("snapshot-people", &header(150, 8), people_entries()) {
-        let people = ListPeople { last: None, limit: 9 }.answer(&records).unwrap().items;
+        let people = ListExternalUsers { last: None, limit: 9 }.answer(&records).unwrap().items;
         let found: Vec<_> = people.iter().map(|person| (person.subject.as_str(), person.is_suspended)).collect();
         assert_eq!(found, [(BOB, true)], "{name}");
     }

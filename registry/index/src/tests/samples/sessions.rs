@@ -52,14 +52,14 @@ pub fn session_commands(first: u64) -> Vec<Command> {
         name: Some("alice".into()),
         groups: [].into(),
         proof: Some(AccountCredentials { account: "alice".into(), by: CredentialKind::Word }),
-        vouched: None,
+        issuer_version: None,
     };
     let bob = SessionIdentity {
         subject: BOB.into(),
         name: None,
         groups: ["google:dev".to_owned()].into(),
         proof: None,
-        vouched: Some(IssuerVersion { issuer: "google".into(), version: first + 1 }),
+        issuer_version: Some(IssuerVersion { issuer: "google".into(), version: first + 1 }),
     };
     let issuer = Issuer {
         issuer: "https://accounts.google.com".into(),

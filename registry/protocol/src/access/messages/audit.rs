@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::AccessChange;
 use crate::access::caller::Denial;
 use crate::access::secret::PasswordHash;
-use crate::resource::UpkeepChange;
+use crate::resource::ResourceChange;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -106,8 +106,8 @@ impl AccessChange {
             Self::SetPassword { password, .. } => password.iter_mut().for_each(PasswordHash::clear),
             Self::PutToken(put) => put.hash.clear(),
             Self::PutKey { key, .. } => key.private.clear(),
-            Self::OfferFirst { hash, .. } => hash.clear(),
-            Self::TakeFirst { hash, password, .. } => {
+            Self::CreateSetupToken { hash, .. } => hash.clear(),
+            Self::CreateFirstAdmin { hash, password, .. } => {
                 hash.clear();
                 password.clear();
             }
@@ -115,15 +115,15 @@ impl AccessChange {
                 put.hash.clear();
                 put.refresh = None;
             }
-            Self::Upkeep(change) => {
-                if let UpkeepChange::PutWebhook { webhook, .. } = &mut **change {
+            Self::Resource(change) => {
+                if let ResourceChange::PutWebhook { webhook, .. } = &mut **change {
                     webhook.secrets.bytes.clear();
                 }
             }
             // IDs of tokens are no secrets, nor is the client secret of an issuer: `/api/v1/login` returns it.
             Self::DeleteAccount { .. }
             | Self::DeleteToken { .. }
-            | Self::NoteUse { .. }
+            | Self::RecordTokenUse { .. }
             | Self::ChangeGroup { .. }
             | Self::PutPolicy { .. }
             | Self::DeletePolicy { .. }
@@ -137,8 +137,8 @@ impl AccessChange {
             | Self::RenewSession { .. }
             | Self::SetManagedBy(_)
             | Self::DeleteSession { .. }
-            | Self::SuspendPerson { .. }
-            | Self::DeletePerson { .. } => {}
+            | Self::SuspendExternalUser { .. }
+            | Self::DeleteExternalUser { .. } => {}
         }
         change
     }

@@ -18,7 +18,7 @@ pub const SESSION_IDLE_MS: u64 = 12 * HOUR_MS;
 /// When a session ends in any case.
 pub const SESSION_LIFETIME_MS: u64 = 7 * 24 * HOUR_MS;
 /// How long the record of a person from an issuer is kept after the last login. Tokens of the person end with it.
-pub const PERSON_RETENTION_MS: u64 = 30 * 24 * HOUR_MS;
+pub const EXTERNAL_USER_RETENTION_MS: u64 = 30 * 24 * HOUR_MS;
 
 /// Starts a session, or extends it and updates the user's identity and groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,8 +74,8 @@ pub struct SessionIdentity {
     pub groups: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<AccountCredentials>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vouched: Option<IssuerVersion>,
+    #[serde(rename = "vouched", default, skip_serializing_if = "Option::is_none")]
+    pub issuer_version: Option<IssuerVersion>,
 }
 
 /// Whether the subject is a person from an issuer, who has a record of its own instead of an account. Names of accounts contain no `:`.
@@ -112,15 +112,15 @@ pub struct ListSessions {
     pub at: Time,
 }
 
-/// Lists the people from issuers who have logged in to the pages, in byte order of their subjects, after `last`.
+/// Lists the people from issuers who have logged in to the web UI, in byte order of their subjects, after `last`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ListPeople {
+pub struct ListExternalUsers {
     pub last: Option<String>,
     pub limit: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PersonView {
+pub struct ExternalUserView {
     pub subject: String,
     /// The groups when the issuer last confirmed the person, and the time of that.
     pub groups: BTreeSet<String>,

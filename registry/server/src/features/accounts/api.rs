@@ -11,7 +11,7 @@ use crate::api::open_registry::has_administrator;
 use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use roadstead_api::accounts::{
-    self as api, Account, ChangeAccountFields, FirstOffer, NewAccount, NewPassword, TakeFirst,
+    self as api, Account, ChangeAccountFields, FirstAdminBody, FirstOffer, NewAccount, NewPassword,
 };
 use roadstead_api::grants::grants;
 use roadstead_api::parameters::Limit;
@@ -49,13 +49,13 @@ impl Handler for api::CreateSetupToken {
         }
         let token = TokenSecret::new().map_err(random_error)?;
         let expires = context.index.time().after(FIRST_ADMINISTRATOR_TOKEN_LIFETIME_MS);
-        context.change(AccessChange::OfferFirst { hash: token.hash(), expires }).await?;
+        context.change(AccessChange::CreateSetupToken { hash: token.hash(), expires }).await?;
         Ok(FirstOffer { token: token.text(), expires: time::rfc3339(expires) })
     }
 }
 
 impl Handler for api::CreateFirstAdmin {
-    async fn handle(self, context: ApiContext<'_>, take: TakeFirst) -> ApiResult<Account> {
+    async fn handle(self, context: ApiContext<'_>, take: FirstAdminBody) -> ApiResult<Account> {
         let token = TokenSecret::parse(&take.token)
             .ok_or_else(|| bad_request("the token is malformed; check that you copied all of it"))?;
         // This operation needs no login, so invalid requests are rejected before a password is hashed or an entry is
@@ -77,7 +77,7 @@ impl Handler for api::CreateFirstAdmin {
             RequestOrigin::Client(request) if request.level().await? >= AUDIT_LEVEL => Some(request.client_address()),
             _ => None,
         };
-        let change = AccessChange::TakeFirst { hash: token.hash(), name: take.name.clone(), password, from };
+        let change = AccessChange::CreateFirstAdmin { hash: token.hash(), name: take.name.clone(), password, from };
         // The caller has no account yet. The token authorizes the change.
         context.index.submit(None, roadstead_protocol::command::Command::Access(Box::new(change))).await?;
         if let RequestOrigin::Client(request) = context.by {

@@ -16,8 +16,8 @@ use crate::cli::times::{now, parse_duration};
 use crate::cli::{Failure, authors};
 use roadstead_api::accounts::{
     AccountPage, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, CreateFirstAdmin,
-    CreateSetupToken, DeleteAccount, GetAccount, Group, Identity, ListAccounts, ListGroups, NewAccount, NewPassword,
-    SetPassword, TakeFirst, WhoAmI,
+    CreateSetupToken, DeleteAccount, FirstAdminBody, GetAccount, Group, Identity, ListAccounts, ListGroups, NewAccount,
+    NewPassword, SetPassword, WhoAmI,
 };
 use roadstead_api::grants::GrantBody;
 use roadstead_api::parameters::Limit;
@@ -58,7 +58,7 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Delete a user and all its tokens. Lists the robots, webhooks, retentions and policies that it leaves.
+    /// Delete a user and all its tokens. Lists the robots, webhooks, retention policies and policies that it leaves.
     Delete {
         name: String,
         #[command(flatten)]
@@ -310,7 +310,7 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
                 let token = token.map(|token| strip_line_end(token.as_bytes())).transpose()?;
                 let token = token.filter(|token| !token.is_empty() && token != "-");
                 let token = token.map_or_else(|| read_secret("One-time token: "), Ok)?.trim().to_owned();
-                let take = TakeFirst { token, password: read_new_secret(&prompt(&name))?, name };
+                let take = FirstAdminBody { token, password: read_new_secret(&prompt(&name))?, name };
                 output::show(&client.send(CreateFirstAdmin {}, &take).await?, api.json)
             })
         }

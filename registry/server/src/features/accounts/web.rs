@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::web::forms::{go_to, invalid_field};
 use crate::web::frame::{Done, Frame, Moment, query};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PAGE_ROWS, PageError, PageResult, Visit, Visitor, page};
+use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
 use own_account::{SessionRow, TokenForm, TokenRow, grants_text, show_token};
 use roadstead_api::accounts::{
     Account, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, DeleteAccount, GetAccount,
@@ -85,8 +85,8 @@ pub fn read_grants(text: &str) -> Result<Vec<GrantBody>, PageError> {
     lines.map(grant).collect()
 }
 
-pub async fn accounts(visit: &Visit, kind: AccountKind) -> Result<Vec<Account>, PageError> {
-    Ok(visit.call(ListAccounts { kind, last: None, limit: Limit(MAX_LISTED_ACCOUNTS) }).await?.into_parts().0)
+pub async fn accounts(context: &PageContext, kind: AccountKind) -> Result<Vec<Account>, PageError> {
+    Ok(context.call(ListAccounts { kind, last: None, limit: Limit(MAX_LISTED_ACCOUNTS) }).await?.into_parts().0)
 }
 
 #[derive(Deserialize)]
@@ -94,10 +94,10 @@ struct ListParameters {
     last: Option<String>,
 }
 
-async fn list(visit: &Visit, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
-    let (accounts, next) = visit.call(ListAccounts { kind, last, limit: Limit(PAGE_ROWS) }).await?.into_parts();
+async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
+    let (accounts, next) = context.call(ListAccounts { kind, last, limit: Limit(PAGE_ROWS) }).await?.into_parts();
     let next = next.map(|last| query([("last", &last)]));
-    let frame = Frame::new(visit);
+    let frame = Frame::new(context);
     let t = frame.language.texts();
     let row = |account: Account| {
         let badges = [(account.administrator, t.administrator), (account.disabled, t.disabled)];
@@ -124,21 +124,21 @@ async fn list(visit: &Visit, kind: AccountKind, ListParameters { last }: ListPar
     })
 }
 
-async fn users(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
-    list(&visit, AccountKind::User, parameters).await
+async fn users(Extension(context): PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&context, AccountKind::User, parameters).await
 }
 
 async fn end_session(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
-    visit.call(DeleteSession { id }).await?;
+    context.call(DeleteSession { id }).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
-async fn robots(Extension(visit): Visitor, Query(parameters): Query<ListParameters>) -> PageResult {
-    list(&visit, AccountKind::Robot, parameters).await
+async fn robots(Extension(context): PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
+    list(&context, AccountKind::Robot, parameters).await
 }
 
 #[derive(Template)]
@@ -160,16 +160,16 @@ struct AccountDetailsPage {
     action: String,
 }
 
-async fn details(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
-    let account = visit.call(GetAccount { kind, name: name.clone() }).await?;
-    let tokens = visit.call(ListTokens { kind, name }).await?.tokens;
+async fn details(context: &PageContext, kind: AccountKind, name: String) -> PageResult {
+    let account = context.call(GetAccount { kind, name: name.clone() }).await?;
+    let tokens = context.call(ListTokens { kind, name }).await?.tokens;
     let is_user = kind == AccountKind::User;
     let sessions = if is_user {
-        visit.call(ListSessions { subject: Some(format!("user:{}", account.name)) }).await?.sessions
+        context.call(ListSessions { subject: Some(format!("user:{}", account.name)) }).await?.sessions
     } else {
         Vec::new()
     };
-    let frame = Frame::new(visit);
+    let frame = Frame::new(context);
     let t = frame.language.texts();
     let with_account = |mut token: Token| {
         token.expires = token.expires.into_iter().chain(account.expires.clone()).min();
@@ -191,18 +191,18 @@ async fn details(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
     })
 }
 
-async fn user(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    match details(&visit, AccountKind::User, name.clone()).await {
+async fn user(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    match details(&context, AccountKind::User, name.clone()).await {
         // Members of a group can be robots.
         Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => {
-            details(&visit, AccountKind::Robot, name).await
+            details(&context, AccountKind::Robot, name).await
         }
         page => page,
     }
 }
 
-async fn robot(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    details(&visit, AccountKind::Robot, name).await
+async fn robot(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    details(&context, AccountKind::Robot, name).await
 }
 
 /// The fields of a new or changed account.
@@ -248,7 +248,7 @@ impl AccountForm {
     }
 }
 
-async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -> PageResult {
+async fn create_user(Extension(context): PageExtension, Form(form): Form<AccountForm>) -> PageResult {
     let kind = AccountKind::User;
     let name = form.name.trim().to_owned();
     let change = form.change(kind)?;
@@ -257,52 +257,60 @@ async fn create_user(Extension(visit): Visitor, Form(form): Form<AccountForm>) -
         password: Some(form.password).filter(|password| !password.is_empty()),
         change,
     };
-    visit.send(CreateAccount { kind }, new).await?;
+    context.send(CreateAccount { kind }, new).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
-async fn change(visit: &Visit, kind: AccountKind, name: String, form: AccountForm) -> PageResult {
-    visit.send(ChangeAccount { kind, name: name.clone() }, form.change(kind)?).await?;
+async fn change(context: &PageContext, kind: AccountKind, name: String, form: AccountForm) -> PageResult {
+    context.send(ChangeAccount { kind, name: name.clone() }, form.change(kind)?).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
-async fn change_user(Extension(visit): Visitor, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
-    change(&visit, AccountKind::User, name, form).await
-}
-
-async fn change_robot(
-    Extension(visit): Visitor,
+async fn change_user(
+    Extension(context): PageExtension,
     Path(name): Path<String>,
     Form(form): Form<AccountForm>,
 ) -> PageResult {
-    change(&visit, AccountKind::Robot, name, form).await
+    change(&context, AccountKind::User, name, form).await
 }
 
-async fn set_password(Extension(visit): Visitor, Path(name): Path<String>, Form(new): Form<NewPassword>) -> PageResult {
-    visit.send(SetPassword { name: name.clone() }, new).await?;
+async fn change_robot(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Form(form): Form<AccountForm>,
+) -> PageResult {
+    change(&context, AccountKind::Robot, name, form).await
+}
+
+async fn set_password(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Form(new): Form<NewPassword>,
+) -> PageResult {
+    context.send(SetPassword { name: name.clone() }, new).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
-async fn delete(visit: &Visit, kind: AccountKind, name: String) -> PageResult {
-    let left = objects_left_by(visit, format!("{}:{name}", kind.into_str())).await?;
-    visit.call(DeleteAccount { kind, name: name.clone() }).await?;
+async fn delete(context: &PageContext, kind: AccountKind, name: String) -> PageResult {
+    let left = objects_left_by(context, format!("{}:{name}", kind.into_str())).await?;
+    context.call(DeleteAccount { kind, name: name.clone() }).await?;
     go_to(&format!("/-/{}", plural(kind)), Done::Gone.cookie_with(&name, &left))
 }
 
 /// What the notice of a deletion says about the objects of an author. Empty if there are none.
-pub async fn objects_left_by(visit: &Visit, subject: String) -> Result<Vec<String>, PageError> {
-    let objects = visit.call(ListAuthored { subject }).await?.objects;
+pub async fn objects_left_by(context: &PageContext, subject: String) -> Result<Vec<String>, PageError> {
+    let objects = context.call(ListAuthored { subject }).await?.objects;
     let names: Vec<_> = objects.iter().map(ToString::to_string).collect();
-    let text = Frame::new(visit).language.texts().objects_go_on;
+    let text = Frame::new(context).language.texts().objects_go_on;
     Ok((!names.is_empty()).then(|| fill(text, &names.join(", "))).into_iter().collect())
 }
 
-async fn delete_user(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    delete(&visit, AccountKind::User, name).await
+async fn delete_user(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    delete(&context, AccountKind::User, name).await
 }
 
-async fn delete_robot(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    delete(&visit, AccountKind::Robot, name).await
+async fn delete_robot(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    delete(&context, AccountKind::Robot, name).await
 }
 
 #[derive(Deserialize)]
@@ -310,35 +318,35 @@ struct IdForm {
     id: String,
 }
 
-async fn delete_token(visit: &Visit, kind: AccountKind, name: String, id: String) -> PageResult {
-    visit.call(DeleteToken { kind, name: name.clone(), id: id.clone() }).await?;
+async fn delete_token(context: &PageContext, kind: AccountKind, name: String, id: String) -> PageResult {
+    context.call(DeleteToken { kind, name: name.clone(), id: id.clone() }).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Gone.cookie(&id, None))
 }
 
 async fn delete_user_token(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
-    delete_token(&visit, AccountKind::User, name, id).await
+    delete_token(&context, AccountKind::User, name, id).await
 }
 
 async fn delete_robot_token(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
-    delete_token(&visit, AccountKind::Robot, name, id).await
+    delete_token(&context, AccountKind::Robot, name, id).await
 }
 
 async fn create_robot_token(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(name): Path<String>,
     Form(form): Form<TokenForm>,
 ) -> PageResult {
-    let new = form.new_token(visit.context.app.index.time())?;
-    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name: name.clone() }, new.clone()).await?;
-    show_token(&visit, issued, new, &[], &format!("/-/robots/{name}"))
+    let new = form.new_token(context.request.app.index.time())?;
+    let issued = context.send(CreateToken { kind: AccountKind::Robot, name: name.clone() }, new.clone()).await?;
+    show_token(&context, issued, new, &[], &format!("/-/robots/{name}"))
 }
 
 #[derive(Template)]
@@ -349,9 +357,9 @@ struct GroupsPage {
     groups: Vec<Group>,
 }
 
-async fn groups(Extension(visit): Visitor) -> PageResult {
-    let groups = visit.call(ListGroups {}).await?.groups;
-    let frame = Frame::new(&visit);
+async fn groups(Extension(context): PageExtension) -> PageResult {
+    let groups = context.call(ListGroups {}).await?.groups;
+    let frame = Frame::new(&context);
     page(&GroupsPage { t: frame.language.texts(), groups, frame })
 }
 
@@ -364,12 +372,12 @@ struct GroupForm {
     remove: String,
 }
 
-async fn change_group(Extension(visit): Visitor, Form(form): Form<GroupForm>) -> PageResult {
+async fn change_group(Extension(context): PageExtension, Form(form): Form<GroupForm>) -> PageResult {
     let names =
         |text: &str| text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
     let name = form.group.trim().to_owned();
     let change = ChangeGroup { add: names(&form.add), remove: names(&form.remove) };
-    visit.send(ChangeMembers { name: name.clone() }, change).await?;
+    context.send(ChangeMembers { name: name.clone() }, change).await?;
     go_to("/-/groups", Done::Saved.cookie(&name, None))
 }
 

@@ -19,8 +19,8 @@ pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, Api
     Ok(format!("{}:{who}", account.map_or(AccountKind::User, |account| account.kind).into_str()))
 }
 
-/// Whether a change of access is about nothing but the repositories of a manager, as far as the record and the present robots tell.
-/// `robots` remembers the answer for each account.
+/// Whether a change of access is about nothing but the repositories of a repository administrator, as far as the record and the present
+/// robots tell. `robots` remembers the answer for each account.
 async fn is_managed(
     context: ApiContext<'_>,
     area: &ManagedArea,
@@ -45,7 +45,7 @@ async fn is_managed(
         | AccessChange::DeleteAccount { .. }
         | AccessChange::SetPassword { .. }
         | AccessChange::PutToken(_)
-        | AccessChange::NoteUse { .. }
+        | AccessChange::RecordTokenUse { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::DeletePolicy { .. }
         | AccessChange::PutQuota { .. }
@@ -54,16 +54,16 @@ async fn is_managed(
         | AccessChange::DeleteIssuer { .. }
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutKey { .. }
-        | AccessChange::OfferFirst { .. }
-        | AccessChange::TakeFirst { .. }
+        | AccessChange::CreateSetupToken { .. }
+        | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)
         | AccessChange::RenewSession { .. }
         | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendPerson { .. }
-        | AccessChange::DeletePerson { .. }
+        | AccessChange::SuspendExternalUser { .. }
+        | AccessChange::DeleteExternalUser { .. }
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. }
-        | AccessChange::Upkeep(_) => return Ok(false),
+        | AccessChange::Resource(_) => return Ok(false),
     };
     if !robots.contains_key(robot) {
         let account = context.index.query(GetAccount { name: robot.clone() }).await?;

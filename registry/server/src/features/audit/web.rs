@@ -11,7 +11,7 @@ use crate::features::policies::web::access::rule_text;
 use crate::web::forms::{given, invalid_field, time_field};
 use crate::web::frame::{Frame, Moment, query, short};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PAGE_ROWS, PageResult, Visitor, page};
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::audit::{AuditOrder, AuditRecord, ListAudit};
 use roadstead_api::parameters::Limit;
 use roadstead_api::quotas::QuotaBody;
@@ -52,7 +52,7 @@ struct AuditPage {
     next: Option<String>,
 }
 
-async fn list(Extension(visit): Visitor, Query(parameters): Query<AuditParameters>) -> PageResult {
+async fn list(Extension(context): PageExtension, Query(parameters): Query<AuditParameters>) -> PageResult {
     let AuditParameters { repository, who, since, until, before } = &parameters;
     let order = AuditOrder::NewestFirst {
         before: *before,
@@ -64,8 +64,8 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<AuditParameter
         .transpose()
         .map_err(|_| invalid_field("this is not the name of a repository"))?;
     let wanted = ListAudit { order, limit: Limit(PAGE_ROWS), repository: name, who: given(who).map(str::to_owned) };
-    let found = visit.call(wanted).await?;
-    let frame = Frame::new(&visit);
+    let found = context.call(wanted).await?;
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let next = found.next.map(|next| {
         query([

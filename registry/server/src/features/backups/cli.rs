@@ -265,7 +265,7 @@ async fn verify(
                 report.segments,
                 report.entries,
                 report.bytes,
-                if report.problems.is_empty() { "whole" } else { "DAMAGED" }
+                if report.problems.is_empty() { "ok" } else { "DAMAGED" }
             );
             for problem in &report.problems {
                 println!("  {problem}");

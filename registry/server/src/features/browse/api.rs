@@ -1,5 +1,5 @@
 //! API operations for people who look around: repositories and tags with their details, one image, the search, and the caller's
-//! permissions. The pages for browsers call the same functions.
+//! permissions. The web UI calls the same functions.
 
 use futures::TryStreamExt;
 

@@ -1,4 +1,4 @@
-//! Tells container images from other artifacts, for the pages and the command line.
+//! Tells container images from other artifacts, for the web UI and the command line.
 
 use roadstead_api::browse::SummaryBody;
 

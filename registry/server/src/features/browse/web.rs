@@ -18,13 +18,13 @@ use crate::features::images::web::deleted;
 use crate::features::notes::web::ShownNotes;
 use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PAGE_ROWS, PageResult, Visit, Visitor, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
 use pull_command::pull_command;
 use roadstead_api::browse::{
     AttachmentBody, ImageBody, LayerBody, ListQuery, PlatformBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
 };
 use roadstead_api::parameters::Limit;
-use roadstead_api::uses::{ImageUseBody, ImageUses};
+use roadstead_api::uses::{ImageUsage, ImageUseBody};
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
@@ -98,9 +98,9 @@ struct RepositoryRow {
     pushed: Moment,
 }
 
-pub async fn repositories(Extension(visit): Visitor, Query(query): Query<ListParameters>) -> PageResult {
-    let found = visit.api().repositories(query.list()).await?;
-    let frame = Frame::new(&visit);
+pub async fn repositories(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
+    let found = context.api().repositories(query.list()).await?;
+    let frame = Frame::new(&context);
     let host = &frame.host;
     let first_push = vec![format!("docker tag alpine {host}/alpine"), format!("docker push {host}/alpine")];
     let rows: Vec<_> = found
@@ -117,7 +117,7 @@ pub async fn repositories(Extension(visit): Visitor, Query(query): Query<ListPar
     page(&RepositoriesPage {
         t: frame.language.texts(),
         first_push,
-        needs_login: frame.person.is_none() && visit.api().everyone < AnonymousAccess::Push,
+        needs_login: frame.person.is_none() && context.api().everyone < AnonymousAccess::Push,
         is_empty: rows.is_empty() && query.q.is_empty() && query.last.is_none(),
         next: query.next(found.next),
         by_name: query.order() == ListOrder::Name,
@@ -186,21 +186,21 @@ fn artifact_name(media_type: &str) -> String {
 }
 
 /// Whether the reader can delete images of a repository.
-pub async fn may_delete(visit: &Visit, image: &ImageName) -> Result<bool, ApiError> {
-    let is_enabled = visit.context.app.config.delete.enabled;
-    Ok(is_enabled && visit.api().rights(&image.repository).await?.has(Verb::Delete))
+pub async fn may_delete(context: &PageContext, image: &ImageName) -> Result<bool, ApiError> {
+    let is_enabled = context.request.app.config.delete.enabled;
+    Ok(is_enabled && context.api().rights(&image.repository).await?.has(Verb::Delete))
 }
 
-async fn repository(visit: &Visit, image: &ImageName, query: &ListParameters) -> PageResult {
-    let found = visit.api().tags(&image.repository, query.list()).await;
+async fn repository(context: &PageContext, image: &ImageName, query: &ListParameters) -> PageResult {
+    let found = context.api().tags(&image.repository, query.list()).await;
     // A deleted repository leads to where it can be restored.
     if found.as_ref().is_err_and(|error| error.status == StatusCode::NOT_FOUND)
-        && deleted::manifests(visit, &image.repository, 1).await.is_ok_and(|found| !found.is_empty())
+        && deleted::manifests(context, &image.repository, 1).await.is_ok_and(|found| !found.is_empty())
     {
         return Ok(Redirect::to(&format!("/-/deleted/{}", image.repository)).into_response());
     }
     let found = found?;
-    let frame = Frame::new(visit);
+    let frame = Frame::new(context);
     let (t, name) = (frame.language.texts(), image.repository.to_string());
     let row = |tag: TagBody| {
         let TagBody { tag, pushed, who, image } = tag;
@@ -225,11 +225,11 @@ async fn repository(visit: &Visit, image: &ImageName, query: &ListParameters) ->
         address: repository_address(&image.repository),
         command: rows.iter().find(|row| row.tag == "latest").or(rows.first()).map(|row| row.command.clone()),
         next: query.next(found.next),
-        may_delete: may_delete(visit, image).await?,
-        may_administer: visit.manager.area.contains(&Pattern::exactly(&image.repository)),
-        mirror_note: visit.api().mirror_of(&image.repository).await.map(|mirror| fill(t.mirror_note, &mirror)),
-        notes: ShownNotes::of(visit, image).await,
-        may_describe: visit.api().rights(&image.repository).await?.has(Verb::Overwrite),
+        may_delete: may_delete(context, image).await?,
+        may_administer: context.repository_admin.area.contains(&Pattern::exactly(&image.repository)),
+        mirror_note: context.api().mirror_of(&image.repository).await.map(|mirror| fill(t.mirror_note, &mirror)),
+        notes: ShownNotes::of(context, image).await,
+        may_describe: context.api().rights(&image.repository).await?.has(Verb::Overwrite),
         by_name: query.order() == ListOrder::Name,
         other_order: query.other_order(),
         filter: query.q.clone(),
@@ -299,7 +299,7 @@ struct AttachmentRow {
 }
 
 /// What uses an image, one line for each cluster.
-pub fn use_lines(t: &Texts, uses: &ImageUses) -> Vec<String> {
+pub fn use_lines(t: &Texts, uses: &ImageUsage) -> Vec<String> {
     let line = |used: &ImageUseBody| {
         let more = if used.more > 0 { format!(" +{}", used.more) } else { String::new() };
         format!("{}: {}{more}", used.cluster, used.workloads.join(", "))
@@ -312,21 +312,21 @@ pub fn use_lines(t: &Texts, uses: &ImageUses) -> Vec<String> {
 
 /// The page of a repository or of an image, as its name says.
 pub async fn image(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(text): Path<String>,
     Query(query): Query<ListParameters>,
 ) -> PageResult {
     let name: ImageName = text.trim_end_matches('/').parse().map_err(|_| not_found())?;
     if name.reference().is_none() {
-        return repository(&visit, &name, &query).await;
+        return repository(&context, &name, &query).await;
     }
-    let api = visit.api();
+    let api = context.api();
     let asks_platform = query.platform.is_some();
     let mut image = api.image(&name, query.platform).await?;
     // Below their feature level there are none.
     let found = api.uses(&name).await.unwrap_or_default();
     let rights = api.rights(&name.repository).await?;
-    let frame = Frame::new(&visit);
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let is_single = image.images.is_empty() && is_container_image(&image.summary);
     let host = &frame.host;
@@ -350,7 +350,7 @@ pub async fn image(
         platform: is_single.then(|| platforms_text(t, &image.summary)),
         pulled: found.pulled.clone().map(Moment::from),
         uses: use_lines(t, &found),
-        notes: ShownNotes::of(&visit, &name).await,
+        notes: ShownNotes::of(&context, &name).await,
         may_push: rights.has(Verb::Push),
         title: name.to_string(),
         tag: name.tag.as_ref().map(ToString::to_string),
@@ -370,7 +370,7 @@ pub async fn image(
         labels: labels.into_iter().map(label).collect(),
         annotations: std::mem::take(&mut image.annotations).into_iter().map(label).collect(),
         attachments: image.attachments.iter().map(attachment_row).collect(),
-        may_delete: may_delete(&visit, &name).await?,
+        may_delete: may_delete(&context, &name).await?,
         pushed: image.pushed.clone().into(),
         built: image.selected.as_ref().and_then(build_time).map(Moment::from),
         image,
@@ -384,7 +384,8 @@ fn build_time(image: &SelectedImage) -> Option<String> {
     (!["0001-", "1970-01-01"].iter().any(|unknown| created.starts_with(unknown))).then_some(created)
 }
 
-/// A label or an annotation. Its name loses the part that all predefined ones have (OCI image specification, "Pre-Defined Annotation Keys").
+/// A label or an annotation. Its name loses the part that all predefined ones have (OCI image specification, "Pre-Defined Annotation
+/// Keys").
 fn label((name, value): (String, String)) -> Label {
     Label {
         name: name.strip_prefix("org.opencontainers.image.").unwrap_or(&name).to_owned(),
@@ -438,8 +439,8 @@ fn images_of(hit: &SearchHitBody) -> Vec<String> {
     tagged.chain(digests.iter().map(|digest| format!("{repository}@{digest}"))).collect()
 }
 
-pub async fn search(Extension(visit): Visitor, Query(query): Query<ListParameters>) -> PageResult {
-    let found = visit.api().search(query.list()).await?;
+pub async fn search(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
+    let found = context.api().search(query.list()).await?;
     let images = found.items.iter().flat_map(images_of).filter_map(|text| text.parse::<ImageName>().ok());
     let rows: Vec<_> = images.map(|image| SearchRow { address: address(&image), image: image.to_string() }).collect();
     // A pasted image leads to its page.
@@ -449,7 +450,7 @@ pub async fn search(Extension(visit): Visitor, Query(query): Query<ListParameter
     {
         return Ok(Redirect::to(&only.address).into_response());
     }
-    let mut frame = Frame::new(&visit);
+    let mut frame = Frame::new(&context);
     frame.search.clone_from(&query.q);
     page(&SearchPage { t: frame.language.texts(), next: query.next(found.next), rows, frame })
 }

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::api_error::ApiError;
 use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short, short_digest};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageResult, Visit, Visitor, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::GetImage;
@@ -63,15 +63,15 @@ struct ImageLink {
     address: String,
 }
 
-pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameters>) -> PageResult {
+pub async fn list(Extension(context): PageExtension, Query(query): Query<ChangeParameters>) -> PageResult {
     let before = query.before.as_deref().map(str::parse).transpose().map_err(|_| not_found())?;
     let name = query.repository.as_deref().filter(|name| !name.is_empty());
     let repositories = name.map(str::parse).transpose().map_err(|_| not_found())?.into_iter().collect();
     let events = EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS);
-    let found = visit.api().events(&events).await?;
-    let frame = Frame::new(&visit);
+    let found = context.api().events(&events).await?;
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
-    let names = tag_names(&visit, &found.items).await;
+    let names = tag_names(&context, &found.items).await;
     // Newest first, so an undo is listed above the change that it reverted.
     let cause = |event: &EventBody| event.cause.as_deref()?.strip_prefix("undo:")?.parse().ok();
     let reverted: BTreeSet<u64> = found.items.iter().filter_map(cause).collect();
@@ -81,11 +81,11 @@ pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameter
         // Events of one entry are mostly in one repository.
         let may_change = match &known {
             Some((repository, may_change)) if *repository == event.repository => *may_change,
-            _ => may_change(&visit, &event.repository).await?,
+            _ => may_change(&context, &event.repository).await?,
         };
         known = Some((event.repository.clone(), may_change));
         let can_undo = may_change && !reverted.contains(&event.position);
-        rows.extend(change_row(&visit, &names, event, can_undo));
+        rows.extend(change_row(&context, &names, event, can_undo));
     }
     let next = found.next.filter(|_| found.more);
     let next = next.map(|next| query_of([("repository", name.unwrap_or_default()), ("before", &next.to_string())]));
@@ -93,16 +93,16 @@ pub async fn list(Extension(visit): Visitor, Query(query): Query<ChangeParameter
 }
 
 /// Whether the reader can revert changes in a repository. The index decides again.
-async fn may_change(visit: &Visit, repository: &str) -> Result<bool, ApiError> {
+async fn may_change(context: &PageContext, repository: &str) -> Result<bool, ApiError> {
     let Ok(name) = repository.parse() else { return Ok(false) };
-    Ok(visit.api().rights(&name).await?.has(Verb::Push) && visit.api().mirror_of(&name).await.is_none())
+    Ok(context.api().rights(&name).await?.has(Verb::Push) && context.api().mirror_of(&name).await.is_none())
 }
 
 /// The images whose tags are looked up for one page.
 const MAX_NAMED_IMAGES: usize = 60;
 
 /// The first tag of each image in some events, besides the tags of the events themselves.
-async fn tag_names(visit: &Visit, events: &[EventBody]) -> BTreeMap<(String, String), String> {
+async fn tag_names(context: &PageContext, events: &[EventBody]) -> BTreeMap<(String, String), String> {
     let digests = |event: &EventBody| event.before.clone().into_iter().chain(event.digest.clone()).collect::<Vec<_>>();
     let moves = events.iter().filter(|event| event.tag.is_some() && event.before.is_some());
     let images: BTreeSet<_> = moves
@@ -115,7 +115,7 @@ async fn tag_names(visit: &Visit, events: &[EventBody]) -> BTreeMap<(String, Str
         async move {
             let reference = Reference::Digest(digest.parse().ok()?);
             let query = GetImage { repository: repository.parse().ok()?, reference, platform: None };
-            let image = visit.context.query(query).await.ok()?.into_option()?;
+            let image = context.request.query(query).await.ok()?.into_option()?;
             let tags: Vec<String> = image.tags.iter().map(ToString::to_string).collect();
             // A tag that stays says more than one that moves.
             let name = tags.iter().find(|tag| !moved.contains(&(&repository, *tag))).or(tags.first())?.clone();
@@ -126,12 +126,12 @@ async fn tag_names(visit: &Visit, events: &[EventBody]) -> BTreeMap<(String, Str
 }
 
 fn change_row(
-    visit: &Visit,
+    context: &PageContext,
     names: &BTreeMap<(String, String), String>,
     event: EventBody,
     can_undo: bool,
 ) -> Option<ChangeRow> {
-    let t = Frame::new(visit).language.texts();
+    let t = Frame::new(context).language.texts();
     let EventBody { position, time, kind, repository, tag, digest, before, who, cause, .. } = event;
     let change = match (kind.as_str(), &before) {
         ("tag.set", Some(_)) => t.change_moved,
@@ -161,7 +161,7 @@ fn change_row(
         change,
         after: digest.as_deref().and_then(link).filter(|_| tag.is_some()),
         before: before.as_deref().and_then(link),
-        who: person(visit, t, who),
+        who: person(context, t, who),
         cause: cause.map(|cause| cause_text(t, cause)),
         position,
         can_undo,
@@ -170,8 +170,8 @@ fn change_row(
 }
 
 /// Who made a change. Readers without a login do not learn it.
-pub fn person(visit: &Visit, t: &Texts, who: Option<String>) -> String {
-    let unknown = if visit.context.caller.subject.is_none() { "–" } else { t.anonymous };
+pub fn person(context: &PageContext, t: &Texts, who: Option<String>) -> String {
+    let unknown = if context.request.caller.subject.is_none() { "–" } else { t.anonymous };
     who.unwrap_or_else(|| unknown.to_owned())
 }
 
@@ -203,14 +203,14 @@ struct HistoryRow {
     can_return: bool,
 }
 
-pub async fn history(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+pub async fn history(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
     let name: ImageName = text.parse().map_err(|_| not_found())?;
     let ImageName { repository, tag: Some(tag), digest: None } = name else { return Err(not_found()) };
     let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: PAGE_ROWS };
-    let changes = visit.context.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
-    let rights = visit.api().rights(&repository).await?;
-    let hides_names = visit.context.caller.subject.is_none();
-    let frame = Frame::new(&visit);
+    let changes = context.request.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
+    let rights = context.api().rights(&repository).await?;
+    let hides_names = context.request.caller.subject.is_none();
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let current = changes.first().and_then(|change| change.digest);
     let needed = if current.is_some() { Verb::Overwrite } else { Verb::Push };
@@ -218,7 +218,7 @@ pub async fn history(Extension(visit): Visitor, Path(text): Path<String>) -> Pag
         time: rfc3339(change.time).into(),
         short: change.digest.as_ref().map(short_digest).unwrap_or_default(),
         digest: change.digest.map(|digest| digest.to_string()),
-        who: person(&visit, t, change.who.filter(|_| !hides_names)),
+        who: person(&context, t, change.who.filter(|_| !hides_names)),
         cause: change.cause.map(|cause| cause_text(t, cause)),
         is_current: number == 0,
         can_return: change.digest.is_some() && change.digest != current && rights.has(needed),

@@ -8,7 +8,7 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::pattern::matches_glob;
 use roadstead_protocol::changes::{Event, EventChange};
 use roadstead_protocol::command::Command;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 
 impl EventHandler for Example {
     fn wants(&self, event: &Event) -> bool {
@@ -18,10 +18,10 @@ impl EventHandler for Example {
     async fn handle(&self, context: &WorkerContext, event: &Event) -> Result<(), Undelivered> {
         let EventChange::TagSet { tag, .. } = &event.change else { return Ok(()) };
         let change =
-            UpkeepChange::Describe { repository: event.repository.clone(), text: format!("Newest release: {tag}") };
+            ResourceChange::Describe { repository: event.repository.clone(), text: format!("Newest release: {tag}") };
         context
             .index
-            .submit(Some("example"), Command::Access(Box::new(AccessChange::Upkeep(Box::new(change)))))
+            .submit(Some("example"), Command::Access(Box::new(AccessChange::Resource(Box::new(change)))))
             .await?;
         Ok(())
     }

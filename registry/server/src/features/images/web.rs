@@ -18,7 +18,7 @@ use crate::web::forms::{given, go_to, typed_image};
 use crate::web::frame::{Done, Frame, address, repository_address};
 use crate::web::questions::Question;
 use crate::web::texts::Texts;
-use crate::web::{PageError, PageResult, Visitor, page};
+use crate::web::{PageError, PageExtension, PageResult, page};
 use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves, Undo, UndoBody};
 use roadstead_api::preview::{PlannedChange, first_names};
 use roadstead_types::image_name::ImageName;
@@ -70,24 +70,24 @@ struct DeletePage {
 }
 
 /// Asks before something is deleted, and says what goes, who uses it and what protects it.
-pub async fn confirm_deletion(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+pub async fn confirm_deletion(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
     let name = image(&text)?;
-    let frame = Frame::new(&visit);
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
-    let uses = match visit.api().uses(&name).await {
+    let uses = match context.api().uses(&name).await {
         Ok(uses) => use_lines(t, &uses),
         Err(error) if error.status.is_server_error() => vec![t.uses_incomplete.to_owned()],
         Err(_) => Vec::new(),
     };
     let is_tag = name.tag.is_some() && name.digest.is_none();
-    let is_copy = visit.api().has_only_copies(&name.repository).await?;
+    let is_copy = context.api().has_only_copies(&name.repository).await?;
     let explanation = match name.reference() {
         _ if is_copy => t.deletes_copy,
         None => t.deletes_repository,
         Some(_) if is_tag => "",
         Some(_) => t.deletes_image,
     };
-    let preview = visit.api().preview(&PlannedChange::Delete(name.to_string())).await?;
+    let preview = context.api().preview(&PlannedChange::Delete(name.to_string())).await?;
     let (tags, question) = (first_names(&preview.tags, preview.tag_count), Question::of_preview(t, &preview));
     page(&DeletePage {
         tags,
@@ -114,19 +114,19 @@ pub struct DeleteForm {
     confirmed: String,
 }
 
-pub async fn delete(Extension(visit): Visitor, Form(form): Form<DeleteForm>) -> PageResult {
+pub async fn delete(Extension(context): PageExtension, Form(form): Form<DeleteForm>) -> PageResult {
     let name = image(&form.image)?;
     let moves = vec![TagMoveBody { tag: name.to_string(), ..TagMoveBody::default() }];
     let is_tag = form.what == "tag";
     let change = if is_tag { PlannedChange::Moves(moves.clone()) } else { PlannedChange::Delete(name.to_string()) };
     let fields = [("image", form.image.as_str()), ("what", &form.what)];
-    if let Some(page) = Question::of_change(&visit, &change).await?.ask(&visit, &form.confirmed, &fields) {
+    if let Some(page) = Question::of_change(&context, &change).await?.ask(&context, &form.confirmed, &fields) {
         return page;
     }
     let result = if is_tag {
-        MoveTags {}.handle(visit.api(), TagMoves { moves, ..TagMoves::default() }).await
+        MoveTags {}.handle(context.api(), TagMoves { moves, ..TagMoves::default() }).await
     } else {
-        DeleteImages { permanent: Permanent(form.what == "now"), image: name.clone() }.handle(visit.api(), ()).await
+        DeleteImages { permanent: Permanent(form.what == "now"), image: name.clone() }.handle(context.api(), ()).await
     };
     let undo = changes(result)?;
     let next = if name.reference().is_some() { repository_address(&name.repository) } else { "/".to_owned() };
@@ -144,18 +144,18 @@ pub struct MoveForm {
     confirmed: String,
 }
 
-pub async fn move_tag(Extension(visit): Visitor, Form(form): Form<MoveForm>) -> PageResult {
-    let name = typed_image(&visit, &form.tag);
+pub async fn move_tag(Extension(context): PageExtension, Form(form): Form<MoveForm>) -> PageResult {
+    let name = typed_image(&context, &form.tag);
     let (to, expect) = (Some(form.to.clone()), form.expect.clone());
     let moves = vec![TagMoveBody { tag: name.to_owned(), to, expect, ..TagMoveBody::default() }];
     let mut fields = vec![("tag", name), ("to", &form.to)];
     fields.extend(form.expect.as_deref().map(|expect| ("expect", expect)));
-    let question = Question::of_change(&visit, &PlannedChange::Moves(moves.clone())).await?;
-    if let Some(page) = question.ask(&visit, &form.confirmed, &fields) {
+    let question = Question::of_change(&context, &PlannedChange::Moves(moves.clone())).await?;
+    if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
     let moves = TagMoves { moves, ..TagMoves::default() };
-    let undo = changes(MoveTags {}.handle(visit.api(), moves).await)?;
+    let undo = changes(MoveTags {}.handle(context.api(), moves).await)?;
     go_to(&format!("/-/history/{name}"), Done::Moved.cookie(name, undo))
 }
 
@@ -174,7 +174,7 @@ pub struct UndoForm {
     confirmed: String,
 }
 
-pub async fn undo(Extension(visit): Visitor, Form(form): Form<UndoForm>) -> PageResult {
+pub async fn undo(Extension(context): PageExtension, Form(form): Form<UndoForm>) -> PageResult {
     let body = UndoBody { position: form.position, repository: given(&form.repository).map(str::to_owned) };
     let position = form.position.to_string();
     let fields = [
@@ -183,10 +183,10 @@ pub async fn undo(Extension(visit): Visitor, Form(form): Form<UndoForm>) -> Page
         ("image", &form.image),
         ("next", &form.next),
     ];
-    let question = Question::of_change(&visit, &PlannedChange::Undo(body.clone())).await?;
-    if let Some(page) = question.ask(&visit, &form.confirmed, &fields) {
+    let question = Question::of_change(&context, &PlannedChange::Undo(body.clone())).await?;
+    if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
-    let undo = changes(Undo {}.handle(visit.api(), body).await)?;
+    let undo = changes(Undo {}.handle(context.api(), body).await)?;
     go_to(&form.next, Done::Undone.cookie(&form.image, undo))
 }

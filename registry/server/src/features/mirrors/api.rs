@@ -7,7 +7,7 @@ use roadstead_api::mirrors::{MirrorBody, Mirrors, NamedMirror};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
-use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorKeeper, split_mirror};
+use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorManagedBy, split_mirror};
 use roadstead_protocol::query::GetStatus;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -63,13 +63,16 @@ impl ResourceHandler for Mirrors {
             ));
         }
         check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
-        change(context, AccessChange::PutMirror { name: name.to_owned(), mirror, keeper: MirrorKeeper::Administrator })
-            .await?;
+        change(
+            context,
+            AccessChange::PutMirror { name: name.to_owned(), mirror, managed_by: MirrorManagedBy::Administrator },
+        )
+        .await?;
         Self::find(context, name).await
     }
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
-        change(context, AccessChange::DeleteMirror { name, keeper: MirrorKeeper::Administrator }).await
+        change(context, AccessChange::DeleteMirror { name, managed_by: MirrorManagedBy::Administrator }).await
     }
 
     fn unknown(name: &str) -> ApiError {

@@ -15,7 +15,7 @@ pub use super::progress::TransferError;
 use super::{MirrorError, MirroredRepository, progress};
 use crate::upstream::api::content_length;
 use crate::upstream::{Reason, UpstreamError};
-use roadstead_protocol::mirror::{FillState, GetFill};
+use roadstead_protocol::mirror::{CacheFillState, GetCacheFill};
 use roadstead_types::byte_range::{self, ByteRange};
 use roadstead_types::checksum::CHUNK_BYTES;
 use roadstead_types::digest::Digest;
@@ -43,10 +43,10 @@ impl std::fmt::Debug for BlobBody {
 }
 
 impl MirroredRepository {
-    pub(super) async fn fill_state(&self, digest: Digest) -> Result<FillState, MirrorError> {
-        match self.app().index.query(GetFill { repository: self.name.clone(), digest, known: None }).await? {
+    pub(super) async fn fill_state(&self, digest: Digest) -> Result<CacheFillState, MirrorError> {
+        match self.app().index.query(GetCacheFill { repository: self.name.clone(), digest, known: None }).await? {
             // It has become restricted since the caller was authorized.
-            FillState::Missing { is_restricted: true, .. } if self.is_anonymous() => {
+            CacheFillState::Missing { is_restricted: true, .. } if self.is_anonymous() => {
                 Err(MirrorError::NeedsLogin(Reason::default()))
             }
             state => Ok(state),
@@ -56,8 +56,8 @@ impl MirroredRepository {
     /// The size of a blob that a GET would return. If a cached manifest lists it, the upstream is not asked.
     pub async fn blob_size(&self, digest: Digest) -> Result<u64, MirrorError> {
         match self.fill_state(digest).await? {
-            FillState::Missing { size, .. } | FillState::Stored { size, .. } => Ok(size),
-            FillState::Unlisted => {
+            CacheFillState::Missing { size, .. } | CacheFillState::Stored { size, .. } => Ok(size),
+            CacheFillState::Unlisted => {
                 let request =
                     BlobRequest { method: Method::HEAD, digest, range: None, audience: self.audience_of_unlisted() };
                 let (response, _) = self.request_blob(&request).await?;
@@ -75,12 +75,12 @@ impl MirroredRepository {
         let request = |audience| BlobRequest { method: Method::GET, digest, range: range.cloned(), audience };
         for _ in 0..MAX_FILL_ATTEMPTS {
             let (size, is_restricted, fill) = match self.fill_state(digest).await? {
-                FillState::Stored { .. } => return Ok(None),
-                FillState::Unlisted if self.fetch_manifest_of(digest).await.unwrap_or(false) => continue,
-                FillState::Unlisted => {
+                CacheFillState::Stored { .. } => return Ok(None),
+                CacheFillState::Unlisted if self.fetch_manifest_of(digest).await.unwrap_or(false) => continue,
+                CacheFillState::Unlisted => {
                     return self.pass_through(request(self.audience_of_unlisted()), None).await.map(Some);
                 }
-                FillState::Missing { size, is_restricted, fill } => (size, is_restricted, fill),
+                CacheFillState::Missing { size, is_restricted, fill } => (size, is_restricted, fill),
             };
             // Several ranges get the whole blob.
             let part = match range.and_then(|range| range.to_str().ok()).map(|range| byte_range::parse(range, size)) {

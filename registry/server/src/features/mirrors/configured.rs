@@ -16,7 +16,7 @@ use roadstead_config::telemetry::LogDedup;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorKeeper};
+use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorManagedBy};
 
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait after the index has refused a change. Each attempt is an entry in its log.
@@ -24,7 +24,7 @@ const REFUSAL_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The mirrors of a configuration, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ConfiguredMirrors(BTreeMap<String, (Mirror, MirrorKeeper)>);
+pub struct ConfiguredMirrors(BTreeMap<String, (Mirror, MirrorManagedBy)>);
 
 impl ConfiguredMirrors {
     /// Blocks on the disk. A definition in the file takes precedence over an entry of `mirrors.public`.
@@ -34,7 +34,7 @@ impl ConfiguredMirrors {
             let name = body.name.clone().unwrap_or_default();
             let invalid =
                 |_| anyhow!("mirrors.public contains an invalid entry; write each as a host, such as docker.io");
-            all.insert(name.clone(), (body.parse(&name).map_err(invalid)?, MirrorKeeper::Configuration));
+            all.insert(name.clone(), (body.parse(&name).map_err(invalid)?, MirrorManagedBy::Configuration));
         }
         if let Some(path) = &config.file {
             let place = || format!("could not use {} (mirrors.file)", text::shown_path(path).display());
@@ -49,17 +49,18 @@ impl ConfiguredMirrors {
     /// The changes that lead from the mirrors in the index to these. Pure.
     fn changes(&self, defined: &[DefinedMirror]) -> Vec<AccessChange> {
         let live = || defined.iter().filter(|defined| !defined.is_deleted);
-        let is_wanted = |old: &DefinedMirror| self.0.get(&old.name).is_some_and(|(_, keeper)| *keeper == old.keeper);
-        let unwanted = live().filter(|old| old.keeper != MirrorKeeper::Administrator && !is_wanted(old));
-        let deletions =
-            unwanted.map(|old| AccessChange::DeleteMirror { name: old.name.clone(), keeper: old.keeper.clone() });
-        let changed = self.0.iter().filter(|(name, (mirror, keeper))| {
-            !live().any(|old| old.name == **name && old.mirror == *mirror && old.keeper == *keeper)
+        let is_wanted =
+            |old: &DefinedMirror| self.0.get(&old.name).is_some_and(|(_, managed_by)| *managed_by == old.managed_by);
+        let unwanted = live().filter(|old| old.managed_by != MirrorManagedBy::Administrator && !is_wanted(old));
+        let deletions = unwanted
+            .map(|old| AccessChange::DeleteMirror { name: old.name.clone(), managed_by: old.managed_by.clone() });
+        let changed = self.0.iter().filter(|(name, (mirror, managed_by))| {
+            !live().any(|old| old.name == **name && old.mirror == *mirror && old.managed_by == *managed_by)
         });
-        let put = |(name, (mirror, keeper)): (&String, &(Mirror, MirrorKeeper))| AccessChange::PutMirror {
+        let put = |(name, (mirror, managed_by)): (&String, &(Mirror, MirrorManagedBy))| AccessChange::PutMirror {
             name: name.clone(),
             mirror: Box::new(mirror.clone()),
-            keeper: keeper.clone(),
+            managed_by: managed_by.clone(),
         };
         deletions.chain(changed.map(put)).collect()
     }
@@ -85,12 +86,12 @@ fn parse_file(text: &str) -> anyhow::Result<ConfiguredMirrors> {
         DocumentError::Empty => anyhow!("it is empty; for no mirrors, write `mirrors: []`"),
         error @ DocumentError::Problem(_) => error.into(),
     })?;
-    let keeper = file.registry.map_or(MirrorKeeper::Configuration, MirrorKeeper::Registry);
+    let managed_by = file.registry.map_or(MirrorManagedBy::Configuration, MirrorManagedBy::Registry);
     let mut all = BTreeMap::new();
     for (body, number) in file.mirrors.iter().zip(1..) {
         let name = body.name.as_ref().with_context(|| format!("mirror {number} has no name"))?;
         let mirror = body.parse(name).map_err(|why| anyhow!("mirror {number}: {why}"))?;
-        anyhow::ensure!(all.insert(name.clone(), (mirror, keeper.clone())).is_none(), "{name} is defined twice");
+        anyhow::ensure!(all.insert(name.clone(), (mirror, managed_by.clone())).is_none(), "{name} is defined twice");
     }
     Ok(ConfiguredMirrors(all))
 }

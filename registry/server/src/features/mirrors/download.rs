@@ -22,7 +22,7 @@ use crate::push::{merge_segments, upload};
 use crate::upstream::UpstreamError;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{HashState, Outcome, Refusal};
-use roadstead_protocol::mirror::{FillLease, FinishFill, MirrorCommand, RecordFill};
+use roadstead_protocol::mirror::{CacheFillLease, FinishFill, MirrorCommand, RecordFill};
 use roadstead_store::cache::Origin;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
@@ -36,7 +36,7 @@ const SEGMENTS_PER_TIME_STEP: usize = 250;
 #[derive(Debug)]
 pub struct Download<'t> {
     pub transfer: &'t Transfer,
-    pub lease: FillLease,
+    pub lease: CacheFillLease,
     pub is_restricted: bool,
 }
 

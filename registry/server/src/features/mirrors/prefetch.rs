@@ -12,7 +12,7 @@ use super::manifests::Fetched;
 use super::{MirrorError, MirroredRepository, freshness};
 use crate::upstream::UpstreamError;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::mirror::{FillState, MirrorCommand};
+use roadstead_protocol::mirror::{CacheFillState, MirrorCommand};
 use roadstead_protocol::query::{GetStatus, Manifest};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
@@ -139,7 +139,7 @@ impl MirroredRepository {
     }
 
     async fn fetch_blob(&self, digest: Digest) -> Result<(), MirrorError> {
-        let FillState::Missing { size, .. } = self.fill_state(digest).await? else { return Ok(()) };
+        let CacheFillState::Missing { size, .. } = self.fill_state(digest).await? else { return Ok(()) };
         let (transfers, large) = (&self.mirrors.transfers, &self.mirrors.prefetches.large_downloads);
         let _permit = if size > LARGE_BLOB_BYTES { large.acquire().await.ok() } else { None };
         self.wait_while_busy().await;
@@ -148,7 +148,7 @@ impl MirroredRepository {
         }
         let mut progress = transfers.join(self, digest, size);
         while progress.changed().await.is_ok() {}
-        if let FillState::Missing { .. } = self.fill_state(digest).await? { Err(not_stored()) } else { Ok(()) }
+        if let CacheFillState::Missing { .. } = self.fill_state(digest).await? { Err(not_stored()) } else { Ok(()) }
     }
 
     /// Stores these manifests with all their parts, as far as the upstream has them.

@@ -1,4 +1,4 @@
-//! The progress of a fill as this process sees it, and the readers that follow it.
+//! The progress of a cache fill as this process sees it, and the readers that follow it.
 //!
 //! A reader takes the newest bytes from memory if this process downloads them. One that is slower, or in another process, reads the
 //! recorded segments from the store. The download never waits for a reader. No reader gets the last byte before the digest is verified.

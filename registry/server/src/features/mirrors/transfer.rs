@@ -19,7 +19,7 @@ use super::recent::RecentMemory;
 use super::{MirrorError, MirroredRepository};
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Outcome;
-use roadstead_protocol::mirror::{ClaimFill, Fill, FillLease, FillState, GetFill, MirrorCommand};
+use roadstead_protocol::mirror::{CacheFill, CacheFillLease, CacheFillState, ClaimFill, GetCacheFill, MirrorCommand};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -135,7 +135,7 @@ impl Transfer {
         let mut holder = [0; 8];
         roadstead_types::random::fill(&mut holder).map_err(|_| TransferError::NotStored)?;
         let (repository, holder) = (self.repository.name.clone(), u64::from_le_bytes(holder).max(1));
-        let lease = FillLease { repository, digest: self.digest, holder };
+        let lease = CacheFillLease { repository, digest: self.digest, holder };
         let (mut followed, mut interval, mut permit) = (None, MIN_POLL_INTERVAL, None);
         // It lives across polls, so that it keeps its place in the queue.
         let mut acquiring = pin!(Fuse::terminated());
@@ -182,17 +182,19 @@ impl Transfer {
     /// `followed` is the id of the fill whose segments readers may have seen.
     async fn poll(
         &self,
-        lease: &FillLease,
+        lease: &CacheFillLease,
         followed: &mut Option<u64>,
-    ) -> Result<Option<(Option<Fill>, bool)>, TransferError> {
+    ) -> Result<Option<(Option<CacheFill>, bool)>, TransferError> {
         let known = followed.map(|id| (id, self.progress.borrow().recorded()));
-        let query = GetFill { repository: self.repository.name.clone(), digest: self.digest, known };
+        let query = GetCacheFill { repository: self.repository.name.clone(), digest: self.digest, known };
         match self.repository.app().index.query(query).await.map_err(MirrorError::from)? {
-            FillState::Stored { size, segments, fill } if size == self.size && followed.is_none_or(|id| id == fill) => {
+            CacheFillState::Stored { size, segments, fill }
+                if size == self.size && followed.is_none_or(|id| id == fill) =>
+            {
                 self.progress.send_modify(|progress| progress.set_stored(segments));
                 Ok(None)
             }
-            FillState::Missing { size, is_restricted, mut fill } if size == self.size => {
+            CacheFillState::Missing { size, is_restricted, mut fill } if size == self.size => {
                 if let Some(fill) = &mut fill {
                     if followed.is_some_and(|id| id != fill.id) {
                         if fill.holder == lease.holder {
@@ -212,13 +214,13 @@ impl Transfer {
     }
 
     /// Gives the lease back. If that fails, it expires.
-    pub async fn release(&self, lease: &FillLease, discard: bool) {
+    pub async fn release(&self, lease: &CacheFillLease, discard: bool) {
         if let Err(error) = self.repository.submit(MirrorCommand::ReleaseFill { lease: lease.clone(), discard }).await {
             tracing::debug!(%error, digest = %self.digest, "could not release the lease of a download");
         }
     }
 
-    async fn claim(&self, lease: &FillLease) -> Result<(), TransferError> {
+    async fn claim(&self, lease: &CacheFillLease) -> Result<(), TransferError> {
         let claim = ClaimFill { lease: lease.clone(), duration: self.lease_duration().as_millis() as u64 };
         match self.repository.submit(MirrorCommand::ClaimFill(claim)).await {
             Ok(Outcome::NoSpace) | Err(IndexError::Refused { .. } | IndexError::Full { .. }) => {

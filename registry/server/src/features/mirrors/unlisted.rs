@@ -1,5 +1,5 @@
-//! Finds the manifest of a blob that no cached manifest lists, so that the blob can be stored. Homebrew reads the digest of a bottle from an
-//! annotation in the image index, and never requests the manifest between them.
+//! Finds the manifest of a blob that no cached manifest lists, so that the blob can be stored. Homebrew reads the digest of a bottle from
+//! an annotation in the image index, and never requests the manifest between them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::manifests::Fetched;
 use super::{MirrorError, MirroredRepository};
-use roadstead_protocol::mirror::FillState;
+use roadstead_protocol::mirror::CacheFillState;
 use roadstead_protocol::query::{ListTags, Manifest};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{DOCKER_LIST, OCI_INDEX};
@@ -70,12 +70,12 @@ impl MirroredRepository {
                 if let Fetched::Passed(..) = self.join_fetch(&reference).wait(None).await? {
                     break;
                 }
-                if self.fill_state(blob).await? != FillState::Unlisted {
+                if self.fill_state(blob).await? != CacheFillState::Unlisted {
                     return Ok(true);
                 }
             }
         }
         // Another request may have fetched it.
-        Ok(self.fill_state(blob).await? != FillState::Unlisted)
+        Ok(self.fill_state(blob).await? != CacheFillState::Unlisted)
     }
 }

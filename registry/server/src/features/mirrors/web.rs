@@ -8,7 +8,7 @@ use crate::web::documents::{self, DocumentForm, ResourcePages};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageResult, Visit, page};
+use crate::web::{PageContext, PageResult, page};
 use roadstead_api::mirrors::{Mirrors, NamedMirror};
 
 pub fn routes() -> Router {
@@ -30,14 +30,14 @@ impl ResourcePages for Mirrors {
         t.delete_mirror_hint
     }
 
-    fn list_page(visit: &Visit, mirrors: Vec<NamedMirror>) -> PageResult {
-        let frame = Frame::new(visit);
+    fn list_page(context: &PageContext, mirrors: Vec<NamedMirror>) -> PageResult {
+        let frame = Frame::new(context);
         page(&MirrorsPage { t: frame.language.texts(), mirrors, example: Self::EXAMPLE, frame })
     }
 
-    async fn save(visit: &Visit, form: DocumentForm, before: Option<NamedMirror>) -> PageResult {
+    async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedMirror>) -> PageResult {
         // The form for a new mirror can define a deleted one again.
-        form.put::<Self>(visit, before.filter(|named| !named.deleted || !form.shown.is_empty())).await?;
+        form.put::<Self>(context, before.filter(|named| !named.deleted || !form.shown.is_empty())).await?;
         go_to("/-/mirrors", Done::Saved.cookie(&form.name, None))
     }
 }

@@ -7,13 +7,13 @@ use roadstead_api::retention::check_tag_pattern;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::feature_level::RETENTION_LEVEL;
 use roadstead_protocol::notes::{GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES};
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 
 impl Handler for api::GetNotes {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<NotesBody> {
-        context.check_level(UPKEEP_LEVEL).await?;
+        context.check_level(RETENTION_LEVEL).await?;
         let query = GetNotes { repository: self.image.repository, tag: self.image.tag, now: context.index.time() };
         Ok(context.query(query).await?.into())
     }
@@ -34,20 +34,20 @@ impl Handler for api::ChangeNotes {
         let mut changes = Vec::new();
         if let Some(text) = &body.description {
             let text = clean("description", text, MAX_DESCRIPTION_BYTES)?;
-            changes.push(UpkeepChange::Describe { repository: repository.clone(), text });
+            changes.push(ResourceChange::Describe { repository: repository.clone(), text });
         }
         if let Some(text) = &body.deprecated {
             let (tags, text) =
                 (body.tags.unwrap_or_else(|| "*".into()), clean("deprecated", text, MAX_DEPRECATION_BYTES)?);
             check_tag_pattern(&tags).map_err(bad_request)?;
-            changes.push(UpkeepChange::Deprecate { repository: repository.clone(), tags, text });
+            changes.push(ResourceChange::Deprecate { repository: repository.clone(), tags, text });
         }
         if changes.is_empty() {
             return Err(bad_request("set description, deprecated or both"));
         }
         context.precheck(Verb::Overwrite, repository).await?;
         for change in changes {
-            context.submit(Command::Access(Box::new(AccessChange::Upkeep(Box::new(change))))).await?;
+            context.submit(Command::Access(Box::new(AccessChange::Resource(Box::new(change))))).await?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, print_json};
 use crate::cli::terminal::{escape_invisible, print_line};
-use crate::features::retention::cli::fate_text;
+use crate::features::retention::cli::decision_text;
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
@@ -57,7 +57,7 @@ fn print_notes(image: &ImageName, notes: &NotesBody) {
     };
     let mut lines: Vec<String> = notes.description.lines().map(str::to_owned).collect();
     lines.extend(deprecations.iter().map(|Deprecation { tags, text }| format!("deprecated ({tags}): {text}")));
-    lines.extend(notes.retention.iter().map(|fate| format!("retention: {}", fate_text(fate))));
+    lines.extend(notes.retention.iter().map(|decision| format!("retention: {}", decision_text(decision))));
     if lines.is_empty() {
         lines.push(format!("{image} has no notes"));
     }

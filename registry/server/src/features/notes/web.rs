@@ -8,7 +8,7 @@ use axum::{Extension, Form, Router};
 use crate::web::forms::{given, go_to};
 use crate::web::frame::{Done, Frame, repository_address};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageResult, Visit, Visitor, not_found, page};
+use crate::web::{PageContext, PageExtension, PageResult, not_found, page};
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
@@ -22,8 +22,8 @@ pub fn routes() -> Router {
 pub struct ShownNotes(NotesBody);
 
 impl ShownNotes {
-    pub async fn of(visit: &Visit, image: &ImageName) -> Self {
-        Self(visit.call(GetNotes { image: image.clone() }).await.unwrap_or_default())
+    pub async fn of(context: &PageContext, image: &ImageName) -> Self {
+        Self(context.call(GetNotes { image: image.clone() }).await.unwrap_or_default())
     }
 
     pub fn description(&self) -> std::str::Lines<'_> {
@@ -36,16 +36,16 @@ impl ShownNotes {
     }
 
     /// What retention does with the tag, in lines.
-    pub fn fate(&self, t: &Texts) -> Vec<String> {
-        let Some(fate) = &self.0.retention else { return Vec::new() };
-        let first = match fate.goes.as_ref().zip(fate.by.as_ref()) {
+    pub fn decision(&self, t: &Texts) -> Vec<String> {
+        let Some(decision) = &self.0.retention else { return Vec::new() };
+        let first = match decision.expires.as_ref().zip(decision.by.as_ref()) {
             Some((time, by)) => {
-                let text = if fate.report_only { t.would_go_on } else { t.goes_on };
+                let text = if decision.report_only { t.would_go_on } else { t.expires_on };
                 fill(text, time.split('T').next().unwrap_or_default()).replace("{by}", by)
             }
-            None => t.stays.to_owned(),
+            None => t.kept.to_owned(),
         };
-        [first, fate.reason.clone()].into_iter().chain(fate.paused.clone()).collect()
+        [first, decision.reason.clone()].into_iter().chain(decision.paused.clone()).collect()
     }
 }
 
@@ -59,16 +59,20 @@ struct NotesPage {
     notes: NotesBody,
 }
 
-async fn form(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
+async fn form(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
     let repository: RepositoryName = text.parse().map_err(|_| not_found())?;
-    let (frame, repository_address) = (Frame::new(&visit), repository_address(&repository));
-    let notes = visit.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
+    let (frame, repository_address) = (Frame::new(&context), repository_address(&repository));
+    let notes = context.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
     page(&NotesPage { t: frame.language.texts(), name: text, repository_address, notes, frame })
 }
 
-async fn save(Extension(visit): Visitor, Path(text): Path<String>, Form(mut change): Form<NoteChange>) -> PageResult {
+async fn save(
+    Extension(context): PageExtension,
+    Path(text): Path<String>,
+    Form(mut change): Form<NoteChange>,
+) -> PageResult {
     let repository = text.parse().map_err(|_| not_found())?;
     change.tags = change.tags.as_deref().and_then(given).map(str::to_owned);
-    visit.send(ChangeNotes { repository }, change).await?;
+    context.send(ChangeNotes { repository }, change).await?;
     go_to(&format!("/-/notes/{text}"), Done::Saved.cookie(&text, None))
 }

@@ -9,7 +9,7 @@ use crate::web::documents::{self, DocumentForm, ResourcePages};
 use crate::web::forms::invalid_field;
 use crate::web::questions::Question;
 use crate::web::texts::Language;
-use crate::web::{PageError, PageResult, Visit};
+use crate::web::{PageContext, PageError, PageResult};
 use roadstead_api::policies::{NamedPolicy, Policies};
 use roadstead_api::resource::Resource;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
@@ -32,22 +32,26 @@ impl ResourcePages for Policies {
         policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect::<Vec<_>>().join(", ")
     }
 
-    async fn save(visit: &Visit, form: DocumentForm, before: Option<NamedPolicy>) -> PageResult {
+    async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedPolicy>) -> PageResult {
         let (name, before, after) = (&form.name, before.map(Self::spec), form.read::<Policy>()?);
         if after.rules.is_empty() && after.write_once.is_empty() {
             return Err(invalid_field(NO_RULES));
         }
         form.check(before.as_ref())?;
-        let question = before.as_ref().map(|before| Question::of_policy(visit, name, before, Some(&after)));
+        let question = before.as_ref().map(|before| Question::of_policy(context, name, before, Some(&after)));
         let fields = [("name", name.as_str()), ("text", &form.text), ("shown", &form.shown)];
-        if let Some(page) = question.and_then(|question| question.ask(visit, &form.confirmed, &fields)) {
+        if let Some(page) = question.and_then(|question| question.ask(context, &form.confirmed, &fields)) {
             return page;
         }
-        form.saved::<Self>(&edit(visit.api(), PolicyEdit { name: name.clone(), before, after: Some(after) }).await?)
+        form.saved::<Self>(&edit(context.api(), PolicyEdit { name: name.clone(), before, after: Some(after) }).await?)
     }
 
-    async fn ask_before_deletion(visit: &Visit, form: &DocumentForm) -> Result<Option<PageResult>, PageError> {
-        let policy = visit.call(Self::get(&form.name)).await?.policy;
-        Ok(Question::of_policy(visit, &form.name, &policy, None).ask(visit, &form.confirmed, &[("name", &form.name)]))
+    async fn ask_before_deletion(context: &PageContext, form: &DocumentForm) -> Result<Option<PageResult>, PageError> {
+        let policy = context.call(Self::get(&form.name)).await?.policy;
+        Ok(Question::of_policy(context, &form.name, &policy, None).ask(
+            context,
+            &form.confirmed,
+            &[("name", &form.name)],
+        ))
     }
 }

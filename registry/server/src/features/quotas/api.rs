@@ -33,7 +33,7 @@ impl ResourceHandler for Quotas {
     }
 }
 
-/// A quota if it limits some repositories of a manager, with only the shares that have such repositories.
+/// A quota if it limits some repositories of a repository administrator, with only the shares that have such repositories.
 fn limiting(area: &ManagedArea, reach: Option<&Reach>, mut view: QuotaView) -> Option<QuotaView> {
     let pattern = &view.quota.repositories;
     let is_tree = pattern.as_str().ends_with("**");

@@ -9,7 +9,7 @@ use crate::display_size::display_size;
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::Texts;
-use crate::web::{PageError, PageResult, Visitor, page};
+use crate::web::{PageError, PageExtension, PageResult, page};
 use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
 use roadstead_api::resource::Resource;
 
@@ -69,9 +69,9 @@ fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
         .collect()
 }
 
-async fn quotas(Extension(visit): Visitor) -> PageResult {
-    let quotas = visit.call(Quotas::list()).await?.0;
-    let frame = Frame::new(&visit);
+async fn quotas(Extension(context): PageExtension) -> PageResult {
+    let quotas = context.call(Quotas::list()).await?.0;
+    let frame = Frame::new(&context);
     page(&QuotasPage { t: frame.language.texts(), rows: quotas.into_iter().flat_map(rows_of).collect(), frame })
 }
 
@@ -102,18 +102,18 @@ fn count(text: &str) -> Result<u64, PageError> {
     text.parse().map_err(|_| invalid_field(format!("{text:?} is not a whole number; write only digits")))
 }
 
-async fn save_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
+async fn save_quota(Extension(context): PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
     let body = QuotaBody {
         repositories: form.repositories.trim().to_owned(),
         bytes: given(&form.gigabytes).map(gigabytes).transpose()?,
         tags: given(&form.tags).map(count).transpose()?,
     };
     let name = form.name.trim().to_owned();
-    visit.send(Quotas::put(&name), body).await?;
+    context.send(Quotas::put(&name), body).await?;
     go_to("/-/quotas", Done::Saved.cookie(&name, None))
 }
 
-async fn delete_quota(Extension(visit): Visitor, Form(form): Form<QuotaForm>) -> PageResult {
-    visit.call(Quotas::delete(&form.name)).await?;
+async fn delete_quota(Extension(context): PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
+    context.call(Quotas::delete(&form.name)).await?;
     go_to("/-/quotas", Done::Gone.cookie(&form.name, None))
 }

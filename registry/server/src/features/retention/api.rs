@@ -1,4 +1,4 @@
-//! API operations on retentions.
+//! API operations on retention policies.
 
 mod report;
 
@@ -9,24 +9,24 @@ use roadstead_api::retention::{self as api, NamedRetention, RetentionBody, Reten
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::UPKEEP_LEVEL;
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::feature_level::RETENTION_LEVEL;
+use roadstead_protocol::resource::ResourceChange;
 use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
-use roadstead_protocol::worker::GetUpkeep;
+use roadstead_protocol::worker::GetRevisions;
 use roadstead_types::time::{Time, rfc3339};
 
 /// How far back a replay can begin.
 const MAX_REPLAY_DAYS: u64 = 366;
 
-/// The retentions that the caller manages.
+/// The retention policies that the caller manages.
 async fn views(context: ApiContext<'_>) -> Result<Vec<RetentionView>, ApiError> {
-    context.check_level(UPKEEP_LEVEL).await?;
+    context.check_level(RETENTION_LEVEL).await?;
     let mut views = context.index.query(ListRetentions { now: context.index.time() }).await?;
     views.retain(|view| view.retention.repositories.iter().all(|pattern| context.shows(pattern)));
     for view in &mut views {
-        let listed = view.brakes.len();
-        view.brakes.retain(|(repository, _)| context.reaches(Verb::Pull, repository));
-        view.braked -= (listed - view.brakes.len()) as u64;
+        let listed = view.exceeded_limits.len();
+        view.exceeded_limits.retain(|(repository, _)| context.reaches(Verb::Pull, repository));
+        view.over_limit -= (listed - view.exceeded_limits.len()) as u64;
     }
     Ok(views)
 }
@@ -56,14 +56,14 @@ impl ResourceHandler for Retentions {
         }
         // Before the retention can delete what they are about.
         let warnings = Reporter::new(context, (name.to_owned(), retention.clone()), None).warnings().await;
-        context.change_upkeep(UpkeepChange::PutRetention { name: name.to_owned(), retention }).await?;
+        context.change_resource(ResourceChange::PutRetention { name: name.to_owned(), retention }).await?;
         let mut named = Self::find(context, name).await?;
         named.warnings.extend(warnings);
         Ok(named)
     }
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
-        context.change_upkeep(UpkeepChange::DeleteRetention { name }).await
+        context.change_resource(ResourceChange::DeleteRetention { name }).await
     }
 
     fn unknown(name: &str) -> ApiError {
@@ -73,7 +73,7 @@ impl ResourceHandler for Retentions {
 
 impl Handler for api::ConfirmRetention {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
-        context.change_upkeep(UpkeepChange::ConfirmRetention { name: self.name, repository: self.only.0 }).await
+        context.change_resource(ResourceChange::ConfirmRetention { name: self.name, repository: self.only.0 }).await
     }
 }
 
@@ -84,7 +84,7 @@ impl Handler for api::ReportRetention {
         let removes = view.retention.mode == Mode::Remove;
         let mut report = Reporter::of_stored(context, (view.name, view.retention)).page(self.last.as_deref()).await?;
         let only_reported =
-            report.items.iter().find(|item| item.fate.report_only && item.fate.by.as_ref() == Some(&self.name));
+            report.items.iter().find(|item| item.decision.report_only && item.decision.by.as_ref() == Some(&self.name));
         if let Some(item) = only_reported.filter(|_| removes) {
             report.warnings.push(format!(
                 "it only reports where its author lacks pull, delete or admin, as for {}; to delete there, ask an administrator to apply it again",
@@ -112,7 +112,7 @@ async fn trial_warnings(
     }
     let known_since = context
         .index
-        .query_allow_stale(GetUpkeep)
+        .query_allow_stale(GetRevisions)
         .await?
         .answer
         .uses_known_since

@@ -1,4 +1,4 @@
-//! `roadstead retention`: manages retentions, and shows what they delete.
+//! `roadstead retention`: manages retention policies, and shows what they delete.
 
 use std::path::{Path, PathBuf};
 
@@ -16,8 +16,8 @@ use crate::features::audit::cli::time_or_age;
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
 use roadstead_api::retention::{
-    ConfirmRetention, FateBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
-    RetentionReport, Retentions, TryRetention,
+    ConfirmRetention, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
+    RetentionDecisionBody, RetentionReport, Retentions, TryRetention,
 };
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::retention::Mode;
@@ -44,7 +44,7 @@ pub(crate) enum RetentionCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Show what a retention deletes, and when. Changes nothing.
+    /// Show what a retention policy deletes, and when. Changes nothing.
     Report {
         name: String,
         /// Also list what stays, and why.
@@ -53,7 +53,7 @@ pub(crate) enum RetentionCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Release the brake of a retention that would delete many tags at once.
+    /// Release the deletion limit of a retention policy that would delete many tags at once.
     Confirm {
         name: String,
         /// Only in this repository.
@@ -95,7 +95,7 @@ pub(crate) fn run(verb: RetentionCommand) -> Result<(), Failure> {
             if api.json {
                 return print_json(&after);
             }
-            print_line(&match before.braked.saturating_sub(after.braked) {
+            print_line(&match before.over_limit.saturating_sub(after.over_limit) {
                 0 => format!("retention {name} had nothing to confirm"),
                 1 => format!("retention {name} goes on in 1 repository"),
                 released => format!("retention {name} goes on in {released} repositories"),
@@ -136,7 +136,7 @@ impl ResourceCommands for Retentions {
 
 fn problems(named: &NamedRetention) -> impl Iterator<Item = String> {
     let confirm = |why| format!("{why}; if that is right, run `roadstead retention confirm {}`", named.name);
-    named.brake_text().map(confirm).into_iter().chain(named.paused.clone())
+    named.limit_text().map(confirm).into_iter().chain(named.paused.clone())
 }
 
 fn summary(named: &NamedRetention) -> String {
@@ -162,11 +162,13 @@ async fn fetch<E: Endpoint<Response = RetentionReport>>(
 }
 
 /// What happens to one tag, in words.
-pub(crate) fn fate_text(fate: &FateBody) -> String {
-    let Some((goes, by)) = fate.goes.as_ref().zip(fate.by.as_ref()) else { return format!("stays: {}", fate.reason) };
-    let verb = if fate.report_only { "would go" } else { "goes" };
-    let paused = fate.paused.as_ref().map(|why| format!("; paused: {why}")).unwrap_or_default();
-    format!("{verb} on {} by {by} ({}){paused}", minute(goes), fate.reason)
+pub(crate) fn decision_text(decision: &RetentionDecisionBody) -> String {
+    let Some((expires, by)) = decision.expires.as_ref().zip(decision.by.as_ref()) else {
+        return format!("kept: {}", decision.reason);
+    };
+    let verb = if decision.report_only { "would expire" } else { "expires" };
+    let paused = decision.paused.as_ref().map(|why| format!("; paused: {why}")).unwrap_or_default();
+    format!("{verb} on {} by {by} ({}){paused}", minute(expires), decision.reason)
 }
 
 /// `2027-01-31 23:59`
@@ -186,23 +188,25 @@ fn print_report(mut report: RetentionReport, is_json: bool, shown: Shown) -> any
     }
     print_warnings(&report.warnings);
     let total = report.items.len();
-    report.items.retain(|item| item.fate.goes.is_some() || shown == Shown::Report { all: true });
-    report.items.sort_by_cached_key(|item| (item.fate.goes.is_none(), item.fate.goes.clone()));
-    let row = |ReportItem { image, fate, used_later }: &ReportItem| {
+    report.items.retain(|item| item.decision.expires.is_some() || shown == Shown::Report { all: true });
+    report.items.sort_by_cached_key(|item| (item.decision.expires.is_none(), item.decision.expires.clone()));
+    let row = |ReportItem { image, decision, used_later }: &ReportItem| {
         let missed = used_later.as_ref().map(|time| format!("MISSED: used on {}; ", minute(time))).unwrap_or_default();
-        let when = fate.goes.as_deref().map_or_else(|| "stays".to_owned(), minute);
-        [image.clone(), when, fate.by.clone().unwrap_or_else(|| "-".into()), format!("{missed}{}", fate.reason)]
+        let when = decision.expires.as_deref().map_or_else(|| "kept".to_owned(), minute);
+        [image.clone(), when, decision.by.clone().unwrap_or_else(|| "-".into()), format!("{missed}{}", decision.reason)]
     };
     if !report.items.is_empty() {
-        let columns = ["IMAGE", if shown == Shown::Replay { "GONE (UTC)" } else { "GOES (UTC)" }, "BY", "WHY"];
+        let columns = ["IMAGE", if shown == Shown::Replay { "EXPIRED (UTC)" } else { "EXPIRES (UTC)" }, "BY", "WHY"];
         print_table(columns.map(|heading| (heading, Align::Left)), &report.items.iter().map(row).collect::<Vec<_>>());
     }
     let count = |is_counted: fn(&ReportItem) -> bool| report.items.iter().filter(|item| is_counted(item)).count();
-    let (going, reported) = (count(|item| item.fate.goes.is_some()), count(|item| item.fate.report_only));
+    let (expiring, reported) = (count(|item| item.decision.expires.is_some()), count(|item| item.decision.report_only));
     print_line(&match shown {
-        Shown::Replay => format!("would have gone: {going}; used later: {}", count(|item| item.used_later.is_some())),
-        Shown::Report { .. } if reported == 0 => format!("going: {going}; staying: {}", total - going),
-        Shown::Report { .. } => format!("going with mode Remove: {going}; staying: {}", total - going),
+        Shown::Replay => {
+            format!("would have expired: {expiring}; used later: {}", count(|item| item.used_later.is_some()))
+        }
+        Shown::Report { .. } if reported == 0 => format!("expiring: {expiring}; kept: {}", total - expiring),
+        Shown::Report { .. } => format!("expiring with mode Remove: {expiring}; kept: {}", total - expiring),
     });
     Ok(())
 }

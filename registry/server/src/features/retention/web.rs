@@ -1,4 +1,4 @@
-//! The pages of retentions: their rules, their report, a trial of changed rules, and the brake.
+//! The pages of retention policies: their rules, their report, a trial of changed rules, and the deletion limit.
 
 use askama::Template;
 use axum::extract::{Path, Query};
@@ -10,10 +10,10 @@ use crate::web::documents::{self, ResourcePages, fingerprint, yaml};
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame, Moment, address, query};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageResult, Visit, Visitor, page};
+use crate::web::{PageContext, PageExtension, PageResult, page};
 use roadstead_api::resource::Resource;
 use roadstead_api::retention::{
-    BrakeBody, ConfirmRetention, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
+    ConfirmRetention, ExceededLimitBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
     RetentionReport, Retentions, TryRetention,
 };
 use roadstead_protocol::retention::DAY_MS;
@@ -33,14 +33,14 @@ impl ResourcePages for Retentions {
 
     fn summary(named: NamedRetention) -> String {
         let summary = format!("{:?}: {}", named.definition.mode, named.definition.repositories.join(", "));
-        std::iter::once(summary).chain(named.brake_text()).chain(named.paused).collect::<Vec<_>>().join("; ")
+        std::iter::once(summary).chain(named.limit_text()).chain(named.paused).collect::<Vec<_>>().join("; ")
     }
 
-    async fn object_page(visit: &Visit, named: NamedRetention) -> PageResult {
-        let parameters = Query::try_from_uri(&visit.request.uri).map_err(|error| invalid_field(error.body_text()))?;
+    async fn object_page(context: &PageContext, named: NamedRetention) -> PageResult {
+        let parameters = Query::try_from_uri(&context.page.uri).map_err(|error| invalid_field(error.body_text()))?;
         let ReportParameters { last } = parameters.0;
-        let report = visit.call(ReportRetention { name: named.name.clone(), last }).await?;
-        report_page(visit, named, report, None)
+        let report = context.call(ReportRetention { name: named.name.clone(), last }).await?;
+        report_page(context, named, report, None)
     }
 }
 
@@ -54,7 +54,7 @@ struct RetentionPage {
     text: String,
     shown: String,
     warnings: Vec<String>,
-    brakes: Vec<BrakeBody>,
+    exceeded_limits: Vec<ExceededLimitBody>,
     /// Whether the report is about the text in the form, which is not saved.
     is_trial: bool,
     rows: Vec<ReportRow>,
@@ -64,19 +64,24 @@ struct RetentionPage {
 
 struct ReportRow {
     address: String,
-    goes: Option<Moment>,
+    expires: Option<Moment>,
     used_later: Option<Moment>,
     item: ReportItem,
 }
 
-fn report_page(visit: &Visit, named: NamedRetention, report: RetentionReport, trial: Option<TrialForm>) -> PageResult {
+fn report_page(
+    context: &PageContext,
+    named: NamedRetention,
+    report: RetentionReport,
+    trial: Option<TrialForm>,
+) -> PageResult {
     let row = |item: ReportItem| ReportRow {
         address: item.image.parse().as_ref().map(address).unwrap_or_default(),
-        goes: item.fate.goes.clone().map(Moment::from),
+        expires: item.decision.expires.clone().map(Moment::from),
         used_later: item.used_later.clone().map(Moment::from),
         item,
     };
-    let (frame, is_trial) = (Frame::new(visit), trial.is_some());
+    let (frame, is_trial) = (Frame::new(context), trial.is_some());
     let (text, shown, warnings) = match trial {
         Some(form) => (form.text, form.shown, report.warnings),
         None => (
@@ -92,7 +97,7 @@ fn report_page(visit: &Visit, named: NamedRetention, report: RetentionReport, tr
         next: report.next.filter(|_| !is_trial).map(|last| query([("last", &last)])),
         name: named.name,
         author: named.authored.text(),
-        brakes: named.brakes,
+        exceeded_limits: named.exceeded_limits,
         text,
         shown,
         warnings,
@@ -116,17 +121,21 @@ struct TrialForm {
     days: String,
 }
 
-async fn try_out(Extension(visit): Visitor, Path(name): Path<String>, Form(form): Form<TrialForm>) -> PageResult {
+async fn try_out(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Form(form): Form<TrialForm>,
+) -> PageResult {
     let body: RetentionBody = roadstead_config::input::document::read_definition(&form.text, Some(&name))
         .map_err(|error| invalid_field(error.to_string()))?;
     let days = given(&form.days)
         .map(str::parse::<u16>)
         .transpose()
         .map_err(|_| invalid_field("write the days as a number"))?;
-    let since = days.map(|days| visit.context.app.index.time().before(u64::from(days) * DAY_MS));
-    let named = visit.call(Retentions::get(&name)).await?;
-    let report = visit.send(TryRetention { name, since, last: None }, body).await?;
-    report_page(&visit, named, report, Some(form))
+    let since = days.map(|days| context.request.app.index.time().before(u64::from(days) * DAY_MS));
+    let named = context.call(Retentions::get(&name)).await?;
+    let report = context.send(TryRetention { name, since, last: None }, body).await?;
+    report_page(&context, named, report, Some(form))
 }
 
 #[derive(Deserialize)]
@@ -134,8 +143,12 @@ struct ConfirmForm {
     repository: String,
 }
 
-async fn confirm(Extension(visit): Visitor, Path(name): Path<String>, Form(form): Form<ConfirmForm>) -> PageResult {
+async fn confirm(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Form(form): Form<ConfirmForm>,
+) -> PageResult {
     let repository = Some(form.repository.parse().map_err(|_| invalid_field("this is not a repository"))?);
-    visit.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
+    context.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
     go_to(&format!("/-/retentions/{name}"), Done::Saved.cookie(&name, None))
 }

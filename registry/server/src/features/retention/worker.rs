@@ -1,5 +1,5 @@
-//! Walks all repositories at a bounded pace, and proposes what the index has found to be due. It decides only about the brake: the entry
-//! judges each tag again.
+//! Walks all repositories at a bounded pace, and proposes what the index has found to be due. It decides only about the deletion limit: the
+//! entry evaluates each tag again.
 
 use std::time::Duration;
 
@@ -10,25 +10,26 @@ use crate::workers::pace::Pace;
 use crate::workers::{Job, WORKER_POLL_INTERVAL, WorkerContext, repeat};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::UPKEEP_LEVEL;
+use roadstead_protocol::feature_level::RETENTION_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    Action, ApplyRetention, Brake, Judged, MAX_RETENTION_BATCH, Survey, SurveyCursor, SurveyPage, Verdict,
+    Action, ApplyRetention, Evaluated, ExceededLimit, MAX_RETENTION_BATCH, RetentionDecision, RetentionScan,
+    ScanCursor, ScanPage,
 };
-use roadstead_protocol::worker::{GetUpkeep, UpkeepCommand};
+use roadstead_protocol::worker::{GetRevisions, WorkerCommand};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 /// The caller in the history and the audit log.
 const RETENTION_SUBJECT: &str = "retention";
 
-/// A change costs about as much as judging so many records.
+/// A change costs about as much as evaluating so many records.
 const RECORDS_PER_TARGET: usize = 5;
 const REPOSITORIES_PER_PAGE: usize = 1000;
 /// A notice may be withdrawn, given again and carried out in one visit. The last round finds when the next visit is due.
 const MAX_ROUNDS: usize = 4;
-/// How soon a repository is visited again that is on hold or still has work, in milliseconds.
-const HOLD_RETRY_MS: u64 = 30_000;
+/// How soon a repository is visited again that is paused or still has work, in milliseconds.
+const PAUSED_RETRY_MS: u64 = 30_000;
 const UNFINISHED_RETRY_MS: u64 = 1000;
 /// A due deletion starts the next pass early, but not before this many times the duration of the last one.
 const REST_PER_PASS: u64 = 10;
@@ -47,7 +48,7 @@ struct Passes<'p> {
     context: &'p WorkerContext,
     interval: u64,
     pace: Pace,
-    /// The revision of the retentions in the last pass, and when the next one is due.
+    /// The revision of the retention policies in the last pass, and when the next one is due.
     last: Option<(u64, Time)>,
     caught_up: Instant,
 }
@@ -58,7 +59,7 @@ impl Job for Passes<'_> {
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
         let can_record = index.local().is_some_and(|local| local.has_reserve() && !local.has_lost_quorum());
         // A wrong clock would make every tag old.
-        if !can_record || index.is_clock_in_doubt() {
+        if !can_record || index.has_clock_skew() {
             self.stand_by();
             return Ok(());
         }
@@ -72,9 +73,9 @@ impl Job for Passes<'_> {
 
 impl Passes<'_> {
     async fn run_if_due(&mut self, index: &Index) -> Result<(), IndexError> {
-        let revisions = index.query_allow_stale(GetUpkeep).await?.answer;
-        if revisions.level >= UPKEEP_LEVEL && revisions.uses_known_since.is_none() {
-            self.context.submit(None, UpkeepCommand::ResumeUses).await?;
+        let revisions = index.query_allow_stale(GetRevisions).await?.answer;
+        if revisions.level >= RETENTION_LEVEL && revisions.uses_known_since.is_none() {
+            self.context.submit(None, WorkerCommand::ResumeImageUsage).await?;
         }
         let began = index.time();
         if revisions.retentions == 0
@@ -91,7 +92,7 @@ impl Passes<'_> {
     }
 }
 
-/// The deletions that wait for their announcement in a repository, as far as they count for the brake.
+/// The deletions that wait for their announcement in a repository, as far as they count for the deletion limit.
 #[derive(Debug, Default)]
 struct Wanted {
     by: Option<String>,
@@ -99,10 +100,10 @@ struct Wanted {
 }
 
 impl Wanted {
-    fn add(&mut self, items: &[Judged]) {
-        for judged in items.iter().filter(|judged| judged.action == Action::Announce) {
-            if let Verdict::Goes(removal) = &judged.verdict
-                && removal.counts_for_brake
+    fn add(&mut self, items: &[Evaluated]) {
+        for evaluated in items.iter().filter(|evaluated| evaluated.action == Action::Announce) {
+            if let RetentionDecision::Expires(removal) = &evaluated.decision
+                && removal.counts_for_limit
             {
                 self.by.get_or_insert_with(|| removal.by.clone());
                 self.tags += 1;
@@ -110,10 +111,11 @@ impl Wanted {
         }
     }
 
-    /// The brake that the repository needs. A new day does not release it: only a confirmation does, or fewer deletions.
-    fn brake(self, page: &SurveyPage) -> Option<Brake> {
-        let is_on = self.tags > page.room || page.brake.as_ref().is_some_and(|brake| self.tags >= brake.tags);
-        self.by.filter(|_| is_on).map(|by| Brake { by, tags: self.tags, of: page.tags })
+    /// The deletion limit that the repository needs. A new day does not release it: only a confirmation does, or fewer deletions.
+    fn exceeded_limit(self, page: &ScanPage) -> Option<ExceededLimit> {
+        let is_on = self.tags > page.room
+            || page.exceeded_limit.as_ref().is_some_and(|exceeded_limit| self.tags >= exceeded_limit.tags);
+        self.by.filter(|_| is_on).map(|by| ExceededLimit { by, tags: self.tags, of: page.tags })
     }
 }
 
@@ -136,7 +138,7 @@ impl Pass<'_> {
             let page =
                 self.pace.step(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
             for repository in &page.items {
-                if !index.is_leader() || index.is_clock_in_doubt() {
+                if !index.is_leader() || index.has_clock_skew() {
                     self.visit_within(0);
                     return Ok(());
                 }
@@ -170,15 +172,11 @@ impl Pass<'_> {
     }
 
     /// The first page of a repository, or the one after `before`.
-    async fn page(
-        &mut self,
-        repository: &RepositoryName,
-        before: Option<&SurveyPage>,
-    ) -> Result<SurveyPage, IndexError> {
+    async fn page(&mut self, repository: &RepositoryName, before: Option<&ScanPage>) -> Result<ScanPage, IndexError> {
         let index = &self.context.index;
-        let from = before.and_then(|before| before.next.clone()).unwrap_or(SurveyCursor::Tags(None));
+        let from = before.and_then(|before| before.next.clone()).unwrap_or(ScanCursor::Tags(None));
         let basis = before.map(|before| before.basis.clone());
-        let survey = Survey {
+        let scan = RetentionScan {
             repository: repository.clone(),
             now: index.time(),
             proposed: None,
@@ -186,12 +184,13 @@ impl Pass<'_> {
             from,
             only_actions: true,
         };
-        let page = self.pace.step(|page: &SurveyPage| page.examined, index.query(survey)).await?;
+        let page = self.pace.step(|page: &ScanPage| page.examined, index.query(scan)).await?;
         self.next = page.next_action.map_or(self.next, |next| next.min(self.next));
         Ok(page)
     }
 
-    /// Counts first, so that the brake stops all deletions of a repository and not only the last ones. Returns whether it has acted.
+    /// Counts first, so that the deletion limit stops all deletions of a repository and not only the last ones. Returns whether it has
+    /// acted.
     async fn round(&mut self, repository: &RepositoryName) -> Result<bool, IndexError> {
         let first = self.page(repository, None).await?;
         let (mut page, mut wanted, mut has_work) = (first.clone(), Wanted::default(), false);
@@ -203,25 +202,29 @@ impl Pass<'_> {
             }
             page = self.page(repository, Some(&page)).await?;
         }
-        let brake = wanted.brake(&first);
-        if brake != first.brake {
-            if let Some(Brake { by, tags, of }) = &brake {
+        let exceeded_limit = wanted.exceeded_limit(&first);
+        if exceeded_limit != first.exceeded_limit {
+            if let Some(ExceededLimit { by, tags, of }) = &exceeded_limit {
                 tracing::warn!(retention = by, %repository, tags, of, "retention would delete too many tags, and waits for a confirmation");
             }
-            let (repository, revision, brake) = (repository.clone(), first.basis.revision, brake.clone());
+            let (repository, revision, exceeded_limit) =
+                (repository.clone(), first.basis.revision, exceeded_limit.clone());
             self.pace
-                .step(|_| 0, self.context.submit(None, UpkeepCommand::SetBrake { repository, revision, brake }))
+                .step(
+                    |_| 0,
+                    self.context.submit(None, WorkerCommand::SetExceededLimit { repository, revision, exceeded_limit }),
+                )
                 .await?;
         }
-        if first.hold.is_some() && has_work {
-            self.visit_within(HOLD_RETRY_MS);
+        if first.pause_reason.is_some() && has_work {
+            self.visit_within(PAUSED_RETRY_MS);
         }
-        let (is_stopped, mut has_acted) = (brake.is_some() || first.hold.is_some(), false);
+        let (is_stopped, mut has_acted) = (exceeded_limit.is_some() || first.pause_reason.is_some(), false);
         page = first;
         while has_work {
-            page.items.retain(|judged| !is_stopped || judged.action == Action::Withdraw);
+            page.items.retain(|evaluated| !is_stopped || evaluated.action == Action::Withdraw);
             for batch in page.items.chunks(MAX_RETENTION_BATCH) {
-                let targets = batch.iter().map(|judged| judged.target.clone()).collect();
+                let targets = batch.iter().map(|evaluated| evaluated.target.clone()).collect();
                 self.apply(ApplyRetention { repository: repository.clone(), basis: page.basis.clone(), targets })
                     .await?;
                 has_acted = true;
@@ -239,7 +242,7 @@ impl Pass<'_> {
         let records = apply.targets.len() * RECORDS_PER_TARGET;
         let outcome = self
             .pace
-            .step(|_| records, context.submit(Some(RETENTION_SUBJECT), UpkeepCommand::ApplyRetention(apply)))
+            .step(|_| records, context.submit(Some(RETENTION_SUBJECT), WorkerCommand::ApplyRetention(apply)))
             .await?;
         if let Outcome::Changed(changed) = outcome
             && changed.tags + changed.manifests > 0

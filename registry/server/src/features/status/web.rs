@@ -9,7 +9,7 @@ use axum::{Extension, Router};
 use crate::display_size::display_size;
 use crate::web::frame::{Frame, Moment, repository_address};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageError, PageResult, Visit, Visitor, page};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
 use roadstead_api::browse::{ListQuery, RepositoryBody};
 use roadstead_api::parameters::Limit;
 use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
@@ -53,11 +53,11 @@ const MAX_COMPARED_REPOSITORIES: usize = 20_000;
 const LARGEST_REPOSITORIES: usize = 10;
 
 /// The largest repositories, the largest first.
-async fn largest(visit: &Visit) -> Result<Vec<(String, String, String)>, PageError> {
+async fn largest(context: &PageContext) -> Result<Vec<(String, String, String)>, PageError> {
     let (mut all, mut compared, mut last) = (Vec::new(), 0, None);
     while compared < MAX_COMPARED_REPOSITORIES {
         let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: Limit(1000) };
-        let found = visit.api().repositories(list).await?;
+        let found = context.api().repositories(list).await?;
         compared += found.items.len();
         all.extend(found.items);
         all.sort_by_key(|repository| Reverse(repository.bytes));
@@ -79,12 +79,12 @@ fn free_space(config: &Config) -> Option<u64> {
     (config.storage.kind == StorageKind::Directory).then(|| free_bytes(config.store_directory()).ok())?
 }
 
-async fn show(Extension(visit): Visitor) -> PageResult {
-    let status = visit.call(GetStatus {}).await?;
-    let frame = Frame::new(&visit);
+async fn show(Extension(context): PageExtension) -> PageResult {
+    let status = context.call(GetStatus {}).await?;
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let storage = &status.storage;
-    let free = free_space(&visit.context.app.config).map_or_else(|| t.no_limit.to_owned(), display_size);
+    let free = free_space(&context.request.app.config).map_or_else(|| t.no_limit.to_owned(), display_size);
     let facts = vec![
         (t.stored, display_size(storage.bytes)),
         (t.free, free),
@@ -114,7 +114,7 @@ async fn show(Extension(visit): Visitor) -> PageResult {
         expires: backup.expires.map(Moment::from),
     };
     page(&RegistryPage {
-        largest: largest(&visit).await?,
+        largest: largest(&context).await?,
         facts,
         nodes: status.nodes.into_iter().map(node).collect(),
         backups: status.backups.into_iter().map(backup).collect(),

@@ -8,7 +8,7 @@ use roadstead_protocol::access::delegation::{Authored, ObjectKind};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::resource::{ListStored, StoredRecord, StoredResource, UpkeepChange, stored_name};
+use roadstead_protocol::resource::{ListStored, ResourceChange, StoredRecord, StoredResource, stored_name};
 
 impl<K: StoredKind> ResourceHandler for Stored<K> {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<Named<K>>> {
@@ -36,7 +36,7 @@ impl<K: StoredKind> ResourceHandler for Stored<K> {
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
         context.check_level(DRAFT_LEVEL).await?;
-        context.change_upkeep(UpkeepChange::DeleteResource { name: stored_name(K::PLURAL, &name) }).await
+        context.change_resource(ResourceChange::DeleteResource { name: stored_name(K::PLURAL, &name) }).await
     }
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn put<K: StoredKind>(
     // An index node of an older version could not read the command.
     context.check_level(DRAFT_LEVEL).await?;
     let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants });
-    let change = AccessChange::Upkeep(Box::new(UpkeepChange::PutResource { name, resource, expected }));
+    let change = AccessChange::Resource(Box::new(ResourceChange::PutResource { name, resource, expected }));
     match context.submit(Command::Access(Box::new(change))).await {
         Ok(_) => Ok(()),
         Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),

@@ -3,7 +3,7 @@
 use super::api::put;
 use crate::web::documents::{DocumentForm, ResourcePages};
 use crate::web::texts::Language;
-use crate::web::{PageResult, Visit};
+use crate::web::{PageContext, PageResult};
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Named, Stored, StoredKind};
@@ -19,10 +19,10 @@ impl<K: StoredKind> ResourcePages for Stored<K> {
         named.status.to_string()
     }
 
-    async fn save(visit: &Visit, form: DocumentForm, before: Option<Named<K>>) -> PageResult {
+    async fn save(context: &PageContext, form: DocumentForm, before: Option<Named<K>>) -> PageResult {
         let (request, spec) = (Self::put(&form.name), form.read::<K>()?);
         form.check(before.as_ref().map(|before| &before.spec))?;
-        let caller = visit.api().authorize(request.permission(), request.is_for_managers()).await?;
+        let caller = context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
         put(caller.context(), &form.name, &spec, Some(before.map_or(0, |before| before.revision))).await?;
         form.saved::<Self>(&[])
     }

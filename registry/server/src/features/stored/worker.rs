@@ -7,7 +7,7 @@ use roadstead_index::IndexError;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::Event;
 use roadstead_protocol::resource::{ListStored, StoredRecord, stored_name};
-use roadstead_protocol::worker::UpkeepRevisions;
+use roadstead_protocol::worker::Revisions;
 
 /// What a kind does with events. The leader calls it for those in the repositories of [`StoredKind::validate`], and only while the author
 /// of the resource has these verbs there.
@@ -31,7 +31,7 @@ impl<K: EventHandler> Follower for Worker<K> {
     const PLURAL: &str = K::PLURAL;
     type Shared = WorkerContext;
 
-    fn revision(revisions: &UpkeepRevisions) -> u64 {
+    fn revision(revisions: &Revisions) -> u64 {
         revisions.stored
     }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::api::{ApiContext, ApiResult, Handler, check_name, missing};
 use crate::api_error::ApiError;
-use roadstead_api::uses::{self as api, ClusterReport, ImageUses, ReportedImage, ReportingCluster};
+use roadstead_api::uses::{self as api, ClusterReport, ImageUsage, ReportedImage, ReportingCluster};
 use roadstead_index::IndexError;
 use roadstead_protocol::browse::without_host;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::uses::{
-    ForgetUses, GetUses, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
-    MAX_WORKLOAD_NAME_BYTES, ReportUses, UsedImage,
+    ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
+    MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
 };
 use roadstead_types::image_name::ImageName;
 
@@ -26,17 +26,17 @@ const MAX_REPORT_ATTEMPTS: usize = 3;
 
 impl ApiContext<'_> {
     /// What uses an image, or anything in a repository.
-    pub async fn uses(&self, image: &ImageName) -> Result<ImageUses, ApiError> {
+    pub async fn uses(&self, image: &ImageName) -> Result<ImageUsage, ApiError> {
         self.check_level(CHANGES_LEVEL).await?;
         let digest = if image.reference().is_some() { Some(self.resolve(image).await?) } else { None };
-        let query = GetUses { repository: image.repository.clone(), digest, limit: MAX_LISTED_USES };
+        let query = GetImageUsage { repository: image.repository.clone(), digest, limit: MAX_LISTED_USES };
         let found = self.query(query).await?;
         // A mistyped name must not look like an image that nothing uses.
         if found.is_repository_unknown && found.uses.is_empty() {
             let what = if digest.is_some() { "image" } else { "repository" };
             return Err(missing(format!("there is no {what} {image}")));
         }
-        let mut found = ImageUses::from(found);
+        let mut found = ImageUsage::from(found);
         if self.hides_names() {
             for used in &mut found.uses {
                 used.more += std::mem::take(&mut used.workloads).len() as u64;
@@ -46,8 +46,8 @@ impl ApiContext<'_> {
     }
 }
 
-impl Handler for api::GetUses {
-    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageUses> {
+impl Handler for api::GetImageUsage {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageUsage> {
         context.uses(&self.image).await
     }
 }
@@ -105,7 +105,7 @@ async fn stored_uses(context: &ApiContext<'_>, cluster: &str) -> Result<BTreeMap
     }
 }
 
-impl Handler for api::PutClusterUses {
+impl Handler for api::PutClusterImageUsage {
     const MAX_BODY_BYTES: usize = MAX_REPORT_BYTES;
 
     async fn handle(self, context: ApiContext<'_>, body: ClusterReport) -> ApiResult {
@@ -140,8 +140,8 @@ async fn replace(
         let now: Vec<_> = put.drain(..put.len().min(MAX_REPORTED_USES)).collect();
         let gone: Vec<_> = remove.drain(..remove.len().min(MAX_REPORTED_USES - now.len())).collect();
         let is_complete = put.is_empty() && remove.is_empty();
-        let report = ReportUses { cluster: cluster.to_owned(), revision, put: now, remove: gone, is_complete };
-        if let Outcome::Changed(changed) = context.submit(Command::ReportUses(report)).await? {
+        let report = ReportImageUsage { cluster: cluster.to_owned(), revision, put: now, remove: gone, is_complete };
+        if let Outcome::Changed(changed) = context.submit(Command::ReportImageUsage(report)).await? {
             revision = changed.position;
         }
         if is_complete {
@@ -150,9 +150,9 @@ async fn replace(
     }
 }
 
-impl Handler for api::DeleteClusterUses {
+impl Handler for api::DeleteClusterImageUsage {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
-        let forget = || Command::ForgetUses(ForgetUses { cluster: self.cluster.clone() });
+        let forget = || Command::ForgetImageUsage(ForgetImageUsage { cluster: self.cluster.clone() });
         while matches!(context.submit(forget()).await?, Outcome::Changed(changed) if changed.more) {}
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, print_json};
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::features::browse::cli::image_argument::ImageArgument;
-use roadstead_api::uses::{GetUses, ImageUseBody, ImageUses};
+use roadstead_api::uses::{GetImageUsage, ImageUsage, ImageUseBody};
 use roadstead_types::image_name::ImageName;
 
 /// How many requests [`fetch_all`] sends at a time.
@@ -23,8 +23,8 @@ pub(crate) struct UsesArgs {
     api: ApiArgs,
 }
 
-pub(crate) async fn fetch(client: &ApiClient, image: &ImageName) -> anyhow::Result<ImageUses> {
-    client.call(GetUses { image: image.clone() }).await
+pub(crate) async fn fetch(client: &ApiClient, image: &ImageName) -> anyhow::Result<ImageUsage> {
+    client.call(GetImageUsage { image: image.clone() }).await
 }
 
 /// The uses of each image, in the order of the images. Empty for those that the registry does not answer.

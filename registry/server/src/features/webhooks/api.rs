@@ -13,16 +13,16 @@ use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBod
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, UPKEEP_LEVEL};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::follower::{ListFailures, Resend};
-use roadstead_protocol::resource::UpkeepChange;
+use roadstead_protocol::resource::ResourceChange;
 use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
 
 const FAILURES_PER_PAGE: usize = 1000;
 
 /// The webhooks that the caller manages.
 async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
-    context.check_level(UPKEEP_LEVEL).await?;
+    context.check_level(RETENTION_LEVEL).await?;
     let mut webhooks = context.index.query(ListWebhooks).await?;
     webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
     Ok(webhooks)
@@ -51,7 +51,7 @@ impl ResourceHandler for Webhooks {
         if !webhook.success_codes.is_empty() {
             context.check_level(DRAFT_LEVEL).await?;
         }
-        context.change_upkeep(UpkeepChange::PutWebhook { name: name.to_owned(), webhook }).await?;
+        context.change_resource(ResourceChange::PutWebhook { name: name.to_owned(), webhook }).await?;
         Ok(NamedWebhook {
             generated_secret: is_generated.then_some(secrets.secret),
             ..Self::find(context, name).await?
@@ -59,7 +59,7 @@ impl ResourceHandler for Webhooks {
     }
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
-        context.change_upkeep(UpkeepChange::DeleteWebhook { name }).await
+        context.change_resource(ResourceChange::DeleteWebhook { name }).await
     }
 
     fn unknown(name: &str) -> ApiError {
@@ -125,7 +125,7 @@ impl Handler for api::ListFailures {
         Webhooks::find(context, &name).await?;
         let page = context.index.query(ListFailures { name, after, limit: FAILURES_PER_PAGE }).await?;
         let next = page.items.last().filter(|_| page.more).map(|failure| failure.event.cursor);
-        // An administrator may have narrowed the webhook to the repositories of this manager.
+        // An administrator may have narrowed the webhook to the repositories of this repository administrator.
         let shown = page.items.into_iter().filter(|failure| context.shows_repository(&failure.event.repository));
         Ok(api::FailurePage { failures: shown.map(FailureBody::from).collect(), next })
     }
@@ -134,6 +134,6 @@ impl Handler for api::ListFailures {
 impl Handler for api::ResendWebhook {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
         let resend = self.id.map_or(Resend::All, Resend::One);
-        context.change_upkeep(UpkeepChange::ResendWebhook { name: self.name, resend }).await
+        context.change_resource(ResourceChange::ResendWebhook { name: self.name, resend }).await
     }
 }

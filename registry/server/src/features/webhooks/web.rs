@@ -9,7 +9,7 @@ use crate::web::documents::{self, DocumentForm, ResourcePages, fingerprint, yaml
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageResult, Visit, Visitor, page};
+use crate::web::{PageContext, PageExtension, PageResult, page};
 use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, Webhooks};
 
 pub fn routes() -> Router {
@@ -29,17 +29,17 @@ impl ResourcePages for Webhooks {
         std::iter::once(summary).chain(named.status.problem()).collect::<Vec<_>>().join("; ")
     }
 
-    async fn object_page(visit: &Visit, webhook: NamedWebhook) -> PageResult {
-        let failures = visit.call(ListFailures { name: webhook.name.clone(), last: None }).await?.failures;
-        let frame = Frame::new(visit);
+    async fn object_page(context: &PageContext, webhook: NamedWebhook) -> PageResult {
+        let failures = context.call(ListFailures { name: webhook.name.clone(), last: None }).await?.failures;
+        let frame = Frame::new(context);
         let (text, shown) = (yaml(&webhook.definition)?, fingerprint(&webhook.definition));
         page(&WebhookPage { t: frame.language.texts(), webhook, text, shown, failures, frame })
     }
 
-    async fn save(visit: &Visit, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
-        let saved = form.put::<Self>(visit, before).await?;
+    async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
+        let saved = form.put::<Self>(context, before).await?;
         // Only this response has the secret.
-        if saved.generated_secret.is_some() { Self::object_page(visit, saved).await } else { form.saved::<Self>(&[]) }
+        if saved.generated_secret.is_some() { Self::object_page(context, saved).await } else { form.saved::<Self>(&[]) }
     }
 }
 
@@ -54,7 +54,7 @@ struct WebhookPage {
     failures: Vec<FailureBody>,
 }
 
-async fn resend(Extension(visit): Visitor, Path(name): Path<String>) -> PageResult {
-    visit.call(ResendWebhook { name: name.clone(), id: None }).await?;
+async fn resend(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+    context.call(ResendWebhook { name: name.clone(), id: None }).await?;
     go_to(&format!("/-/webhooks/{name}"), Done::Saved.cookie(&name, None))
 }

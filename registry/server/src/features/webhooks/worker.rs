@@ -21,7 +21,7 @@ use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::{Event, EventChange};
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
-use roadstead_protocol::worker::UpkeepRevisions;
+use roadstead_protocol::worker::Revisions;
 use roadstead_types::reference::Reference;
 use roadstead_types::time::Time;
 
@@ -92,7 +92,7 @@ impl Follower for Receiver {
     const PLURAL: &str = "webhooks";
     type Shared = Arc<Dispatcher>;
 
-    fn revision(revisions: &UpkeepRevisions) -> u64 {
+    fn revision(revisions: &Revisions) -> u64 {
         revisions.webhooks
     }
 

@@ -21,7 +21,7 @@ pub enum Credentials {
         secret: String,
     },
     Bearer(String),
-    /// The cookie of a browser. It counts only for the pages and their API.
+    /// The cookie of a browser. It counts only for the web UI and its API.
     Session(SessionSecret),
 }
 

@@ -104,9 +104,11 @@ impl SessionRenewal {
 
     async fn ask_provider(&self, session: SessionView, has_leases: bool) -> Result<SessionIdentity, AuthError> {
         let token = session.refresh.as_ref().and_then(|sealed| decrypt_for_session(&self.secret.key(), sealed));
-        let (Some(token), Some(vouched)) = (token, &session.identity.vouched) else { return self.end().await };
+        let (Some(token), Some(issuer_version)) = (token, &session.identity.issuer_version) else {
+            return self.end().await;
+        };
         let login = PageLogin { index: &self.index, verifier: &self.verifier, clients: &self.clients };
-        let error = match login.renew(&vouched.issuer, &token).await {
+        let error = match login.renew(&issuer_version.issuer, &token).await {
             Ok(person) => {
                 let renewed = person.into_session(session.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()));
                 let is_same = renewed.identity.subject == session.identity.subject;
@@ -126,7 +128,7 @@ impl SessionRenewal {
                 Meaning::Outage
             }
         };
-        tracing::info!(issuer = vouched.issuer, ?meaning, %error, "could not renew a session at its provider");
+        tracing::info!(issuer = issuer_version.issuer, ?meaning, %error, "could not renew a session at its provider");
         if meaning == Meaning::Outage {
             let since = if has_leases {
                 self.step(RenewalStep::Postpone).await?;
@@ -143,7 +145,7 @@ impl SessionRenewal {
         if meaning == Meaning::Revoked
             || (meaning == Meaning::RevokedOrReplaced && !self.has_later_login(&session).await?)
         {
-            match self.submit(AccessChange::SuspendPerson { subject: session.identity.subject }).await {
+            match self.submit(AccessChange::SuspendExternalUser { subject: session.identity.subject }).await {
                 Ok(()) | Err(IndexError::Refused { refusal: Refusal::LevelNotInForce { .. }, .. }) => {}
                 Err(error) => return Err(error.into()),
             }

@@ -76,17 +76,17 @@ impl Authenticator {
         session: SessionView,
     ) -> Result<SessionIdentity, AuthError> {
         let SessionView { identity, confirmed, refresh, from, .. } = session;
-        let is_from_ldap = identity.proof.is_none() && identity.vouched.is_none();
+        let is_from_ldap = identity.proof.is_none() && identity.issuer_version.is_none();
         let from = from.unwrap_or(IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED));
         let plain = |identity| NewSession { identity, ends: None, refresh_token: None, from };
         let (age, now) =
             (if is_from_ldap || refresh.is_some() { GROUPS_TTL_MS } else { SESSION_USE_RESOLUTION_MS }, index.time());
         // Without a refresh token, the session ends when the ID token expires.
-        let cannot_change = identity.vouched.is_some() && refresh.is_none();
+        let cannot_change = identity.issuer_version.is_some() && refresh.is_none();
         if now < confirmed.after(age) || cannot_change {
             return Ok(identity);
         }
-        let renewed = match (&self.ldap, &identity.vouched) {
+        let renewed = match (&self.ldap, &identity.issuer_version) {
             (Some(ldap), None) if is_from_ldap => ldap
                 .look_up(from, &identity.subject)
                 .await?

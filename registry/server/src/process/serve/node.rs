@@ -15,7 +15,7 @@ use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open;
 use crate::process::open::store_owner::ensure_store_owner;
 use crate::process::readiness::{Dependencies, IndexDependency, Readiness};
-use crate::reclaim::{Reclaimer, retention_settings};
+use crate::reclaim::{Reclaimer, gc_settings};
 use crate::workers::WorkerContext;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_config::{AnonymousAccess, Config};
@@ -276,7 +276,7 @@ fn is_other_owner(error: &OwnerError) -> bool {
 /// Prepares a new leader: claims the store and applies the configured retention settings.
 async fn prepare(index: &Index, store: &dyn roadstead_store::Store, config: &Config) -> anyhow::Result<()> {
     ensure_store_owner(store, index, config).await?;
-    index.set_policy(retention_settings(config)).await?;
+    index.set_gc_settings(gc_settings(config)).await?;
     index.log_available_level().await?;
     Ok(())
 }

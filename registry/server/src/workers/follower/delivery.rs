@@ -20,7 +20,7 @@ use roadstead_protocol::command::Command;
 use roadstead_protocol::follower::{
     DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, Progress, RecordDeliveries, Resend,
 };
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::random;
 use roadstead_types::time::Time;
 
@@ -152,7 +152,7 @@ impl<F: Follower> Delivery<F> {
         let (now, last) = (self.index.time(), event.time.after(self.follower.retry_seconds().saturating_mul(1000)));
         if is_gone {
             self.state.disabled = Some(error);
-        } else if now >= last && !self.index.is_clock_in_doubt() {
+        } else if now >= last && !self.index.has_clock_skew() {
             self.outbox.finish(&event.repository);
             self.failed.push(Failure { event, error });
         } else {
@@ -215,7 +215,7 @@ impl<F: Follower> Delivery<F> {
         let (name, revision, state) = (self.name.clone(), self.revision, self.state.clone());
         let deliveries =
             RecordDeliveries { name, revision, state, failed: self.failed.clone(), resent: self.resent.clone() };
-        self.index.submit(None, Command::Upkeep(Box::new(UpkeepCommand::RecordDeliveries(deliveries)))).await?;
+        self.index.submit(None, Command::Worker(Box::new(WorkerCommand::RecordDeliveries(deliveries)))).await?;
         (self.recorded, self.recorded_at) = (self.state.clone(), self.index.time());
         (self.failed, self.resent) = (Vec::new(), Vec::new());
         Ok(())

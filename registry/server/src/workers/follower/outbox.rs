@@ -1,4 +1,5 @@
-//! The events that wait for their delivery to one follower, in one queue for each repository. A repository whose event fails delays no other. Pure.
+//! The events that wait for their delivery to one follower, in one queue for each repository. A repository whose event fails delays no
+//! other. Pure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

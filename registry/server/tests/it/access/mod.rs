@@ -1,8 +1,8 @@
 //! End-to-end tests of authentication and authorization: accounts, tokens, policies, trusted issuers and external user
 //! directories.
 
-mod admin_api;
 mod anonymous;
+mod api;
 mod client_urls;
 mod cluster;
 mod cors;
@@ -14,9 +14,9 @@ mod kubernetes;
 mod ldap;
 mod low_space;
 mod managed_by;
-mod managers;
 mod permission_matrix;
 mod permissions;
+mod repository_admins;
 mod token_protocol;
 mod trusted_issuers;
 mod trusted_proxies;

@@ -50,7 +50,7 @@ async fn objects_of_a_backup_are_kept_while_others_are_reclaimed() {
     let condemned = async || server.metric("roadstead_reclaim_condemned_objects").await;
     eventually("only the object of the backup awaits deletion", async || condemned().await == Some(1.0)).await;
     let output = succeed(&["backup", "verify", "nightly", "--objects"], &set, &data).await;
-    assert!(output.contains("1 objects looked for: whole"), "{output}");
+    assert!(output.contains("1 objects looked for: ok"), "{output}");
     let output = succeed(&["backup", "list"], &set, &data).await;
     assert!(output.contains("nightly") && output.contains("until deleted"), "{output}");
 

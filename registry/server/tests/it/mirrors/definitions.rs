@@ -15,7 +15,7 @@ fn listed(server: &Server) -> Vec<(String, String)> {
 }
 
 fn pairs(expected: &[(&str, &str)]) -> Vec<(String, String)> {
-    expected.iter().map(|(name, keeper)| ((*name).to_owned(), (*keeper).to_owned())).collect()
+    expected.iter().map(|(name, managed_by)| ((*name).to_owned(), (*managed_by).to_owned())).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,12 +53,12 @@ async fn a_definition_is_changed_only_by_what_manages_it() {
     let set = vec!["mirrors.public=docker.io, quay.io".to_owned(), format!("mirrors.file={}", file.display())];
     let mut server = Server::with(Options { set, data: data.clone(), ..Options::default() }).await;
     assert_eq!(admin(&server, &["mirror", "apply", "own.example"], b"").code, Some(0));
-    for (name, keeper) in
+    for (name, managed_by) in
         [("docker.io", "managed by the configuration"), ("ghcr.io", "managed by the Registry images/main")]
     {
         for verb in ["apply", "delete"] {
             let output = admin(&server, &["mirror", verb, name], b"");
-            assert!(output.code == Some(1) && output.text.contains(keeper), "{}", output.text);
+            assert!(output.code == Some(1) && output.text.contains(managed_by), "{}", output.text);
         }
     }
 

@@ -20,7 +20,7 @@ use roadstead_config::Config;
 use roadstead_config::input::document;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::mirror::{ListMirrors, MAX_DEFINITIONS_AGE, MirrorKeeper, MirrorUsage};
+use roadstead_protocol::mirror::{ListMirrors, MAX_DEFINITIONS_AGE, MirrorManagedBy, MirrorUsage};
 use roadstead_types::digest::Digest;
 
 use crate::support::upstream::{FakeUpstream, FixedAnswer, TestImage};
@@ -41,7 +41,7 @@ fn allow_loopback(config: &mut Config) {
 /// Defines a mirror by its YAML, and waits until that is in force.
 async fn define(registry: &Registry, name: &str, yaml: &str) {
     let mirror = Box::new(document::read::<MirrorBody>(yaml).unwrap().parse(name).unwrap());
-    let change = AccessChange::PutMirror { name: name.into(), mirror, keeper: MirrorKeeper::Administrator };
+    let change = AccessChange::PutMirror { name: name.into(), mirror, managed_by: MirrorManagedBy::Administrator };
     registry.index.submit(None, Command::Access(Box::new(change))).await.unwrap();
     tokio::time::sleep(MAX_DEFINITIONS_AGE).await;
 }

@@ -206,8 +206,8 @@ async fn store_failures_lose_no_acknowledged_push() {
     let bucket = FakeS3::start().await;
     let set = [bucket.settings(), short_store_timeouts()].concat();
     run(rounds(10, 100), Options { set, ..Options::default() }, async |server, random| {
-        let mut fate = Random(random.below(1 << 40) | 1);
-        bucket.inject_faults(move |_, _| match fate.below(12) {
+        let mut decision = Random(random.below(1 << 40) | 1);
+        bucket.inject_faults(move |_, _| match decision.below(12) {
             0 | 1 => Some(Fault::Status(503)),
             2 | 3 => Some(Fault::Status(500)),
             4 | 5 => Some(Fault::ErrorAfterSuccess),

@@ -33,7 +33,7 @@ use roadstead::listener::accept::{self, ListenerService};
 use roadstead::listener::drain::Drain;
 use roadstead::listener::metrics::ServerMetrics;
 use roadstead::login::authenticate::Authenticator;
-use roadstead::reclaim::retention_settings;
+use roadstead::reclaim::gc_settings;
 use roadstead_config::Config;
 use roadstead_index::Index;
 use roadstead_index::client::IndexOptions;
@@ -83,7 +83,7 @@ impl Registry {
         let metrics = prometheus::Registry::new();
         let options = IndexOptions { directory: directory.path().join("index"), min_free_bytes: 0 };
         let index = Index::open(&options, IndexMetrics::register(&metrics).unwrap()).await.unwrap();
-        index.set_policy(retention_settings(&config)).await.unwrap();
+        index.set_gc_settings(gc_settings(&config)).await.unwrap();
         let store = MemoryStore::default();
         let audit = config.log.audit.as_deref().map_or(AuditLog::disabled(), |file| AuditLog::open(file).unwrap());
         let auth = Authenticator::new(&config.access).unwrap();

@@ -1,4 +1,4 @@
-//! The rule that delegation never widens: an object acts only where each manager behind it can, at that moment.
+//! The rule that delegation never widens: an object acts only where each repository administrator behind it can, at that moment.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +14,7 @@ use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::has_own_record;
 use roadstead_protocol::access::policy::{Verb, Verbs};
 
-/// The permissions of a manager, as the bound of its objects.
+/// The permissions of a repository administrator, as the bound of its objects.
 #[derive(Clone, Debug)]
 pub struct Bound {
     id: u64,
@@ -24,19 +24,22 @@ pub struct Bound {
 }
 
 impl Bound {
-    pub fn all(records: &dyn Records, managers: impl IntoIterator<Item = u64>) -> Result<Vec<Self>, RecordsError> {
+    pub fn all(
+        records: &dyn Records,
+        repository_admins: impl IntoIterator<Item = u64>,
+    ) -> Result<Vec<Self>, RecordsError> {
         let load = |id| {
             let author = authors::get(records, id)?;
             Ok(Self { id, resolved: ResolvedCaller::of_author(records, &author)?, author })
         };
-        managers.into_iter().map(load).collect()
+        repository_admins.into_iter().map(load).collect()
     }
 
     pub fn of(records: &dyn Records, kind: ObjectKind, name: &str) -> Result<Vec<Self>, RecordsError> {
-        Self::all(records, authors::managers_of(records, kind, name)?)
+        Self::all(records, authors::repository_admins_of(records, kind, name)?)
     }
 
-    /// `Some(true)` if the manager has a permission, `Some(false)` if a rule denies it, and `None` if nothing allows it.
+    /// `Some(true)` if the repository administrator has a permission, `Some(false)` if a rule denies it, and `None` if nothing allows it.
     fn ruling(&self, verb: Verb, repository: &str) -> Option<bool> {
         if let Some(reach) = &self.author.last_reach {
             return reach.area(verb).ruling(repository);
@@ -50,12 +53,12 @@ impl Bound {
     }
 }
 
-/// Whether a retention may act in a repository.
+/// Whether a retention policy may act in a repository.
 pub fn reaches(records: &dyn Records, kind: ObjectKind, name: &str, repository: &str) -> Result<bool, RecordsError> {
     have(records, kind, name, super::super::delegation::verbs_of(kind), repository)
 }
 
-/// Whether all managers behind an object have some verbs in a repository.
+/// Whether all repository administrators behind an object have some verbs in a repository.
 pub fn have(
     records: &dyn Records,
     kind: ObjectKind,
@@ -120,12 +123,12 @@ impl ResolvedCaller {
     }
 
     /// The authors whose permissions bound the caller: those of its robot and of its token.
-    pub fn managers(&self) -> impl Iterator<Item = u64> {
+    pub fn repository_admins(&self) -> impl Iterator<Item = u64> {
         self.bounds.iter().map(|bound| bound.id)
     }
 
-    /// Takes back a permission that a manager behind the caller lacks. What every account has, such as `home/{user}`, stays unless a rule
-    /// denies it to that manager.
+    /// Takes back a permission that a repository administrator behind the caller lacks. What every account has, such as `home/{user}`,
+    /// stays unless a rule denies it to that repository administrator.
     pub(super) fn bounded<'c>(&'c self, decision: Decision<'c>, verb: Verb, repository: &str) -> Decision<'c> {
         let has_every_account = || {
             let any = Self::without_permissions(self.policies.clone(), "", self.name.clone());

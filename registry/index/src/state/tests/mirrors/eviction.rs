@@ -3,8 +3,8 @@
 use super::*;
 use roadstead_protocol::command::PinBackup;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::uses::{ImageUse, ReportUses, UsedImage};
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
+use roadstead_protocol::worker::WorkerCommand;
 
 impl World {
     /// Does what the leader does.
@@ -21,8 +21,9 @@ impl World {
 
     fn run_in_cluster(&mut self, revision: u64, put: &[UsedImage], remove: &[UsedImage]) -> u64 {
         let put = put.iter().map(|image| ImageUse { image: image.clone(), workloads: Vec::new(), more: 0 }).collect();
-        let report = ReportUses { cluster: "prod".into(), revision, put, remove: remove.to_vec(), is_complete: true };
-        self.ok(Command::ReportUses(report));
+        let report =
+            ReportImageUsage { cluster: "prod".into(), revision, put, remove: remove.to_vec(), is_complete: true };
+        self.ok(Command::ReportImageUsage(report));
         self.position
     }
 }
@@ -55,7 +56,7 @@ fn lost_uses_postpone_the_eviction_of_unused_images_but_not_that_by_size() {
     world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
     let digest = world.fetch_image(b"layer", "t");
     world.later(40 * DAY);
-    world.ok(Command::Upkeep(Box::new(UpkeepCommand::RecordUseGap { until: world.now })));
+    world.ok(Command::Worker(Box::new(WorkerCommand::RecordUseGap { until: world.now })));
     world.evict();
     assert!(world.has(digest));
     world.ok(define(|mirror| mirror.bytes = Some(1)));
@@ -146,7 +147,9 @@ fn a_layer_stays_as_long_as_one_image_or_one_push_has_it() {
     world.pull(later);
     world.later(20 * DAY);
     world.evict();
-    assert!(world.usage().manifests == 1 && matches!(world.fill(&lease(APP, b"shared", 1)), FillState::Stored { .. }));
+    assert!(
+        world.usage().manifests == 1 && matches!(world.fill(&lease(APP, b"shared", 1)), CacheFillState::Stored { .. })
+    );
 
     world.ok(Command::MountManifest(MountManifest { repository: name("own"), from: name(APP), digest: later }));
     world.ok(Command::PinBackup(PinBackup { name: "b".into(), keep_until: None, snapshot: None }));

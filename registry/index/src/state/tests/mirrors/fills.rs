@@ -8,18 +8,18 @@ use roadstead_protocol::mirror::RecordFill;
 const LAYER: &[u8] = b"0123456789";
 
 /// Records the byte at `offset` as a segment.
-fn record_byte(lease: &FillLease, offset: usize, key: &ObjectKey) -> Command {
+fn record_byte(lease: &CacheFillLease, offset: usize, key: &ObjectKey) -> Command {
     let hash = HashState { algorithm: Algorithm::Sha256, length: offset as u64 + 1, state: Bytes::new(), sum: 0 };
     let segment = Some((stored(&LAYER[offset..=offset], key), hash));
     mirror(MirrorCommand::RecordFill(RecordFill { lease: lease.clone(), duration: LEASE_MS, segment }))
 }
 
-fn release(lease: &FillLease, discard: bool) -> Command {
+fn release(lease: &CacheFillLease, discard: bool) -> Command {
     mirror(MirrorCommand::ReleaseFill { lease: lease.clone(), discard })
 }
 
-fn holder(world: &World, lease: &FillLease) -> Option<(u64, usize)> {
-    let FillState::Missing { fill, .. } = world.fill(lease) else { return None };
+fn holder(world: &World, lease: &CacheFillLease) -> Option<(u64, usize)> {
+    let CacheFillState::Missing { fill, .. } = world.fill(lease) else { return None };
     fill.map(|fill| (fill.holder, fill.segments.len()))
 }
 
@@ -49,7 +49,7 @@ fn a_lease_passes_on_when_it_has_expired_and_its_old_holder_writes_nothing() {
     }
     assert_eq!(world.refused(record_byte(&second, 0, &keys[1])), Refusal::OffsetMismatch { offset: 1 });
     world.ok(finish_fill(&second, stored(&LAYER[1..], &keys[2])));
-    assert!(matches!(world.fill(&first), FillState::Stored { size: 10, segments, .. } if segments.len() == 2));
+    assert!(matches!(world.fill(&first), CacheFillState::Stored { size: 10, segments, .. } if segments.len() == 2));
     assert_eq!(world.usage().reserved_bytes, 0);
 }
 
@@ -129,7 +129,7 @@ proptest! {
             };
             drop(world.run(command));
             recorded.extend(world.is_known(&key).then_some(key));
-            if let FillState::Stored { segments, .. } = world.fill(&lease) {
+            if let CacheFillState::Stored { segments, .. } = world.fill(&lease) {
                 let mut offset = 0;
                 for segment in segments {
                     let end = offset + segment.length as usize;
@@ -139,7 +139,7 @@ proptest! {
                 prop_assert_eq!(offset, LAYER.len());
             }
         }
-        world.ok(Command::Access(Box::new(AccessChange::DeleteMirror { name: "a.io".into(), keeper: MirrorKeeper::Administrator })));
+        world.ok(Command::Access(Box::new(AccessChange::DeleteMirror { name: "a.io".into(), managed_by: MirrorManagedBy::Administrator })));
         for _ in 0..3 {
             world.later(2 * DAY);
             world.expire();

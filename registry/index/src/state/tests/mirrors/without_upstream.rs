@@ -4,10 +4,13 @@ use super::*;
 use crate::state::mirrors::restore::unpinned_blobs;
 use roadstead_protocol::changes::DeleteImages;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::worker::UpkeepCommand;
+use roadstead_protocol::worker::WorkerCommand;
 
 fn delete_mirror() -> Command {
-    Command::Access(Box::new(AccessChange::DeleteMirror { name: "a.io".into(), keeper: MirrorKeeper::Administrator }))
+    Command::Access(Box::new(AccessChange::DeleteMirror {
+        name: "a.io".into(),
+        managed_by: MirrorManagedBy::Administrator,
+    }))
 }
 
 fn remove_upstream() -> Command {
@@ -94,7 +97,7 @@ fn without_an_upstream_a_deletion_can_be_undone_and_the_upstream_can_return() {
     assert!(!world.has(images[6]));
     world.ok(undo);
     assert_eq!(world.find(APP, Reference::Tag(tag("g"))).unwrap().digest, images[6]);
-    assert!(matches!(world.fill(&lease(APP, &[b'g'; 10], 1)), FillState::Stored { .. }));
+    assert!(matches!(world.fill(&lease(APP, &[b'g'; 10], 1)), CacheFillState::Stored { .. }));
     assert_eq!(world.usage(), before);
 
     world.ok(define(|_| {}));
@@ -139,7 +142,7 @@ fn lost_uses_postpone_the_eviction_from_a_deleted_mirror() {
     let (mut world, images) = World::with_images(DRAFT_LEVEL);
     world.ok(delete_mirror());
     world.later(3 * DAY);
-    world.ok(Command::Upkeep(Box::new(UpkeepCommand::RecordUseGap { until: world.now })));
+    world.ok(Command::Worker(Box::new(WorkerCommand::RecordUseGap { until: world.now })));
     for is_there in [true, false] {
         world.evict();
         assert_eq!(world.has(images[0]), is_there);

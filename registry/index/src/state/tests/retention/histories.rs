@@ -92,7 +92,7 @@ impl History {
             return None;
         }
         if let Some(until) = self.gap.until() {
-            self.world.ok(upkeep(UpkeepCommand::RecordUseGap { until }));
+            self.world.ok(worker(WorkerCommand::RecordUseGap { until }));
             self.gap.close(until);
         }
         Some(self.world.run(command))
@@ -182,10 +182,10 @@ impl History {
     fn retain(&mut self) -> Result<(), String> {
         let before = self.content();
         if crate::state::retention::knowledge::known_since(&self.world.records).unwrap().is_none() {
-            self.propose(upkeep(UpkeepCommand::ResumeUses));
+            self.propose(worker(WorkerCommand::ResumeImageUsage));
         }
         for _ in 0..4 {
-            if self.world.survey("a", true).items.is_empty() {
+            if self.world.scan("a", true).items.is_empty() {
                 break;
             }
             if let Some(Ok(Outcome::Changed(done))) = self.propose(self.world.proposed("a")) {

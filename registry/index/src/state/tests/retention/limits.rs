@@ -7,7 +7,7 @@ use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialK
 use roadstead_protocol::access::messages::{AccountKind, OnBehalf, PutAccount};
 use roadstead_protocol::feature_level::MIRRORS_LEVEL;
 use roadstead_protocol::follower::Resend;
-use roadstead_protocol::retention::{Brake, Hold};
+use roadstead_protocol::retention::{ExceededLimit, PauseReason};
 use roadstead_protocol::webhook::StoredSecrets;
 
 fn numbers(count: usize) -> String {
@@ -34,14 +34,14 @@ fn a_brake_stops_announced_deletions_and_a_confirmation_covers_what_it_has_shown
     world.push_tags("a", &numbers(60));
     world.retain("brake: true, remove: [{tags: ['*'], beyondNewest: 1}]");
     world.ok(world.proposed("a"));
-    let (revision, brake) =
-        (world.survey("a", true).basis.revision, Some(Brake { by: "team".into(), tags: 20, of: 60 }));
-    world.ok(upkeep(UpkeepCommand::SetBrake { repository: name("a"), revision, brake }));
+    let (revision, exceeded_limit) =
+        (world.scan("a", true).basis.revision, Some(ExceededLimit { by: "team".into(), tags: 20, of: 60 }));
+    world.ok(worker(WorkerCommand::SetExceededLimit { repository: name("a"), revision, exceeded_limit }));
     world.later(5 * DAY);
     assert_eq!(world.pass(), [0; 0]);
-    world.ok(change(UpkeepChange::ConfirmRetention { name: "team".into(), repository: Some(name("b")) }));
+    world.ok(change(ResourceChange::ConfirmRetention { name: "team".into(), repository: Some(name("b")) }));
     assert_eq!(world.pass(), [0; 0]);
-    world.ok(change(UpkeepChange::ConfirmRetention { name: "team".into(), repository: None }));
+    world.ok(change(ResourceChange::ConfirmRetention { name: "team".into(), repository: None }));
     world.pass();
     assert_eq!(world.tags("a").len(), 60 - 12 - (20 + 12), "those announced before, the confirmed ones, and a fifth");
 }
@@ -56,15 +56,15 @@ fn in_kubernetes_nothing_is_deleted_without_a_fresh_report_of_the_operator() {
     world.push_tags("a", "old");
     world.ok(in_kubernetes("mode: Report, "));
     let other =
-        ReportUses { cluster: "zoo".into(), revision: 0, put: Vec::new(), remove: Vec::new(), is_complete: true };
-    world.ok(Command::ReportUses(other));
+        ReportImageUsage { cluster: "zoo".into(), revision: 0, put: Vec::new(), remove: Vec::new(), is_complete: true };
+    world.ok(Command::ReportImageUsage(other));
     let refusal = world.refused(in_kubernetes("")).to_string();
     assert!(refusal.contains("uses.enabled") && refusal.contains("ignoreRunning"), "{refusal}");
-    world.ok(Command::ForgetUses(roadstead_protocol::uses::ForgetUses { cluster: "zoo".into() }));
+    world.ok(Command::ForgetImageUsage(roadstead_protocol::uses::ForgetImageUsage { cluster: "zoo".into() }));
     world.report(&[]);
     world.ok(in_kubernetes(""));
     world.later(2 * DAY);
-    assert!(world.pass().is_empty() && world.survey("a", true).hold == Some(Hold::NoReport));
+    assert!(world.pass().is_empty() && world.scan("a", true).pause_reason == Some(PauseReason::NoReport));
     world.ok(in_kubernetes("ignoreRunning: true, "));
     assert_eq!(world.pass().len(), 1);
 }
@@ -95,7 +95,7 @@ fn no_image_is_deleted_without_an_undo_window() {
     world.pass();
     world.later(2 * DAY);
     let deletion = world.proposed("a");
-    world.ok(Command::SetPolicy(RetentionSettings::default()));
+    world.ok(Command::SetGcSettings(GcSettings::default()));
     world.ok(deletion);
     assert!(has_manifest(&world, "a", digest));
 }
@@ -115,7 +115,7 @@ fn below_its_level_upkeep_is_refused_and_writes_nothing() {
 }
 
 #[test]
-fn a_manager_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed_repositories() {
+fn a_repository_admin_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed_repositories() {
     let access = |change| Command::Access(Box::new(change));
     let rules = |name: &str, repositories: &str| {
         put_retention(name, retention(&format!("repositories: [{repositories}], keep: [a]")))
@@ -123,9 +123,10 @@ fn a_manager_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed
     let webhook = |name: &str, repositories: &str| {
         let body: WebhookBody = document::read(&format!("repositories: [{repositories}]")).unwrap();
         let webhook = body.parse(String::new(), StoredSecrets::default(), String::new()).unwrap();
-        change(UpkeepChange::PutWebhook { name: name.into(), webhook })
+        change(ResourceChange::PutWebhook { name: name.into(), webhook })
     };
-    let note = |repository: &str| change(UpkeepChange::Describe { repository: name(repository), text: "text".into() });
+    let note =
+        |repository: &str| change(ResourceChange::Describe { repository: name(repository), text: "text".into() });
     let mut world = world();
     world.ok(access(AccessChange::PutAccount(PutAccount::of("alice", AccountKind::User, true))));
     let policy = document::read("rules: [{subjects: ['user:alice'], repositories: ['team/**'], role: admin}]").unwrap();
@@ -137,17 +138,17 @@ fn a_manager_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed
     for (command, is_allowed) in [
         (rules("own", "team/a"), true),
         (webhook("own", "'team/**'"), true),
-        (change(UpkeepChange::ConfirmRetention { name: "own".into(), repository: None }), true),
+        (change(ResourceChange::ConfirmRetention { name: "own".into(), repository: None }), true),
         (note("team/a"), true),
         (note("prod"), false),
         (rules("own", "team/a, prod"), false),
         (webhook("own", "'**'"), false),
         (rules("all", "team/a"), false),
         (webhook("all", "team/a"), false),
-        (change(UpkeepChange::DeleteRetention { name: all() }), false),
-        (change(UpkeepChange::ConfirmRetention { name: all(), repository: Some(name("team/a")) }), false),
-        (change(UpkeepChange::DeleteWebhook { name: all() }), false),
-        (change(UpkeepChange::ResendWebhook { name: all(), resend: Resend::All }), false),
+        (change(ResourceChange::DeleteRetention { name: all() }), false),
+        (change(ResourceChange::ConfirmRetention { name: all(), repository: Some(name("team/a")) }), false),
+        (change(ResourceChange::DeleteWebhook { name: all() }), false),
+        (change(ResourceChange::ResendWebhook { name: all(), resend: Resend::All }), false),
         (world.proposed("team/a"), false),
     ] {
         let proof = Some(AccountCredentials { account: "alice".into(), by: CredentialKind::Word });
@@ -162,20 +163,20 @@ fn a_manager_changes_only_retentions_and_webhooks_that_are_wholly_in_the_managed
 
 #[test]
 fn a_page_of_a_small_repository_needs_no_seeks_for_each_tag() {
-    let seeks = |tags: usize, from: &SurveyCursor| {
+    let seeks = |tags: usize, from: &ScanCursor| {
         let mut world = world();
         let digests = world.push_tags("a", &numbers(tags));
         world.record_pull("a", digests[0]);
         world.report(&[UsedImage::Digest(digests[1])]);
         world.retain("remove: [{tags: ['*'], idleFor: 1d}], untaggedFor: 1d");
         let (repository, from, records) = (name("a"), from.clone(), Counting::new(&world.records));
-        let survey = Survey { repository, now: world.now, proposed: None, basis: None, from, only_actions: true };
+        let scan = RetentionScan { repository, now: world.now, proposed: None, basis: None, from, only_actions: true };
         // The first answer fills the caches of rules.
-        survey.answer(&world.records).unwrap();
-        assert_eq!(survey.answer(&records).unwrap().examined, tags);
+        scan.answer(&world.records).unwrap();
+        assert_eq!(scan.answer(&records).unwrap().examined, tags);
         records.seeks.get()
     };
-    for from in [SurveyCursor::Tags(None), SurveyCursor::Untagged(None)] {
+    for from in [ScanCursor::Tags(None), ScanCursor::Untagged(None)] {
         assert_eq!(seeks(2, &from), seeks(7, &from), "{from:?}");
     }
 }

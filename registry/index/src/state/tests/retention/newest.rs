@@ -16,9 +16,9 @@ fn builds() -> World {
 
 fn warnings(world: &World, rule: &str) -> Vec<String> {
     let proposed = Some(("team".into(), retention(&format!("remove: [{{tags: ['*'], {rule}}}]"))));
-    let from = SurveyCursor::Tags(None);
+    let from = ScanCursor::Tags(None);
     world
-        .ask(Survey { repository: name("a"), now: world.now, proposed, basis: None, from, only_actions: false })
+        .ask(RetentionScan { repository: name("a"), now: world.now, proposed, basis: None, from, only_actions: false })
         .warnings
 }
 
@@ -53,7 +53,7 @@ fn a_rule_that_counts_images_keeps_all_tags_of_the_newest() {
 }
 
 #[test]
-fn a_move_that_leaves_fewer_images_outdates_the_judgement() {
+fn a_move_that_leaves_fewer_images_outdates_the_evaluation() {
     let mut world = world_at(DRAFT_LEVEL);
     let newest = world.push_tags("a", "1 2 3")[2];
     world.retain("remove: [{tags: ['*'], beyondNewest: 2, count: Images}]");
@@ -84,7 +84,7 @@ fn images_are_ordered_by_their_highest_version() {
 }
 
 #[test]
-fn a_survey_warns_if_the_highest_version_or_all_but_one_image_would_go() {
+fn a_scan_warns_if_the_highest_version_or_all_but_one_image_would_go() {
     let mut versions = world_at(DRAFT_LEVEL);
     versions.push_tags("a", "1.12 1.7 1.8 1.9");
     for (world, warning, remedy) in
@@ -102,14 +102,14 @@ fn counting_images_and_ordering_by_version_need_their_level() {
     for field in ["count: Images", "orderBy: Version"] {
         let rules = retention(&format!("remove: [{{tags: ['*'], beyondNewest: 2, {field}}}]"));
         let refusal = world().refused(put_retention("team", rules));
-        assert_eq!(refusal, Refusal::LevelNotInForce { needed: DRAFT_LEVEL, in_force: UPKEEP_LEVEL });
+        assert_eq!(refusal, Refusal::LevelNotInForce { needed: DRAFT_LEVEL, in_force: RETENTION_LEVEL });
     }
 }
 
 /// carvel-dev/imgpkg#248, openshift/oc-mirror#981
 #[test]
 fn a_tag_that_is_the_digest_of_its_own_image_is_no_attachment() {
-    for (level, left) in [(UPKEEP_LEVEL, 3), (DRAFT_LEVEL, 1)] {
+    for (level, left) in [(RETENTION_LEVEL, 3), (DRAFT_LEVEL, 1)] {
         let mut world = world_at(level);
         let stem = world.push_image("a", b"one", &[]).to_string().replace(':', "-");
         world.push_image("a", b"one", &[&stem, &format!("{stem}.imgpkg")]);

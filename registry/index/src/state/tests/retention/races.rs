@@ -1,4 +1,4 @@
-//! What happens between the judgement of the leader and its entry, and between the notice and the deletion.
+//! What happens between the evaluation of the leader and its entry, and between the notice and the deletion.
 
 use super::*;
 use roadstead_protocol::query::GetManifest;
@@ -17,7 +17,7 @@ fn about_to_delete(rule: &str) -> (World, Digest, Command) {
 }
 
 #[test]
-fn what_changes_after_the_judgement_keeps_the_tag() {
+fn what_changes_after_the_evaluation_keeps_the_tag() {
     type Race = fn(&mut World, Digest);
     let races: [(&str, &str, Race); 8] = [
         ("nothing", "idleFor: 5d", |_, _| {}),
@@ -27,7 +27,7 @@ fn what_changes_after_the_judgement_keeps_the_tag() {
         ("started", "beyondNewest: 1", |world, digest| world.report(&[UsedImage::Digest(digest)])),
         ("kept", "idleFor: 5d", |world, _| _ = world.ok(put_retention("other", retention("keep: [old]")))),
         ("rules deleted", "idleFor: 5d", |world, _| {
-            _ = world.ok(change(UpkeepChange::DeleteRetention { name: "team".into() }));
+            _ = world.ok(change(ResourceChange::DeleteRetention { name: "team".into() }));
         }),
         ("the newest deleted", "beyondNewest: 1", |world, _| _ = world.ok(delete_tag("a", "new", None))),
     ];
@@ -107,7 +107,7 @@ fn clients_are_warned_for_the_whole_period_and_no_longer_once_the_tag_stays() {
     let text = "a:old: retention team deletes this tag after 2026-01-03T00:00:00Z, unless it runs or is pushed again";
     assert_eq!(warnings(&world).unwrap(), [text]);
     world.later(DAY);
-    world.ok(change(UpkeepChange::DeleteRetention { name: "team".into() }));
+    world.ok(change(ResourceChange::DeleteRetention { name: "team".into() }));
     world.pass();
     assert_eq!(warnings(&world).unwrap(), [""; 0]);
     world.retain(rules);

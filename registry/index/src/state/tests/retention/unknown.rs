@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::state::retention::usage::UsageReader;
-use roadstead_protocol::retention::{Stay, Verdict};
-use roadstead_protocol::uses::{ForgetUses, GetUses};
+use roadstead_protocol::retention::{KeepReason, RetentionDecision};
+use roadstead_protocol::uses::{ForgetImageUsage, GetImageUsage};
 
 /// Below the draft level, the leader proposes nothing that the newer rules keep.
-const LEVELS: [u32; 2] = [UPKEEP_LEVEL, DRAFT_LEVEL];
+const LEVELS: [u32; 2] = [RETENTION_LEVEL, DRAFT_LEVEL];
 
 fn named(text: &str) -> UsedImage {
     UsedImage::Tag { repository: name("a"), tag: tag(text) }
@@ -30,7 +30,7 @@ impl World {
     }
 
     fn expire_untagged_after(&mut self, age: u64) {
-        self.ok(Command::SetPolicy(RetentionSettings { untagged: Some(age), ..RetentionSettings::default() }));
+        self.ok(Command::SetGcSettings(GcSettings { untagged: Some(age), ..GcSettings::default() }));
     }
 }
 
@@ -44,7 +44,7 @@ fn lost_uses_begin_the_idle_time_again() {
         world.pass();
         world.later(20 * DAY);
         for days_ago in [1, 10] {
-            world.ok(upkeep(UpkeepCommand::RecordUseGap { until: world.now.before(days_ago * DAY) }));
+            world.ok(worker(WorkerCommand::RecordUseGap { until: world.now.before(days_ago * DAY) }));
         }
         assert_eq!(world.days_until_a_deletion(|_| {}), Some(4), "{rules}");
     }
@@ -56,7 +56,7 @@ fn lost_uses_postpone_the_expiry_of_untagged_manifests() {
     world.expire_untagged_after(DAY);
     let digest = world.push_image("a", b"untagged", &[]);
     world.later(2 * DAY);
-    world.ok(upkeep(UpkeepCommand::RecordUseGap { until: world.now }));
+    world.ok(worker(WorkerCommand::RecordUseGap { until: world.now }));
     for is_there in [true, false] {
         world.expire();
         assert_eq!(has_manifest(&world, "a", digest), is_there);
@@ -73,7 +73,7 @@ fn a_restore_begins_every_warning_period_again() {
         world.pass();
         world.later(10 * DAY);
         world.begin_epoch(2);
-        world.ok(upkeep(UpkeepCommand::ResumeUses));
+        world.ok(worker(WorkerCommand::ResumeImageUsage));
         assert_eq!(world.days_until_a_deletion(|_| {}), Some(3), "level {level}");
     }
 }
@@ -97,7 +97,7 @@ fn an_image_is_idle_from_when_its_use_ends_in_any_way() {
     let ends: [fn(&mut World); 3] = [
         |world| _ = world.push_image("a", b"two", &["stable"]),
         |world| _ = world.ok(delete_tag("a", "stable", None)),
-        |world| _ = world.ok(Command::ForgetUses(ForgetUses { cluster: "prod".into() })),
+        |world| _ = world.ok(Command::ForgetImageUsage(ForgetImageUsage { cluster: "prod".into() })),
     ];
     for end in ends {
         let mut world = world_at(DRAFT_LEVEL);
@@ -126,7 +126,7 @@ fn a_use_and_its_end_count_under_every_name_of_a_tag() {
         };
         world.report(&[UsedImage::Tag { repository: name(reported), tag: tag("stable") }]);
         assert!(usage(&world).is_running, "{repository} as {reported}");
-        assert_eq!(world.ask(GetUses { repository: name(repository), digest: None, limit: 9 }).uses.len(), 1);
+        assert_eq!(world.ask(GetImageUsage { repository: name(repository), digest: None, limit: 9 }).uses.len(), 1);
         world.later(20 * DAY);
         world.report(&[]);
         assert!(usage(&world).ran.is_some_and(|ran| ran.after(DAY) > world.now), "{repository} as {reported}");
@@ -166,7 +166,7 @@ fn an_image_that_was_pulled_while_a_cluster_was_silent_counts_as_used_until_it_r
 /// sigstore/cosign#4464
 #[test]
 fn an_attachment_stays_while_its_subject_is_in_another_repository() {
-    for (level, is_by_setting) in [(UPKEEP_LEVEL, false), (DRAFT_LEVEL, false), (DRAFT_LEVEL, true)] {
+    for (level, is_by_setting) in [(RETENTION_LEVEL, false), (DRAFT_LEVEL, false), (DRAFT_LEVEL, true)] {
         let mut world = world_at(level);
         if is_by_setting {
             world.expire_untagged_after(DAY);
@@ -207,8 +207,8 @@ fn an_image_that_is_too_large_to_examine_stays_and_is_not_said_to_run() {
     let digest = Some(index.digest);
     world.ok(put(index));
     world.retain("remove: [{tags: ['*'], idleFor: 1d}]");
-    assert_eq!(world.survey("a", false).items[0].verdict, Verdict::Stays(Stay::Unknown));
-    let may_be_used = |world: &World| world.ask(GetUses { repository: name("a"), digest, limit: 9 }).more;
+    assert_eq!(world.scan("a", false).items[0].decision, RetentionDecision::Kept(KeepReason::Unknown));
+    let may_be_used = |world: &World| world.ask(GetImageUsage { repository: name("a"), digest, limit: 9 }).more;
     assert!(!may_be_used(&world), "no cluster uses anything");
     world.report(&[named("other")]);
     assert!(may_be_used(&world));

@@ -5,22 +5,22 @@ use super::find_account;
 use crate::api::authors::unless_older;
 use crate::api::missing;
 use crate::api::{ApiContext, ApiResult, Handler};
-use roadstead_api::people::{self as api, PersonBody};
+use roadstead_api::people::{self as api, ExternalUserBody};
 use roadstead_protocol::access::delegation::ListAuthored;
 use roadstead_protocol::access::messages::AccountKind;
-use roadstead_protocol::access::messages::{AccessChange, ListPeople};
+use roadstead_protocol::access::messages::{AccessChange, ListExternalUsers};
 
-impl Handler for api::ListPeople {
-    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::PersonPage> {
-        let page = context.index.query(ListPeople { last: self.last, limit: self.limit.0 }).await?;
+impl Handler for api::ListExternalUsers {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::ExternalUserPage> {
+        let page = context.index.query(ListExternalUsers { last: self.last, limit: self.limit.0 }).await?;
         let next = page.items.last().filter(|_| page.more).map(|person| person.subject.clone());
-        Ok(api::PersonPage { people: page.items.into_iter().map(PersonBody::from).collect(), next })
+        Ok(api::ExternalUserPage { people: page.items.into_iter().map(ExternalUserBody::from).collect(), next })
     }
 }
 
-impl Handler for api::DeletePerson {
+impl Handler for api::DeleteExternalUser {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
-        context.change(AccessChange::DeletePerson { subject: self.subject }).await?;
+        context.change(AccessChange::DeleteExternalUser { subject: self.subject }).await?;
         Ok(())
     }
 }

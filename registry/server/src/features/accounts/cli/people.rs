@@ -1,4 +1,4 @@
-//! `roadstead person`: people from issuers who have logged in to the pages.
+//! `roadstead person`: people from issuers who have logged in to the web UI.
 
 use clap::Subcommand;
 
@@ -6,7 +6,7 @@ use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, print_json};
 use crate::cli::table::{Align, print_table};
 use roadstead_api::parameters::Limit;
-use roadstead_api::people::{DeletePerson, ListPeople, PersonBody};
+use roadstead_api::people::{DeleteExternalUser, ExternalUserBody, ListExternalUsers};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PersonCommand {
@@ -28,12 +28,12 @@ pub(crate) fn run(verb: PersonCommand) -> Result<(), Failure> {
     match verb {
         PersonCommand::List { api } => api.run(|client| async move {
             let people = client
-                .list_all(|last| ListPeople { last, limit: Limit::default() }, |page| (page.people, page.next))
+                .list_all(|last| ListExternalUsers { last, limit: Limit::default() }, |page| (page.people, page.next))
                 .await?;
             if api.json {
                 return print_json(&people);
             }
-            let row = |person: PersonBody| {
+            let row = |person: ExternalUserBody| {
                 let tokens = format!("{}{}", person.tokens, if person.suspended { " (suspended)" } else { "" });
                 [person.subject, person.seen, tokens, Vec::from_iter(person.groups).join(",")]
             };
@@ -42,7 +42,7 @@ pub(crate) fn run(verb: PersonCommand) -> Result<(), Failure> {
             Ok(())
         }),
         PersonCommand::Delete { subject, api } => {
-            crate::cli::authors::delete(&api, &subject, DeletePerson { subject: subject.clone() })
+            crate::cli::authors::delete(&api, &subject, DeleteExternalUser { subject: subject.clone() })
         }
     }
 }

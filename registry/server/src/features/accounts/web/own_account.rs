@@ -14,7 +14,7 @@ use crate::request_context::{RequestContext, denied};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame, Moment};
 use crate::web::texts::Texts;
-use crate::web::{PageError, PageResult, Visit, Visitor, login, page};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, login, page};
 use roadstead_api::accounts::{NewPassword, SetPassword};
 use roadstead_api::grants::GrantBody;
 use roadstead_api::people::SessionBody;
@@ -104,19 +104,19 @@ struct Reader {
     has_password: bool,
 }
 
-async fn reader(visit: &Visit) -> Result<Reader, PageError> {
+async fn reader(context: &PageContext) -> Result<Reader, PageError> {
     let unknown = || PageError::from(ApiError::from(denied(Denial::Unauthenticated)));
-    let index = &visit.context.app.index;
-    let id = visit.context.caller.session.clone().ok_or_else(unknown)?;
+    let index = &context.request.app.index;
+    let id = context.request.caller.session.clone().ok_or_else(unknown)?;
     let session =
         index.query(GetSession { id, at: index.time() }).await.map_err(ApiError::from)?.ok_or_else(unknown)?;
     let identity = &session.identity;
-    let account = match (&identity.proof, &identity.vouched) {
+    let account = match (&identity.proof, &identity.issuer_version) {
         (Some(proof), _) => Some(proof.account.clone()),
         (None, Some(_)) => Some(identity.subject.clone()),
         (None, None) => None,
     };
-    let has_password = identity.proof.is_some() && identity.vouched.is_none();
+    let has_password = identity.proof.is_some() && identity.issuer_version.is_none();
     Ok(Reader { session, account, has_password })
 }
 
@@ -127,9 +127,9 @@ impl Reader {
     }
 }
 
-async fn show(Extension(visit): Visitor) -> PageResult {
-    let reader = reader(&visit).await?;
-    let index = &visit.context.app.index;
+async fn show(Extension(context): PageExtension) -> PageResult {
+    let reader = reader(&context).await?;
+    let index = &context.request.app.index;
     let tokens = match reader.account.clone() {
         Some(account) => index.query(ListTokens { account }).await.map_err(ApiError::from)?,
         None => None,
@@ -141,7 +141,7 @@ async fn show(Extension(visit): Visitor) -> PageResult {
         is_this: session.id == reader.session.id,
         ..SessionRow::from(SessionBody::from(session))
     };
-    let frame = Frame::new(&visit);
+    let frame = Frame::new(&context);
     page(&AccountPage {
         t: frame.language.texts(),
         subject,
@@ -156,16 +156,16 @@ async fn show(Extension(visit): Visitor) -> PageResult {
 }
 
 /// The reader, who has typed the password again.
-async fn confirm(visit: &Visit, reader: &Reader, password: String) -> Result<RequestContext, PageError> {
+async fn confirm(context: &PageContext, reader: &Reader, password: String) -> Result<RequestContext, PageError> {
     let account = reader.account.as_deref().unwrap_or_default();
-    let t = Frame::new(visit).language.texts();
-    let caller = login::check_password(visit, account, password).await.map_err(|error| match error {
+    let t = Frame::new(context).language.texts();
+    let caller = login::check_password(context, account, password).await.map_err(|error| match error {
         crate::login::authenticate::AuthError::Wrong => {
             ApiError::new(StatusCode::FORBIDDEN, Code::Denied, t.wrong_password)
         }
         error => error.into(),
     })?;
-    Ok(RequestContext::new(std::sync::Arc::clone(&visit.context.app), caller, true))
+    Ok(RequestContext::new(std::sync::Arc::clone(&context.request.app), caller, true))
 }
 
 /// What a form asks of a new token.
@@ -228,8 +228,14 @@ struct TokenPage {
 }
 
 /// Shows a new token. It is never shown again. A token without limits is shown with the `grants` of its account.
-pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, grants: &[GrantBody], next: &str) -> PageResult {
-    let frame = Frame::new(visit);
+pub fn show_token(
+    context: &PageContext,
+    issued: IssuedToken,
+    asked: NewToken,
+    grants: &[GrantBody],
+    next: &str,
+) -> PageResult {
+    let frame = Frame::new(context);
     // Any name can be given for an OIDC user.
     let name = if issued.account.contains(':') { "token" } else { &issued.account };
     page(&TokenPage {
@@ -245,22 +251,22 @@ pub fn show_token(visit: &Visit, issued: IssuedToken, asked: NewToken, grants: &
     })
 }
 
-async fn create_token(Extension(visit): Visitor, Form(form): Form<TokenForm>) -> PageResult {
-    let reader = reader(&visit).await?;
+async fn create_token(Extension(context): PageExtension, Form(form): Form<TokenForm>) -> PageResult {
+    let reader = reader(&context).await?;
     let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
-    let now = visit.context.app.index.time();
+    let now = context.request.app.index.time();
     let new = form.new_token(now)?;
     let request = CreateToken { kind: AccountKind::User, name };
     let issued = if reader.has_password {
-        ApiContext::of(&confirm(&visit, &reader, form.password).await?).call(request, new.clone()).await?
+        ApiContext::of(&confirm(&context, &reader, form.password).await?).call(request, new.clone()).await?
     } else if reader.is_login_old(now) {
-        let text = Frame::new(&visit).language.texts().log_in_again;
+        let text = Frame::new(&context).language.texts().log_in_again;
         return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
     } else {
         // The recent login stands for the password.
-        request.handle(visit.api(), new.clone()).await?
+        request.handle(context.api(), new.clone()).await?
     };
-    show_token(&visit, issued, new, &[], "/-/account")
+    show_token(&context, issued, new, &[], "/-/account")
 }
 
 #[derive(Deserialize)]
@@ -268,11 +274,11 @@ struct IdForm {
     id: String,
 }
 
-async fn delete_token(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
-    let reader = reader(&visit).await?;
+async fn delete_token(Extension(context): PageExtension, Form(form): Form<IdForm>) -> PageResult {
+    let reader = reader(&context).await?;
     let Some(name) = reader.account else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
     // Needs no password: revoking a token grants nothing.
-    DeleteToken { kind: AccountKind::User, name, id: form.id.clone() }.handle(visit.api(), ()).await?;
+    DeleteToken { kind: AccountKind::User, name, id: form.id.clone() }.handle(context.api(), ()).await?;
     go_to("/-/account", Done::Gone.cookie(&form.id, None))
 }
 
@@ -282,18 +288,18 @@ struct PasswordForm {
     new: String,
 }
 
-async fn change_password(Extension(visit): Visitor, Form(form): Form<PasswordForm>) -> PageResult {
-    let reader = reader(&visit).await?;
-    let confirmed = confirm(&visit, &reader, form.password).await?;
+async fn change_password(Extension(context): PageExtension, Form(form): Form<PasswordForm>) -> PageResult {
+    let reader = reader(&context).await?;
+    let confirmed = confirm(&context, &reader, form.password).await?;
     let name = reader.account.unwrap_or_default();
     ApiContext::of(&confirmed).call(SetPassword { name }, NewPassword { password: form.new }).await?;
     // All sessions have ended with the old password.
-    go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&visit).language.texts().new_password, None))
+    go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&context).language.texts().new_password, None))
 }
 
-async fn end_session(Extension(visit): Visitor, Form(form): Form<IdForm>) -> PageResult {
-    let reader = reader(&visit).await?;
-    let app = &visit.context.app;
+async fn end_session(Extension(context): PageExtension, Form(form): Form<IdForm>) -> PageResult {
+    let reader = reader(&context).await?;
+    let app = &context.request.app;
     let list = ListSessions { subject: reader.session.identity.subject, at: app.index.time() };
     let own = app.index.query(list).await.map_err(ApiError::from)?;
     if own.iter().any(|session| session.id == form.id) {

@@ -10,9 +10,11 @@ use super::own_account::SessionRow;
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame, Moment, query};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageResult, Visitor, page};
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::parameters::Limit;
-use roadstead_api::people::{DeletePerson, DeleteSession, ListPeople, ListSessions, PersonBody, SessionBody};
+use roadstead_api::people::{
+    DeleteExternalUser, DeleteSession, ExternalUserBody, ListExternalUsers, ListSessions, SessionBody,
+};
 
 pub fn routes() -> Router {
     Router::new()
@@ -21,18 +23,18 @@ pub fn routes() -> Router {
         .route("/-/people/sessions/delete", post(end_session))
 }
 
-struct PersonRow {
-    person: PersonBody,
+struct ExternalUserRow {
+    person: ExternalUserBody,
     groups: String,
     seen: Moment,
 }
 
 #[derive(Template)]
 #[template(path = "accounts/people.html")]
-struct PeoplePage {
+struct ExternalUsersPage {
     frame: Frame,
     t: &'static Texts,
-    rows: Vec<PersonRow>,
+    rows: Vec<ExternalUserRow>,
     next: Option<String>,
     /// Whose sessions are shown.
     subject: String,
@@ -41,16 +43,16 @@ struct PeoplePage {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct PersonParameters {
+struct ExternalUserParameters {
     subject: String,
     last: Option<String>,
     /// The session to end.
     id: String,
 }
 
-async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParameters>) -> PageResult {
-    let found = visit.call(ListPeople { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
-    let row = |person: PersonBody| PersonRow {
+async fn list(Extension(context): PageExtension, Query(parameters): Query<ExternalUserParameters>) -> PageResult {
+    let found = context.call(ListExternalUsers { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
+    let row = |person: ExternalUserBody| ExternalUserRow {
         groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
         seen: person.seen.clone().into(),
         person,
@@ -58,10 +60,10 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParamete
     let subject = parameters.subject.trim().to_owned();
     let mut sessions: Vec<SessionBody> = Vec::new();
     if !subject.is_empty() {
-        sessions = visit.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
+        sessions = context.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
     }
-    let frame = Frame::new(&visit);
-    page(&PeoplePage {
+    let frame = Frame::new(&context);
+    page(&ExternalUsersPage {
         t: frame.language.texts(),
         rows: found.people.into_iter().map(row).collect(),
         next: found.next.map(|last| query([("last", &last)])),
@@ -71,13 +73,13 @@ async fn list(Extension(visit): Visitor, Query(parameters): Query<PersonParamete
     })
 }
 
-async fn delete(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
-    let left = super::objects_left_by(&visit, form.subject.clone()).await?;
-    visit.call(DeletePerson { subject: form.subject.clone() }).await?;
+async fn delete(Extension(context): PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
+    let left = super::objects_left_by(&context, form.subject.clone()).await?;
+    context.call(DeleteExternalUser { subject: form.subject.clone() }).await?;
     go_to("/-/people", Done::Gone.cookie_with(&form.subject, &left))
 }
 
-async fn end_session(Extension(visit): Visitor, Form(form): Form<PersonParameters>) -> PageResult {
-    visit.call(DeleteSession { id: form.id }).await?;
+async fn end_session(Extension(context): PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
+    context.call(DeleteSession { id: form.id }).await?;
     go_to(&format!("/-/people{}", query([("subject", &form.subject)])), None)
 }

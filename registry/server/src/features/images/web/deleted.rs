@@ -10,7 +10,7 @@ use serde::Deserialize;
 use crate::features::events::web::person;
 use crate::web::frame::{Frame, Moment, query, repository_address, short};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageError, PageResult, Visit, Visitor, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, not_found, page};
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::history::{DeletedManifestBody, ListDeleted};
 use roadstead_api::parameters::Limit;
@@ -67,20 +67,20 @@ impl Deletion {
 
 /// The deleted manifests of a repository that can be restored, at most `limit`.
 pub async fn manifests(
-    visit: &Visit,
+    context: &PageContext,
     name: &RepositoryName,
     limit: usize,
 ) -> Result<Vec<DeletedManifestBody>, PageError> {
-    Ok(visit.call(ListDeleted { repository: name.clone(), last: None, limit: Limit(limit) }).await?.deleted)
+    Ok(context.call(ListDeleted { repository: name.clone(), last: None, limit: Limit(limit) }).await?.deleted)
 }
 
 /// The tags that were deleted lately and do not exist again.
-async fn tags(visit: &Visit, name: &RepositoryName) -> Result<Vec<EventBody>, PageError> {
+async fn tags(context: &PageContext, name: &RepositoryName) -> Result<Vec<EventBody>, PageError> {
     let (order, repositories) = (EventOrder::Before(None), vec![Pattern::exactly(name)]);
     let events = EventQuery::new(order, repositories, MAX_READ_RECORDS);
     // The latest event of a tag comes first.
     let mut seen = BTreeSet::new();
-    let mut found = visit.api().events(&events).await?.items;
+    let mut found = context.api().events(&events).await?.items;
     found.retain(|event| event.tag.clone().is_some_and(|tag| seen.insert(tag)) && event.kind == "tag.deleted");
     Ok(found)
 }
@@ -109,21 +109,21 @@ pub struct DeletedParameters {
 }
 
 pub async fn list(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(text): Path<String>,
     Query(DeletedParameters { before }): Query<DeletedParameters>,
 ) -> PageResult {
     let name: RepositoryName = text.parse().map_err(|_| not_found())?;
-    let manifests = manifests(&visit, &name, MAX_READ_RECORDS).await?;
-    let all = deletions(tags(&visit, &name).await?, manifests);
-    let frame = Frame::new(&visit);
+    let manifests = manifests(&context, &name, MAX_READ_RECORDS).await?;
+    let all = deletions(tags(&context, &name).await?, manifests);
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let mut newest = all.range(..before.unwrap_or(u64::MAX)).rev();
     let row = |(position, deletion): (&u64, &Deletion)| DeletedRow {
         name: deletion.name(),
         time: deletion.time.clone().into(),
         until: deletion.until.clone().map(Moment::from),
-        who: person(&visit, t, deletion.who.clone()),
+        who: person(&context, t, deletion.who.clone()),
         position: *position,
     };
     let rows: Vec<_> = newest.by_ref().take(PAGE_ROWS).map(row).collect();

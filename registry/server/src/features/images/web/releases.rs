@@ -12,7 +12,7 @@ use crate::web::forms::{go_to, invalid_field, time_field, typed_image};
 use crate::web::frame::{Done, Frame, query, repository_address, short};
 use crate::web::questions::Question;
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageResult, Visitor, not_found, page};
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, not_found, page};
 use roadstead_api::history::{ListTagsAt, PastTag};
 use roadstead_api::images::{MoveTags, TagMoveBody, TagMoves};
 use roadstead_api::parameters::Limit;
@@ -31,8 +31,8 @@ struct PromotePage {
     t: &'static Texts,
 }
 
-async fn promote_form(Extension(visit): Visitor) -> PageResult {
-    let frame = Frame::new(&visit);
+async fn promote_form(Extension(context): PageExtension) -> PageResult {
+    let frame = Frame::new(&context);
     page(&PromotePage { t: frame.language.texts(), frame })
 }
 
@@ -47,7 +47,7 @@ struct PromoteForm {
     confirmed: String,
 }
 
-async fn promote(Extension(visit): Visitor, Form(form): Form<PromoteForm>) -> PageResult {
+async fn promote(Extension(context): PageExtension, Form(form): Form<PromoteForm>) -> PageResult {
     let mut moves = Vec::new();
     for line in form.moves.lines().filter(|line| !line.trim().is_empty()) {
         let [from, to] = line.split_whitespace().collect::<Vec<_>>()[..] else {
@@ -55,16 +55,16 @@ async fn promote(Extension(visit): Visitor, Form(form): Form<PromoteForm>) -> Pa
                 "{line:?} is not an image and a tag; write it as build/app:7f3c prod/app:stable"
             )));
         };
-        let (tag, to) = (typed_image(&visit, to).to_owned(), Some(typed_image(&visit, from).to_owned()));
+        let (tag, to) = (typed_image(&context, to).to_owned(), Some(typed_image(&context, from).to_owned()));
         moves.push(TagMoveBody { tag, to, ..TagMoveBody::default() });
     }
-    let question = Question::of_change(&visit, &PlannedChange::Moves(moves.clone())).await?;
-    if let Some(page) = question.ask(&visit, &form.confirmed, &[("moves", &form.moves), ("release", &form.release)]) {
+    let question = Question::of_change(&context, &PlannedChange::Moves(moves.clone())).await?;
+    if let Some(page) = question.ask(&context, &form.confirmed, &[("moves", &form.moves), ("release", &form.release)]) {
         return page;
     }
     let release = Some(form.release.trim().to_owned()).filter(|name| !name.is_empty());
     let name = release.clone().or_else(|| moves.first().map(|first| first.tag.clone())).unwrap_or_default();
-    let undo = changes(MoveTags {}.handle(visit.api(), TagMoves { moves, partial: false, release }).await)?;
+    let undo = changes(MoveTags {}.handle(context.api(), TagMoves { moves, partial: false, release }).await)?;
     go_to("/-/changes", Done::Moved.cookie(&name, undo))
 }
 
@@ -89,16 +89,18 @@ struct PastParameters {
 }
 
 async fn past(
-    Extension(visit): Visitor,
+    Extension(context): PageExtension,
     Path(text): Path<String>,
     Query(parameters): Query<PastParameters>,
 ) -> PageResult {
     let name: RepositoryName = text.parse().map_err(|_| not_found())?;
     let PastParameters { at, last } = parameters;
-    let moment = Moment::Time(time_field(&at)?.map_or_else(|| visit.context.app.index.time(), |minute| *minute.end()));
-    let found = visit.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
+    let moment =
+        Moment::Time(time_field(&at)?.map_or_else(|| context.request.app.index.time(), |minute| *minute.end()));
+    let found =
+        context.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
     let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));
-    let frame = Frame::new(&visit);
+    let frame = Frame::new(&context);
     page(&PastPage {
         t: frame.language.texts(),
         rows: found.tags.into_iter().map(row).collect(),

@@ -1,4 +1,4 @@
-//! Who can do what in a repository. Managers give and take access here, and make robots for CI systems.
+//! Who can do what in a repository. Repository administrators give and take access here, and make robots for CI systems.
 
 use std::collections::BTreeSet;
 use strum::VariantArray;
@@ -19,7 +19,7 @@ use crate::web::forms::{go_to, invalid_field, typed_image};
 use crate::web::frame::{Done, Frame};
 use crate::web::questions::Question;
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageError, PageResult, Visit, Visitor, page};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
 use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, GetAccount, NewAccount};
 use roadstead_api::grants::GrantBody;
 use roadstead_api::policies::{Explain, NamedPolicy, Policies};
@@ -104,7 +104,7 @@ struct RuleNumber {
 }
 
 /// The answer to "may X do Y?".
-struct Verdict {
+struct RetentionDecision {
     verb: Verb,
     question: String,
     is_allowed: bool,
@@ -126,34 +126,38 @@ struct AccessPage {
     verbs: Vec<(&'static str, &'static str)>,
     /// Who the forms are about.
     subject: String,
-    verdict: Option<Verdict>,
+    decision: Option<RetentionDecision>,
 }
 
 impl AccessPage {
     fn is_asked(&self, verb: &str) -> bool {
-        self.verdict.as_ref().is_some_and(|verdict| verdict.verb.into_str() == verb)
+        self.decision.as_ref().is_some_and(|decision| decision.verb.into_str() == verb)
     }
 }
 
-async fn policies(visit: &Visit) -> Result<Vec<NamedPolicy>, PageError> {
-    Ok(visit.call(Policies::list()).await?.0)
+async fn policies(context: &PageContext) -> Result<Vec<NamedPolicy>, PageError> {
+    Ok(context.call(Policies::list()).await?.0)
 }
 
-async fn show(Extension(visit): Visitor, Path(text): Path<String>) -> PageResult {
-    access_page(&visit, &text, String::new(), None).await
+async fn show(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
+    access_page(&context, &text, String::new(), None).await
 }
 
 /// Who has access to the repositories of a pattern.
-async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Result<Vec<AccessRow>, PageError> {
-    let robots = accounts(visit, AccountKind::Robot).await?;
-    let users = if visit.manager.is_administrator { accounts(visit, AccountKind::User).await? } else { Vec::new() };
+async fn access_rows(context: &PageContext, t: &'static Texts, pattern: &Pattern) -> Result<Vec<AccessRow>, PageError> {
+    let robots = accounts(context, AccountKind::Robot).await?;
+    let users = if context.repository_admin.is_administrator {
+        accounts(context, AccountKind::User).await?
+    } else {
+        Vec::new()
+    };
     let disabled: BTreeSet<String> = robots
         .iter()
         .chain(&users)
         .filter(|account| account.disabled)
         .map(|account| format!("{}:{}", account.kind, account.name))
         .collect();
-    let everyone = match visit.context.app.config.access.anonymous_access() {
+    let everyone = match context.request.app.config.access.anonymous_access() {
         AnonymousAccess::Nothing => None,
         AnonymousAccess::Pull => Some(Role::Pull),
         AnonymousAccess::Push => Some(Role::Push),
@@ -171,7 +175,7 @@ async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Res
         })
         .into_iter()
         .collect();
-    for NamedPolicy { name, policy, .. } in policies(visit).await? {
+    for NamedPolicy { name, policy, .. } in policies(context).await? {
         for (number, rule) in policy.rules.iter().enumerate() {
             for known in rule.repositories.iter().filter(|known| known.overlaps(pattern)) {
                 rows.extend(rule.subjects.iter().map(|subject| AccessRow {
@@ -206,15 +210,20 @@ async fn access_rows(visit: &Visit, t: &'static Texts, pattern: &Pattern) -> Res
 }
 
 /// The page about the repositories of a pattern, or without one only its questions.
-async fn access_page(visit: &Visit, text: &str, subject: String, verdict: Option<Verdict>) -> PageResult {
-    let frame = Frame::new(visit);
+async fn access_page(
+    context: &PageContext,
+    text: &str,
+    subject: String,
+    decision: Option<RetentionDecision>,
+) -> PageResult {
+    let frame = Frame::new(context);
     let t = frame.language.texts();
     let repository = text.parse::<RepositoryName>().ok();
     let rows = if text.is_empty() {
         Vec::new()
     } else {
         let invalid = |error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string());
-        access_rows(visit, t, &text.parse().map_err(invalid)?).await?
+        access_rows(context, t, &text.parse().map_err(invalid)?).await?
     };
     page(&AccessPage {
         title: if text.is_empty() { t.ask.to_owned() } else { fill(t.access_to, text) },
@@ -223,7 +232,7 @@ async fn access_page(visit: &Visit, text: &str, subject: String, verdict: Option
         repository: repository.map(|name| name.to_string()),
         verbs: Verb::VARIANTS.iter().copied().map(|verb| (verb.into_str(), t.verb_name(verb))).collect(),
         rows,
-        verdict,
+        decision,
         t,
         frame,
     })
@@ -242,40 +251,40 @@ struct AccessQuery {
 }
 
 /// Answers "may X do Y?".
-async fn ask(Extension(visit): Visitor, Query(question): Query<AccessQuery>) -> PageResult {
+async fn ask(Extension(context): PageExtension, Query(question): Query<AccessQuery>) -> PageResult {
     let AccessQuery { subject, verb, repository, groups } = question;
-    let Some(verb) = verb else { return access_page(&visit, "", subject, None).await };
-    let subject = complete(&visit, &subject).await?;
-    let frame = Frame::new(&visit);
+    let Some(verb) = verb else { return access_page(&context, "", subject, None).await };
+    let subject = complete(&context, &subject).await?;
+    let frame = Frame::new(&context);
     // People paste the image that was refused.
-    let image = typed_image(&visit, &repository);
+    let image = typed_image(&context, &repository);
     let repository = image.parse::<ImageName>().map_err(|error| invalid_field(error.to_string()))?.repository;
     let groups = groups.split(',').map(str::trim).filter(|group| !group.is_empty());
     let groups = groups.map(|group| group.strip_prefix("group:").unwrap_or(group).to_owned()).collect();
-    let answer = visit
+    let answer = context
         .call(Explain { subject: Some(subject.clone()), group: groups, verb, repository: repository.clone() })
         .await?;
     let t = frame.language.texts();
-    let verdict = Verdict {
+    let decision = RetentionDecision {
         question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
         verb,
         is_allowed: answer.allowed,
         reason: answer.reason,
-        groups: groups_of(&visit, &subject).await.unwrap_or_default().join(", "),
+        groups: groups_of(&context, &subject).await.unwrap_or_default().join(", "),
     };
-    access_page(&visit, repository.as_str(), subject, Some(verdict)).await
+    access_page(&context, repository.as_str(), subject, Some(decision)).await
 }
 
-async fn groups_of(visit: &Visit, subject: &str) -> Option<Vec<String>> {
-    let name = subject.strip_prefix("user:").filter(|_| visit.manager.is_administrator)?.to_owned();
-    Some(Vec::from_iter(visit.call(GetAccount { kind: AccountKind::User, name }).await.ok()?.groups))
+async fn groups_of(context: &PageContext, subject: &str) -> Option<Vec<String>> {
+    let name = subject.strip_prefix("user:").filter(|_| context.repository_admin.is_administrator)?.to_owned();
+    Some(Vec::from_iter(context.call(GetAccount { kind: AccountKind::User, name }).await.ok()?.groups))
 }
 
 /// A name without a kind is that of a user or a robot.
-async fn complete(visit: &Visit, subject: &str) -> Result<String, ApiError> {
+async fn complete(context: &PageContext, subject: &str) -> Result<String, ApiError> {
     match subject.trim() {
         word @ ("everyone" | "authenticated") => Ok(word.to_owned()),
-        name => audit::api::subject(visit.api(), name.to_owned()).await,
+        name => audit::api::subject(context.api(), name.to_owned()).await,
     }
 }
 
@@ -286,14 +295,14 @@ struct GiveForm {
     repositories: String,
 }
 
-async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResult {
-    let subject: SubjectPattern = complete(&visit, &form.subject).await?.parse().map_err(invalid_field)?;
+async fn give(Extension(context): PageExtension, Form(form): Form<GiveForm>) -> PageResult {
+    let subject: SubjectPattern = complete(&context, &form.subject).await?.parse().map_err(invalid_field)?;
     let pattern: Pattern = form
         .repositories
         .trim()
         .parse()
         .map_err(|error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string()))?;
-    let known = policies(&visit).await?;
+    let known = policies(&context).await?;
     // Access that is given here goes to one policy for each pattern.
     let is_about = |named: &&NamedPolicy| {
         named.policy.write_once.is_empty()
@@ -303,10 +312,11 @@ async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResu
     let before = known.iter().find(is_about);
     let (name, before) = match before {
         Some(named) => (named.name.clone(), Some(named.policy.clone())),
-        // A name may be taken by a policy that a manager cannot see.
-        None => {
-            (policy_name(pattern.as_str(), &visit.api().index.query(ListPolicies).await.map_err(ApiError::from)?), None)
-        }
+        // A name may be taken by a policy that a repository administrator cannot see.
+        None => (
+            policy_name(pattern.as_str(), &context.api().index.query(ListPolicies).await.map_err(ApiError::from)?),
+            None,
+        ),
     };
     let mut policy = before.clone().unwrap_or_default();
     for rule in &mut policy.rules {
@@ -326,7 +336,7 @@ async fn give(Extension(visit): Visitor, Form(form): Form<GiveForm>) -> PageResu
             deny: Verbs::NONE,
         }),
     }
-    let mut warnings = edit(visit.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
+    let mut warnings = edit(context.api(), PolicyEdit { name, before, after: Some(policy) }).await?;
     warnings.retain(|warning| warning.split(' ').next() == Some(subject.as_str()));
     go_to(&format!("/-/access/{pattern}"), Done::Saved.cookie_with(subject.as_str(), &warnings))
 }
@@ -374,13 +384,13 @@ fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories
     Some(())
 }
 
-async fn take(Extension(visit): Visitor, Form(form): Form<TakeForm>) -> PageResult {
+async fn take(Extension(context): PageExtension, Form(form): Form<TakeForm>) -> PageResult {
     let TakeForm { policy: name, rule, subject, repositories, next, confirmed } = form;
-    let named = visit.call(Policies::get(&name)).await?;
+    let named = context.call(Policies::get(&name)).await?;
     let mut policy = named.policy.clone();
     remove_access(&mut policy, rule, &subject, &repositories).ok_or_else(changed_meanwhile)?;
     let after = (!policy.rules.is_empty() || !policy.write_once.is_empty()).then_some(policy);
-    let (question, rule) = (Question::of_policy(&visit, &name, &named.policy, after.as_ref()), rule.to_string());
+    let (question, rule) = (Question::of_policy(&context, &name, &named.policy, after.as_ref()), rule.to_string());
     let fields = [
         ("policy", name.as_str()),
         ("rule", &rule),
@@ -388,10 +398,10 @@ async fn take(Extension(visit): Visitor, Form(form): Form<TakeForm>) -> PageResu
         ("repositories", &repositories),
         ("next", &next),
     ];
-    if let Some(page) = question.ask(&visit, &confirmed, &fields) {
+    if let Some(page) = question.ask(&context, &confirmed, &fields) {
         return page;
     }
-    edit(visit.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
+    edit(context.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
     let done = if question.lines.is_empty() { Done::Gone } else { Done::Lifted };
     go_to(&next, done.cookie(&subject, None))
 }
@@ -406,16 +416,16 @@ struct RobotForm {
 }
 
 /// Creates a robot for a CI system, with its first token.
-async fn create_robot(Extension(visit): Visitor, Form(form): Form<RobotForm>) -> PageResult {
+async fn create_robot(Extension(context): PageExtension, Form(form): Form<RobotForm>) -> PageResult {
     let RobotForm { name, role, repositories, token } = form;
     let (name, repositories) = (name.trim().to_owned(), repositories.trim().to_owned());
     let grant = GrantBody { repositories: repositories.clone(), role: Some(role), verbs: Vec::new() };
     let change = ChangeAccountFields { grants: Some(vec![grant.clone()]), ..ChangeAccountFields::default() };
     let new = NewAccount { name: name.clone(), password: None, change };
-    visit.send(CreateAccount { kind: AccountKind::Robot }, new).await?;
-    let new = token.new_token(visit.context.app.index.time())?;
-    let issued = visit.send(CreateToken { kind: AccountKind::Robot, name }, new.clone()).await?;
-    show_token(&visit, issued, new, &[grant], &format!("/-/access/{repositories}"))
+    context.send(CreateAccount { kind: AccountKind::Robot }, new).await?;
+    let new = token.new_token(context.request.app.index.time())?;
+    let issued = context.send(CreateToken { kind: AccountKind::Robot, name }, new.clone()).await?;
+    show_token(&context, issued, new, &[grant], &format!("/-/access/{repositories}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Builds one page of the report or the replay of a retention.
+//! Builds one page of the report or the replay of a retention policy.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::api::{ApiContext, RequestOrigin};
 use crate::api_error::{ApiError, bad_request};
-use roadstead_api::retention::{FateBody, ReportItem, RetentionReport};
+use roadstead_api::retention::{ReportItem, RetentionDecisionBody, RetentionReport};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    ReplayRetention, Retention, Survey, SurveyBasis, SurveyCursor, SurveyPage, Target, Verdict, matches_any,
+    ReplayRetention, Retention, RetentionDecision, RetentionScan, ScanBasis, ScanCursor, ScanPage, Target, matches_any,
 };
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{Time, rfc3339};
@@ -23,10 +23,10 @@ const REPORT_PAGE_ITEMS: usize = 1000;
 const MAX_QUERIES_PER_PAGE: usize = 200;
 const LISTED_REPOSITORIES: usize = 5000;
 const MAX_WARNINGS_PER_PAGE: usize = 20;
-/// How long a change of a retention looks for what to warn of.
+/// How long a change of a retention policy looks for what to warn of.
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Follows a cursor inside a repository. The basis of the survey comes after it, so that the next page need not read all tags again.
+/// Follows a cursor inside a repository. The basis of the scan comes after it, so that the next page need not read all tags again.
 const BASIS_SEPARATOR: char = '~';
 /// Proxies limit the length of a URL.
 const MAX_BASIS_CHARS: usize = 4000;
@@ -41,28 +41,28 @@ pub struct Reporter<'r> {
     since: Option<Time>,
     report: RetentionReport,
     queries: usize,
-    /// The basis of the repository whose survey is unfinished. A forged one changes only the report of its sender.
-    basis: Option<SurveyBasis>,
+    /// The basis of the repository whose scan is unfinished. A forged one changes only the report of its sender.
+    basis: Option<ScanBasis>,
 }
 
 /// Reads `last`: a repository that is done, or `repository:tag`, `repository@` or `repository@digest` for one that is not.
-fn parse_cursor(text: &str) -> Option<(RepositoryName, Option<SurveyCursor>)> {
+fn parse_cursor(text: &str) -> Option<(RepositoryName, Option<ScanCursor>)> {
     let (name, cursor) = match (text.split_once('@'), text.split_once(':')) {
-        (Some((name, "")), _) => (name, Some(SurveyCursor::Untagged(None))),
-        (Some((name, digest)), _) => (name, Some(SurveyCursor::Untagged(Some(digest.parse().ok()?)))),
-        (None, Some((name, tag))) => (name, Some(SurveyCursor::Tags(Some(tag.parse().ok()?)))),
+        (Some((name, "")), _) => (name, Some(ScanCursor::Untagged(None))),
+        (Some((name, digest)), _) => (name, Some(ScanCursor::Untagged(Some(digest.parse().ok()?)))),
+        (None, Some((name, tag))) => (name, Some(ScanCursor::Tags(Some(tag.parse().ok()?)))),
         (None, None) => (text, None),
     };
     Some((name.parse().ok()?, cursor))
 }
 
-fn cursor_text(name: &RepositoryName, cursor: Option<&SurveyCursor>) -> String {
+fn cursor_text(name: &RepositoryName, cursor: Option<&ScanCursor>) -> String {
     match cursor {
-        Some(SurveyCursor::Tags(Some(tag))) => format!("{name}:{tag}"),
-        Some(SurveyCursor::Untagged(digest)) => {
+        Some(ScanCursor::Tags(Some(tag))) => format!("{name}:{tag}"),
+        Some(ScanCursor::Untagged(digest)) => {
             format!("{name}@{}", digest.map(|digest| digest.to_string()).unwrap_or_default())
         }
-        Some(SurveyCursor::Tags(None)) | None => name.to_string(),
+        Some(ScanCursor::Tags(None)) | None => name.to_string(),
     }
 }
 
@@ -116,15 +116,15 @@ impl<'r> Reporter<'r> {
         self.basis = basis.and_then(|basis| serde_json::from_slice(&basis).ok());
         let end = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
         for (name, from) in
-            unfinished.into_iter().chain(listed.items.into_iter().map(|name| (name, SurveyCursor::Tags(None))))
+            unfinished.into_iter().chain(listed.items.into_iter().map(|name| (name, ScanCursor::Tags(None))))
         {
-            // This also keeps a manager from reading other repositories with a forged cursor.
+            // This also keeps a repository administrator from reading other repositories with a forged cursor.
             if !self.is_shown(&name) {
                 continue;
             }
             let rest = match self.since {
                 Some(since) => self.replay(&name, since).await.map(|()| None)?,
-                None => self.survey(&name, from).await?,
+                None => self.scan(&name, from).await?,
             };
             if self.is_full() {
                 let next = cursor_text(&name, rest.as_ref()) + self.basis_text().await?.as_str();
@@ -169,7 +169,7 @@ impl<'r> Reporter<'r> {
             let listed = self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?;
             for name in &listed.items {
                 if self.is_shown(name) {
-                    self.survey_page(name, SurveyCursor::Tags(None)).await?;
+                    self.scan_page(name, ScanCursor::Tags(None)).await?;
                 }
             }
             last = listed.items.last().filter(|_| listed.more).map(ToString::to_string);
@@ -179,11 +179,11 @@ impl<'r> Reporter<'r> {
         }
     }
 
-    async fn survey_page(&mut self, name: &RepositoryName, from: SurveyCursor) -> Result<SurveyPage, IndexError> {
+    async fn scan_page(&mut self, name: &RepositoryName, from: ScanCursor) -> Result<ScanPage, IndexError> {
         let (repository, proposed, basis) =
             (name.clone(), (!self.is_stored).then(|| self.proposed.clone()), self.basis.take());
-        let survey = Survey { repository, now: self.index.time(), proposed, basis, from, only_actions: false };
-        let mut page = self.index.query(survey).await?;
+        let scan = RetentionScan { repository, now: self.index.time(), proposed, basis, from, only_actions: false };
+        let mut page = self.index.query(scan).await?;
         self.queries += 1;
         self.report.warnings.append(&mut page.warnings);
         self.report.warnings.truncate(MAX_WARNINGS_PER_PAGE);
@@ -191,20 +191,17 @@ impl<'r> Reporter<'r> {
     }
 
     /// Adds a repository until the page is full. Returns where its rest begins.
-    async fn survey(
-        &mut self,
-        name: &RepositoryName,
-        mut from: SurveyCursor,
-    ) -> Result<Option<SurveyCursor>, ApiError> {
+    async fn scan(&mut self, name: &RepositoryName, mut from: ScanCursor) -> Result<Option<ScanCursor>, ApiError> {
         loop {
-            let page = self.survey_page(name, from).await?;
-            for judged in page.items {
-                let image = match judged.target {
+            let page = self.scan_page(name, from).await?;
+            for evaluated in page.items {
+                let image = match evaluated.target {
                     Target::Tag(tag, _) => format!("{name}:{tag}"),
                     Target::Untagged(digest) => format!("{name}@{digest}"),
                 };
-                let fate = FateBody::of(&judged.verdict).held(page.hold.as_ref(), page.brake.is_some());
-                self.report.items.push(ReportItem { image, fate, used_later: None });
+                let decision = RetentionDecisionBody::of(&evaluated.decision)
+                    .with_pause(page.pause_reason.as_ref(), page.exceeded_limit.is_some());
+                self.report.items.push(ReportItem { image, decision, used_later: None });
             }
             self.basis = page.next.is_some().then_some(page.basis);
             match page.next {
@@ -228,7 +225,7 @@ impl<'r> Reporter<'r> {
         };
         self.report.items.extend(gone.into_iter().map(|replayed| ReportItem {
             image: format!("{name}:{}", replayed.tag),
-            fate: FateBody::of(&Verdict::Goes(replayed.removal)),
+            decision: RetentionDecisionBody::of(&RetentionDecision::Expires(replayed.removal)),
             used_later: replayed.used_later.map(rfc3339),
         }));
         Ok(())

@@ -1,0 +1,62 @@
+//! The sections `retention` and `webhooks`: how the leader works on what users define in the index.
+
+use serde::{Deserialize, Serialize};
+
+use super::{list, secrets};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Retention {
+    /// Seconds between two passes over all repositories. A changed retention or a due deletion starts one earlier.
+    pub interval_seconds: u64,
+    /// Whether deletions need the operator's report of what runs. `None` means yes in a Pod of Kubernetes.
+    pub in_kubernetes: Option<bool>,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self { interval_seconds: 3600, in_kubernetes: None }
+    }
+}
+
+impl Retention {
+    pub fn is_in_kubernetes(&self) -> bool {
+        self.in_kubernetes.unwrap_or_else(super::is_in_pod)
+    }
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Webhooks {
+    /// Hosts and networks of receivers that may have private addresses and use plain HTTP.
+    #[serde(deserialize_with = "list")]
+    pub private: Vec<String>,
+    /// The URL of an HTTP proxy for receivers. `None` means the one in `HTTPS_PROXY`.
+    pub proxy: Option<String>,
+    /// Hosts that are reached without `proxy`, as in `NO_PROXY`.
+    #[serde(deserialize_with = "list")]
+    pub no_proxy: Vec<String>,
+    /// Seconds that a receiver has for its answer.
+    pub timeout_seconds: u64,
+    /// Seconds after an event at which its delivery counts as failed.
+    pub retry_seconds: u64,
+}
+
+impl Default for Webhooks {
+    fn default() -> Self {
+        Self {
+            private: Vec::new(),
+            proxy: None,
+            no_proxy: Vec::new(),
+            timeout_seconds: 20,
+            retry_seconds: 3 * 24 * 3600,
+        }
+    }
+}
+
+/// The URL of the proxy may have a password.
+impl std::fmt::Debug for Webhooks {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        secrets::fmt_redacted("webhooks", self, f)
+    }
+}

@@ -1,0 +1,290 @@
+//! Delegation never widens: what the objects of a repository administrator reach, and what becomes of them.
+
+use serde_json::{Value, json};
+
+use super::super::retention::{change, put_retention, retention};
+use super::*;
+use roadstead_protocol::access::delegation::{
+    CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, WebhookReaches,
+};
+use roadstead_protocol::access::messages::Allowed;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
+use roadstead_protocol::resource::ResourceChange;
+use roadstead_protocol::uses::{ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ReportImageUsage, UsedImage};
+use roadstead_protocol::webhook::{EventType, Format, StoredSecrets, Webhook};
+
+pub(super) fn rules(name: &str, rules: &Value) -> Command {
+    access(put_policy(name, serde_json::from_value(json!({ "rules": rules })).unwrap()))
+}
+
+pub(super) fn deny(subject: &str, verb: &str) -> Command {
+    rules("deny", &json!([{ "subjects": [subject], "repositories": ["team/secret/**"], "deny": [verb] }]))
+}
+
+pub(super) fn webhook(name: &str, repositories: &str) -> Command {
+    let webhook = Webhook {
+        receiver: "https://hook".into(),
+        secrets: StoredSecrets::default(),
+        ca: None,
+        repositories: vec![repositories.parse().unwrap()],
+        tags: Vec::new(),
+        events: vec![EventType::TagSet],
+        format: Format::Standard,
+        success_codes: Vec::new(),
+        registry_url: "https://registry".into(),
+    };
+    change(ResourceChange::PutWebhook { name: name.into(), webhook })
+}
+
+pub(super) fn new_robot(name: &str, repositories: &str, role: Role) -> PutAccount {
+    let grant = Grant { repositories: repositories.parse().unwrap(), verbs: role.verbs() };
+    PutAccount { grants: Some(vec![grant]), ..PutAccount::of(name, AccountKind::Robot, true) }
+}
+
+pub(super) fn lead(name: &str) -> Command {
+    let groups = Some(["leads".to_owned()].into());
+    access(AccessChange::PutAccount(PutAccount { groups, ..PutAccount::of(name, AccountKind::User, true) }))
+}
+
+/// A user, or `robot/token`.
+pub(super) fn caller(who: &str) -> Caller {
+    let (kind, account, by) = match who.split_once('/') {
+        Some((robot, id)) => ("robot", robot, CredentialKind::Token(id.into())),
+        None => ("user", who, CredentialKind::Word),
+    };
+    Caller {
+        subject: Some(format!("{kind}:{account}")),
+        proof: Some(AccountCredentials { account: account.into(), by }),
+        ..Caller::anonymous(AnonymousAccess::Nothing, None, Time(START))
+    }
+}
+
+pub(super) fn report(cluster: &str, image: Digest) -> Command {
+    let put = vec![ImageUse { image: UsedImage::Digest(image), workloads: vec!["bank/Pod/ledger".into()], more: 0 }];
+    Command::ReportImageUsage(ReportImageUsage {
+        cluster: cluster.into(),
+        revision: 0,
+        put,
+        remove: Vec::new(),
+        is_complete: true,
+    })
+}
+
+/// A registry in which olga and paul manage `team/**`.
+pub(super) fn team(level: u32) -> World {
+    let mut world = World::new();
+    world.ok(Command::RaiseLevel(RaiseLevel { level }));
+    world.ok(Command::SetGcSettings(GcSettings { undo: 72 * HOUR, ..GcSettings::default() }));
+    world.ok(lead("olga"));
+    world.ok(lead("paul"));
+    world.ok(access(put_policy("owners", policy("group:leads", "team/**", Role::Admin))));
+    world
+}
+
+impl World {
+    pub(super) fn by(&mut self, who: &str, command: Command) -> Reply {
+        let caller = caller(who);
+        let who = caller.subject.clone();
+        self.apply(&Proposal { who, ..self.proposal(Command::OnBehalf(Box::new(OnBehalf { caller, command }))) })
+    }
+
+    fn can(&self, who: &str, verb: Verb, repository: &str) -> bool {
+        let allowed = self.ask(Allowed { caller: caller(who), wanted: vec![(name(repository), Verbs::of([verb]))] });
+        allowed.is_ok_and(|allowed| allowed[0].1.has(verb))
+    }
+
+    pub(super) fn sends(&self, webhook: &str, repository: &str) -> bool {
+        self.ask(WebhookReaches { name: webhook.into(), repository: name(repository) })
+    }
+
+    /// Creates a robot with a token of the same name.
+    fn add_robot(&mut self, who: &str, robot: &str, role: Role) {
+        self.by(who, access(AccessChange::PutAccount(new_robot(robot, "team/**", role)))).unwrap();
+        self.by(who, access(token(robot, robot))).unwrap();
+    }
+
+    fn pulls(&self, who: &str) -> [bool; 2] {
+        ["team/app", "team/secret/db"].map(|repository| self.can(who, Verb::Pull, repository))
+    }
+}
+
+#[test]
+fn a_robot_keeps_what_every_account_has_except_where_its_author_is_denied() {
+    let mut world = team(DRAFT_LEVEL);
+    world.add_robot("olga", "ci", Role::Pull);
+    let common = json!([
+        { "subjects": ["authenticated"], "repositories": ["lib/**", "home/{user}/**"], "role": "push" },
+        { "subjects": ["user:olga"], "repositories": ["lib/closed"], "deny": ["pull"] },
+        { "subjects": ["robot:ci"], "repositories": ["prod"], "role": "pull" },
+    ]);
+    world.ok(rules("common", &common));
+    let pulls = ["lib/open", "home/ci/app", "lib/closed", "prod"].map(|name| world.can("ci/ci", Verb::Pull, name));
+    assert_eq!(pulls, [true, true, false, false]);
+    world.push_image("home/dora/app", b"1", &["v1"]);
+    let dora = access(AccessChange::PutAccount(new_robot("dora", "team/app", Role::Pull)));
+    assert!(world.by("olga", dora).is_err(), "the name would open the repositories of a person");
+}
+
+#[test]
+fn a_token_and_the_objects_of_a_robot_are_bounded_by_the_repository_admin_behind_them() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(access(AccessChange::PutAccount(new_robot("shared", "team/**", Role::Admin))));
+    world.ok(access(token("shared", "admin")));
+    world.by("olga", access(token("shared", "olga"))).unwrap();
+    world.by("shared/olga", access(token("shared", "renewed"))).unwrap();
+    world.add_robot("shared/olga", "child", Role::Pull);
+    world.by("shared/olga", webhook("hook", "team/**")).unwrap();
+    world.ok(deny("user:olga", "pull"));
+    assert_eq!(world.pulls("shared/admin"), [true, true]);
+    for who in ["shared/olga", "shared/renewed", "child/child"] {
+        assert_eq!(world.pulls(who), [true, false], "{who}");
+    }
+    assert!(world.sends("hook", "team/app") && !world.sends("hook", "team/secret/db"));
+}
+
+#[test]
+fn a_repository_admin_neither_grants_a_verb_that_it_is_denied_nor_lifts_the_rule() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(deny("user:olga", "delete"));
+    let grant = |role| access(put_policy("bob", policy("user:bob", "team/**", role)));
+    assert!(world.by("olga", grant(Role::Delete)).is_err() && world.by("olga", grant(Role::Push)).is_ok());
+    assert!(world.by("olga", access(AccessChange::DeletePolicy { name: "deny".into() })).is_err());
+    let own = json!([
+        { "subjects": ["user:bob"], "repositories": ["team/**"], "role": "push" },
+        { "subjects": ["everyone"], "repositories": ["team/prod"], "deny": ["overwrite"] },
+    ]);
+    for _ in 0..2 {
+        world.by("olga", rules("bob", &own)).unwrap();
+    }
+}
+
+#[test]
+fn a_repository_admin_lifts_write_once_only_where_it_can_overwrite_and_delete() {
+    for verb in ["overwrite", "delete"] {
+        let mut world = team(DRAFT_LEVEL);
+        let frozen = json!({ "writeOnce": [{ "repositories": ["team/secret/**"], "tags": ["v*"] }] });
+        world.ok(access(put_policy("frozen", serde_json::from_value(frozen).unwrap())));
+        world.ok(deny("user:olga", verb));
+        let exempt = json!([{ "subjects": ["user:bob"], "repositories": ["team/secret/**"], "allow": ["admin"] }]);
+        for lift in [rules("bob", &exempt), access(AccessChange::DeletePolicy { name: "frozen".into() })] {
+            assert!(world.by("olga", lift.clone()).is_err(), "{verb}: {lift:?}");
+            world.by("paul", lift).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_repository_admin_changes_the_objects_of_others_only_if_they_reach_no_further() {
+    let mut world = team(DRAFT_LEVEL);
+    world.by("paul", webhook("hook", "team/**")).unwrap();
+    world.ok(deny("user:olga", "pull"));
+    assert!(world.by("olga", change(ResourceChange::DeleteWebhook { name: "hook".into() })).is_err());
+    world.ok(deny("group:leads", "pull"));
+    world.by("olga", webhook("hook", "team/**")).unwrap();
+}
+
+#[test]
+fn beyond_the_reach_of_its_author_a_retention_deletes_nothing_and_still_keeps() {
+    let mut world = team(DRAFT_LEVEL);
+    for repository in ["team/app", "team/secret/db"] {
+        world.push_tags(repository, "v1 old new");
+    }
+    let own = retention("repositories: ['team/**'], keep: ['v*'], remove: [{tags: ['*'], beyondNewest: 1}]");
+    world.by("olga", put_retention("own", own)).unwrap();
+    world.ok(put_retention("all", retention("remove: [{tags: ['v*'], idleFor: 1s}]")));
+    world.ok(deny("user:olga", "delete"));
+    world.later(48 * HOUR);
+    world.pass();
+    assert_eq!(world.tags("team/app"), ["new", "v1"]);
+    assert_eq!(world.tags("team/secret/db"), ["new", "old", "v1"]);
+}
+
+#[test]
+fn the_objects_of_a_deleted_repository_admin_go_on_with_the_reach_that_they_had() {
+    let mut world = team(DRAFT_LEVEL);
+    world.add_robot("olga", "ci", Role::Pull);
+    world.by("olga", webhook("hook", "team/**")).unwrap();
+    world.ok(deny("user:olga", "pull"));
+    let objects = |world: &World| -> Vec<_> {
+        world.ask(ListAuthored { subject: "user:olga".into() }).iter().map(ToString::to_string).collect()
+    };
+    assert_eq!(objects(&world), ["robot ci", "webhook hook"]);
+    world.ok(access(AccessChange::DeleteAccount { name: "olga".into() }));
+    for name in ["deny", "owners"] {
+        world.ok(access(AccessChange::DeletePolicy { name: name.into() }));
+    }
+    world.ok(lead("olga"));
+    assert!(objects(&world).is_empty(), "a new account of that name is another author");
+    assert_eq!(world.pulls("ci/ci"), [true, false]);
+    assert!(world.sends("hook", "team/app") && !world.sends("hook", "team/secret/db"));
+    let authors = world.ask(GetAuthors { kind: ObjectKind::Robot, names: vec!["ci".into()] });
+    assert_eq!(authors[0].text().unwrap(), "user:olga (deleted)");
+}
+
+#[test]
+fn a_repository_admin_has_only_a_share_of_the_webhooks_also_through_robots() {
+    let mut world = team(DRAFT_LEVEL);
+    world.add_robot("olga", "ci", Role::Admin);
+    let created =
+        (0..100).filter(|n| world.by(["olga", "ci/ci"][n % 2], webhook(&format!("h{n}"), "team/app")).is_ok());
+    assert_eq!(created.count(), 20);
+    world.by("olga", webhook("h0", "team/other")).unwrap();
+    world.by("paul", webhook("pauls", "team/app")).unwrap();
+    world.by("olga", change(ResourceChange::DeleteWebhook { name: "h1".into() })).unwrap();
+    world.by("olga", webhook("next", "team/app")).unwrap();
+}
+
+#[test]
+fn objects_without_an_author_stay_as_they_are_and_are_listed_where_a_rule_denies() {
+    let mut world = team(RETENTION_LEVEL);
+    world.add_robot("olga", "ci", Role::Pull);
+    world.by("olga", webhook("hook", "team/**")).unwrap();
+    world.by("olga", webhook("narrow", "team/app")).unwrap();
+    world.ok(deny("user:olga", "pull"));
+    let check = |repositories| {
+        let change = AccessChange::PutAccount(new_robot("more", repositories, Role::Pull));
+        world.ask(CheckDelegation { caller: caller("olga"), change }).is_ok()
+    };
+    assert!(check("team/app") && !check("team/**"), "below the level, the API refuses what nothing would bound");
+    world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+    let listed =
+        |world: &World| -> Vec<_> { world.ask(ListAuthorless { limit: 9 }).iter().map(ToString::to_string).collect() };
+    assert_eq!(world.pulls("ci/ci"), [true, true]);
+    assert_eq!(listed(&world), ["webhook hook", "robot ci"]);
+    world.ok(webhook("hook", "team/**"));
+    assert_eq!(listed(&world), ["robot ci"]);
+}
+
+#[test]
+fn the_ownership_of_a_cluster_ends_with_the_account() {
+    for level_of_deletion in [RETENTION_LEVEL, DRAFT_LEVEL] {
+        let mut world = team(level_of_deletion);
+        world.ok(access(AccessChange::PutAccount(new_robot("uses", "team/app", Role::Pull))));
+        world.ok(access(token("uses", "first")));
+        world.by("uses/first", report("prod", Digest::of(b""))).unwrap();
+        assert!(world.ask(CheckDelegation { caller: caller("olga"), change: token("uses", "2") }).is_err());
+        world.ok(access(AccessChange::DeleteAccount { name: "uses".into() }));
+        world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+        world.add_robot("olga", "uses", Role::Pull);
+        assert!(world.by("uses/uses", Command::ForgetImageUsage(ForgetImageUsage { cluster: "prod".into() })).is_err());
+        let clusters = world.ask(ListClusters);
+        assert_eq!((&clusters[0].owner, clusters[0].images), (&None, 1));
+    }
+}
+
+#[test]
+fn uses_are_shown_only_for_digests_of_the_repository() {
+    let mut world = team(DRAFT_LEVEL);
+    let foreign = world.push_image("bank/app", b"ledger", &["v1"]);
+    world.ok(report("prod", foreign));
+    let signature = world.push_image("team/app", b"signature", &[&format!("{foreign}.sig").replace(':', "-")]);
+    let referrer = PutManifest { subject: Some(foreign), ..manifest("team/app", b"referrer", &[], &[], &[]) };
+    let digests = [foreign, signature, referrer.digest];
+    world.ok(put(referrer));
+    let uses =
+        |repository, digest| world.ask(GetImageUsage { repository: name(repository), digest: Some(digest), limit: 9 });
+    assert_eq!(uses("bank/app", foreign).uses.len(), 1);
+    assert!(uses("team/app", foreign).is_repository_unknown);
+    assert!(digests.into_iter().all(|digest| uses("team/app", digest).uses.is_empty()));
+}

@@ -1,0 +1,64 @@
+//! What repository administrators of repositories see of quotas and of the audit log, and how they are refused.
+
+use roadstead_protocol::command::{Command, Expire};
+use serde_json::{Value, json};
+
+use super::{Team, api};
+
+fn policy(pattern: &str) -> Value {
+    json!({ "rules": [{ "subjects": ["user:carol"], "repositories": [pattern], "role": "admin" }] })
+}
+
+/// `carol` manages `shop/**`.
+async fn start() -> Team {
+    let team = Team::start().await;
+    api(&team.root, "PUT", "policies/owners", &policy("shop/**")).await.expect(200);
+    team
+}
+
+#[tokio::test]
+async fn a_refusal_tells_a_repository_admin_what_is_managed() {
+    let team = start().await;
+    let refused = api(&team.carol, "PUT", "policies/more", &policy("bank/**")).await.expect(403).json();
+    let message = refused["errors"][0]["message"].as_str().unwrap();
+    assert!(message.contains("you manage only shop/**"), "{message}");
+}
+
+#[tokio::test]
+async fn a_repository_admin_sees_each_quota_that_limits_it_and_only_its_own_shares() {
+    let team = start().await;
+    for (name, pattern) in [("each", "*/**"), ("bank", "bank/**")] {
+        api(&team.root, "PUT", &format!("quotas/{name}"), &json!({ "repositories": pattern, "tags": 9 }))
+            .await
+            .expect(200);
+    }
+    // Counts what was there before, in steps.
+    for _ in 0..6 {
+        team.registry.index.submit(None, Command::Expire(Expire { limit: 100 })).await.unwrap();
+    }
+    for name in ["shop/app", "bank/app"] {
+        team.root.push_image(name, "v1", name).await;
+    }
+    let quotas = api(&team.carol, "GET", "quotas", &Value::Null).await.expect(200).json()["quotas"].take();
+    assert_eq!((&quotas[0]["name"], &quotas[0]["shares"][0]["share"]), (&json!("each"), &json!("shop")));
+    assert!(!quotas.to_string().contains("bank"), "{quotas}");
+}
+
+#[tokio::test]
+async fn the_audit_of_a_repository_admin_has_the_changes_of_access_to_its_repositories_and_no_others() {
+    let team = start().await;
+    api(
+        &team.root,
+        "PUT",
+        "policies/bank",
+        &json!({ "rules": [{ "subjects": ["user:bob"], "repositories": ["bank/**"], "role": "pull" }] }),
+    )
+    .await
+    .expect(200);
+    team.robot("shop-ci", &[("shop/**", "push")]).await;
+    team.robot("bank-ci", &[("bank/**", "push"), ("shop/**", "pull")]).await;
+    let audit = api(&team.carol, "GET", "audit", &Value::Null).await.expect(200).json();
+    let records = audit["records"].as_array().unwrap().iter();
+    let seen: Vec<_> = records.map(|record| json!([record["action"], record["subject"]])).collect();
+    assert_eq!(json!(seen), json!([["put_policy", "owners"], ["put_account", "shop-ci"], ["put_token", "shop-ci"]]));
+}
