@@ -30,10 +30,14 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "An issuer of tokens that a registry trusts: an OpenID Connect provider, a CI system or a Kubernetes cluster."
+        description: >-
+          A trusted issuer of tokens. Policies refer to the holders of its tokens as
+          `<name of the issuer>:<name>`.
         properties:
           spec:
-            description: "An issuer of tokens that a registry trusts: an OpenID Connect provider, a CI system or a Kubernetes cluster."
+            description: >-
+              A trusted issuer of tokens. Policies refer to the holders of its tokens as
+              `<name of the issuer>:<name>`.
             properties:
               audiences:
                 description: The accepted values of `aud`.
@@ -42,13 +46,15 @@ spec:
                 minItems: 1
                 type: array
               ca:
-                description: CA certificates to trust for the issuer, in PEM.
+                description: >-
+                  CA certificates in PEM to trust for connections to the issuer, in addition to
+                  the public ones.
                 type: string
               clientId:
-                description: The client with which users log in.
+                description: The client with which users log in from a command line (RFC 8628, RFC 8252).
                 type: string
               clientSecret:
-                description: "Not confidential: the registry returns it to everyone. Some providers require one even for public clients."
+                description: "Not confidential: `/api/v1/login` returns it to everyone. Some providers require one even for public clients."
                 type: string
               description:
                 description: Free text that describes the issuer.
@@ -62,21 +68,19 @@ spec:
               issuer:
                 description: >-
                   The value of `iss` in its tokens. Unless `keys` is set, the keys are discovered
-                  from this address.
+                  from this address (OpenID Connect Discovery 1.0).
                 minLength: 1
                 type: string
               keys:
                 description: >-
-                  The keys of an issuer that the registry cannot reach, as the text of a JSON Web
-                  Key Set.
+                  The keys of the issuer, as the text of a JSON Web Key Set (RFC 7517). For
+                  issuers that the registry cannot reach.
                 type: string
               nameClaim:
                 description: The claim with the name of the caller. The default is `sub`.
                 type: string
               ownsNames:
-                description: >-
-                  Whether its names are also user names of the registry, so that `{user}` in
-                  patterns stands for them.
+                description: "The names of this issuer are also user names of the registry: `{user}` in patterns stands for them."
                 type: boolean
               registry:
                 description: Name of the Registry, in the same namespace.
@@ -90,16 +94,16 @@ spec:
                   properties:
                     account:
                       description: >-
-                        The account that the caller uses. `{claim}` in its name stands for the value of
-                        a claim.
+                        The account that the caller uses, which must exist. `{claim}` in its name
+                        stands for the value of a claim.
                       type: string
                     claims:
                       additionalProperties:
                         nullable: true
                         type: string
-                      description: >-
-                        The required value of each claim, in which `*` matches any characters. With
-                        `{}` every token matches.
+                      description: |-
+                        The required value of each claim. A key is the name of a claim or a path (`kubernetes.io/namespace`). `*` in a value stands for any
+                        characters. One item of a list must match. Empty: every token matches.
                       type: object
                     groups:
                       description: The groups of the registry that the caller belongs to.
@@ -117,9 +121,9 @@ spec:
                   type: string
                 type: array
             required:
+            - registry
             - audiences
             - issuer
-            - registry
             - rules
             type: object
             x-kubernetes-validations:
@@ -205,7 +209,9 @@ spec:
                 format: int64
                 type: integer
               request:
-                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
                 type: string
             type: object
         required:

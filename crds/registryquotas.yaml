@@ -30,10 +30,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Limits how much some repositories of a registry can store together.
+        description: Limits how much some repositories can store together.
         properties:
           spec:
-            description: Limits how much some repositories of a registry can store together.
+            description: Limits how much some repositories can store together.
             properties:
               bytes:
                 description: >-
@@ -148,7 +148,9 @@ spec:
                 format: int64
                 type: integer
               request:
-                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
                 type: string
             type: object
         required:

@@ -43,20 +43,25 @@ spec:
                 description: CA certificates to trust for the receiver, in PEM.
                 type: string
               events:
-                description: The types of events. The default is `tag.set`.
+                description: >-
+                  The types of events. The default is `tag.set`, since some receivers reject all
+                  others.
                 items:
+                  description: The type of an event.
                   enum:
                   - tag.set
                   - tag.deleted
-                  - tag.restored
                   - manifest.pushed
                   - manifest.deleted
+                  - tag.restored
                   type: string
                 maxItems: 5
                 type: array
               format:
                 default: standard
-                description: The form of the messages. `standard` is a CloudEvent.
+                description: >-
+                  The form of the messages. `standard` is a CloudEvent, and the others are those
+                  of these programs.
                 enum:
                 - standard
                 - distribution
@@ -78,7 +83,7 @@ spec:
                   name.
                 type: string
               repositories:
-                description: Patterns for the names of repositories, such as `team/**`.
+                description: Patterns of repositories, such as `team/**`.
                 items:
                   maxLength: 255
                   minLength: 1
@@ -87,9 +92,10 @@ spec:
                 minItems: 1
                 type: array
               secretName:
-                description: |-
-                  A Secret with the label `roadstead.dev/webhook=true`, and any of the keys `url` (replaces `spec.url`), `secret` (signs the messages)
-                  and `authorization` (the value of that header).
+                description: >-
+                  A Secret with the label `roadstead.dev/webhook=true`, and any of the keys `url`
+                  (replaces `spec.url`), `secret` (signs the messages) and `authorization` (the
+                  value of that header).
                 maxLength: 253
                 minLength: 1
                 pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
@@ -208,7 +214,9 @@ spec:
                 format: int64
                 type: integer
               request:
-                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
                 type: string
             type: object
         required:

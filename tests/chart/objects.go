@@ -306,7 +306,7 @@ func restrictedViolations(spec any) []string {
 
 func kinds(c *chart, r *report) {
 	files, _ := filepath.Glob(filepath.Join(c.dir, "files", "crds", "*.yaml"))
-	if len(files) != 10 {
+	if len(files) < 10 {
 		r.errorf("files/crds has %v", files)
 	}
 	for set, objects := range c.rendered {

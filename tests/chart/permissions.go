@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -66,12 +67,13 @@ var permissionRules = []rule{
 	}},
 	{"the operator writes only the status of Registries and RegistryBackups, and finalizers of the other custom resources", func(c *chart, r *report) {
 		allowed := []string{"roadstead.dev/registries/finalizers update"}
-		contents := []string{"registryusers", "registryrobots", "registrypolicies", "registryquotas", "registryissuers", "registryretentions", "registrywebhooks", "registryreleases"}
-		for _, plural := range append([]string{"registries", "registrybackups"}, contents...) {
+		files, _ := filepath.Glob(filepath.Join(c.dir, "files", "crds", "*.yaml"))
+		for _, file := range files {
+			plural := strings.TrimSuffix(filepath.Base(file), ".yaml")
 			allowed = append(allowed, "roadstead.dev/"+plural+"/status patch")
-		}
-		for _, plural := range contents {
-			allowed = append(allowed, "roadstead.dev/"+plural+" patch")
+			if plural != "registries" && plural != "registrybackups" {
+				allowed = append(allowed, "roadstead.dev/"+plural+" patch")
+			}
 		}
 		for _, permission := range permissions(operatorRole(c, "default", "")) {
 			verb := strings.Fields(permission)[1]

@@ -189,3 +189,7 @@
   resources: [nodes]
   verbs: [get]
 {{- end -}}
+{{/* All custom resources. */}}
+{{- define "roadstead.kinds" -}}
+registries registrybackups registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases
+{{- end -}}

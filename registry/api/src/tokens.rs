@@ -61,7 +61,7 @@ pub struct Token {
     /// Accurate to a few minutes.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub last_used: Option<String>,
-    /// The repository administrator who has created it for a robot. The token can do only what that repository administrator can.
+    /// The repository administrator who has created it for a robot. The token can do only what that author can.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub author: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none", default)]

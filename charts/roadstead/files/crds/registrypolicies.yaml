@@ -34,14 +34,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: >-
-          An access policy of a registry. The policy in the registry has the same name as
-          this object.
+        description: "A policy: a list of rules, and patterns of write-once tags."
         properties:
           spec:
-            description: >-
-              An access policy of a registry. The policy in the registry has the same name as
-              this object.
+            description: "A policy: a list of rules, and patterns of write-once tags."
             properties:
               description:
                 description: Free text that describes the policy.
@@ -53,11 +49,13 @@ spec:
                 minLength: 1
                 type: string
               rules:
-                description: |-
-                  Rules that allow or deny access. Access is denied unless a rule allows it. A rule that denies takes precedence over all rules that
-                  allow.
+                description: >-
+                  Access is denied unless a rule allows it. A rule that denies takes precedence
+                  over all rules that allow.
                 items:
-                  description: A rule that allows or denies access.
+                  description: >-
+                    A rule of a policy. It either allows or denies; a rule that denies takes
+                    precedence over all that allow.
                   properties:
                     allow:
                       description: Allows these verbs.
@@ -98,7 +96,7 @@ spec:
                       minItems: 1
                       type: array
                     repositories:
-                      description: Patterns for the names of repositories, such as `team/**` and `home/{user}/**`.
+                      description: Patterns of repositories, such as `team/**` and `home/{user}/**`.
                       items:
                         maxLength: 255
                         minLength: 1
@@ -107,18 +105,18 @@ spec:
                       minItems: 1
                       type: array
                     role:
-                      description: "Allows all verbs of a role. Each role includes the ones before it: `pull`, `create`, `push`, `delete`, `admin`."
+                      description: A named set of verbs. Each role includes the ones before it.
                       enum:
                       - pull
-                      - create
                       - push
                       - delete
                       - admin
+                      - create
                       - Pull
-                      - Create
                       - Push
                       - Delete
                       - Admin
+                      - Create
                       type: string
                     subjects:
                       description: |-
@@ -145,10 +143,10 @@ spec:
                   Tags that, once they exist, only callers with the role `admin` on the
                   repository can move or delete.
                 items:
-                  description: Tags that cannot be moved or overwritten once they exist.
+                  description: "Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them."
                   properties:
                     repositories:
-                      description: Patterns for the names of repositories.
+                      description: Patterns of repositories.
                       items:
                         maxLength: 255
                         minLength: 1
@@ -157,7 +155,7 @@ spec:
                       minItems: 1
                       type: array
                     tags:
-                      description: Patterns for tags, such as `v*`. `*` matches any characters.
+                      description: Names of tags, such as `v*`; `*` matches any characters.
                       items:
                         maxLength: 128
                         minLength: 1
@@ -176,15 +174,15 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .registry
-              message: "the registry of a policy cannot be changed: create another RegistryPolicy"
+              message: "the registry cannot be changed: create another object"
               rule: self.registry == oldSelf.registry
           status:
             default:
               observedGeneration: -1
-            description: The observed state of a RegistryPolicy.
+            description: The observed state of the object.
             properties:
               applied:
-                description: The policy in the registry that belongs to this object.
+                description: What belongs to this object in the registry.
                 properties:
                   name:
                     description: Its name in the registry, which is recorded before it is created.
@@ -252,6 +250,15 @@ spec:
                 description: The generation of the spec that this status describes.
                 format: int64
                 type: integer
+              position:
+                description: "Of a release: the log position at which its tags moved, for `roadstead undo`."
+                format: int64
+                type: integer
+              request:
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
+                type: string
             type: object
         required:
         - spec

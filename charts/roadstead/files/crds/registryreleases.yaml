@@ -171,7 +171,9 @@ spec:
                 format: int64
                 type: integer
               request:
-                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
                 type: string
             type: object
         required:

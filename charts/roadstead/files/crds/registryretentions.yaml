@@ -34,23 +34,21 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Rules that delete old tags and untagged images of a registry. Durations are
-          written as `12h`, `14d` or `8w`.
+          Which tags and untagged images of some repositories may be deleted. Durations
+          are written as `12h`, `14d` or `8w`.
         properties:
           spec:
             description: >-
-              Rules that delete old tags and untagged images of a registry. Durations are
-              written as `12h`, `14d` or `8w`.
+              Which tags and untagged images of some repositories may be deleted. Durations
+              are written as `12h`, `14d` or `8w`.
             properties:
               brake:
-                description: |-
-                  `false` deletes any number of tags. Otherwise more than a fifth of a repository in one day needs a confirmation: a new value of the
-                  annotation `roadstead.dev/confirm`.
+                description: "`false` deletes any number of tags. Otherwise more than a fifth of a repository in one day needs a confirmation: a new value of the annotation `roadstead.dev/confirm`."
                 type: boolean
               ignoreRunning:
                 description: >-
-                  Deletes even without a report of what runs in this cluster. Reported images
-                  still stay.
+                  Deletes in Kubernetes even without a report of what runs. Reported images still
+                  stay.
                 type: boolean
               keep:
                 description: Tags that are never deleted, by any retention. `*` matches any characters.
@@ -120,7 +118,7 @@ spec:
                       nullable: true
                       type: string
                     tags:
-                      description: Patterns for tags, such as `pr-*`.
+                      description: Patterns of tags, such as `pr-*`.
                       items:
                         maxLength: 128
                         minLength: 1
@@ -140,7 +138,7 @@ spec:
                 maxItems: 50
                 type: array
               repositories:
-                description: Patterns for the names of repositories, such as `team/**`.
+                description: Patterns of repositories, such as `team/**`.
                 items:
                   maxLength: 255
                   minLength: 1
@@ -245,7 +243,9 @@ spec:
                 format: int64
                 type: integer
               request:
-                description: "Of a retention or a webhook: the last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on."
+                description: >-
+                  The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
+                  acted on.
                 type: string
             type: object
         required:

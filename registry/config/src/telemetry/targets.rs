@@ -110,7 +110,7 @@ mod tests {
             {
                 let targets: tracing_subscriber::filter::Targets = translate(&filter).parse().unwrap();
                 assert!(!targets.would_enable(worker, &Level::ERROR), "{filter}");
-                assert!(targets.would_enable("roadstead::features::webhooks::worker", &Level::DEBUG), "{filter}");
+                assert!(targets.would_enable("roadstead::workers::follower", &Level::DEBUG), "{filter}");
             }
         }
     }

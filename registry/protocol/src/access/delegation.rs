@@ -35,7 +35,7 @@ impl Reach {
     }
 }
 
-/// The kinds of objects that have an author.
+/// The kinds of objects that have an author. The name of a `resource` begins with the plural of its own kind and a slash.
 #[derive(
     Clone,
     Copy,
@@ -53,7 +53,6 @@ impl Reach {
 #[strum(serialize_all = "lowercase", const_into_str)]
 pub enum ObjectKind {
     Policy,
-    /// Of any other kind. Its name begins with the plural of that kind and a slash.
     Resource,
     Retention,
     Robot,

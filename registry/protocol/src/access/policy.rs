@@ -100,7 +100,7 @@ impl<'de> Deserialize<'de> for Verbs {
     }
 }
 
-/// A named set of verbs. Each role includes the ones before it.
+/// A named set of verbs. Each role includes the ones before it. `create` pushes and creates tags, but does not move existing ones.
 #[derive(
     Clone,
     Copy,
@@ -120,7 +120,6 @@ impl<'de> Deserialize<'de> for Verbs {
 #[strum(serialize_all = "lowercase", const_into_str)]
 pub enum Role {
     Pull,
-    /// Push and create tags, but not move existing ones.
     Create,
     Push,
     Delete,

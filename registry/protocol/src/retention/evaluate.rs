@@ -137,7 +137,7 @@ pub struct Removal {
     /// The latest push or possible use, if idleness is a condition.
     pub idle_since: Option<Time>,
     pub at: Time,
-    /// With `Report`, it only would go.
+    /// With `Report`, it would only expire.
     pub mode: Mode,
     #[serde(rename = "counts_for_brake")]
     pub counts_for_limit: bool,

@@ -305,7 +305,7 @@ pub struct Texts {
     pub kept: &'static str,
     pub used_later: &'static str,
     pub expires_on: &'static str,
-    pub would_go_on: &'static str,
+    pub would_expire_on: &'static str,
     pub delete_retention_hint: &'static str,
     pub webhooks: &'static str,
     pub webhook_secret: &'static str,

@@ -1,4 +1,4 @@
-//! The authors of robots, webhooks, retention policies, policies and stored resources. Nothing is recorded below [`DRAFT_LEVEL`].
+//! The authors of robots, webhooks, retention policies, access policies and stored resources. Nothing is recorded below [`DRAFT_LEVEL`].
 //!
 //! An author has an ID: the log position of its first object. So a new account with the name of a deleted one is another author.
 

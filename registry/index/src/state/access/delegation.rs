@@ -1,4 +1,4 @@
-//! What a repository administrator may do with robots, webhooks, retention policies and policies if it lacks some verbs in the repositories
+//! What a repository administrator may do with robots, webhooks, retention policies and access policies if it lacks some verbs in the repositories
 //! that it manages.
 //!
 //! [`super::managed`] checks that a change is about those repositories. An object that a repository administrator defines is bounded when

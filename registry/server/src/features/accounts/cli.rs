@@ -58,7 +58,7 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Delete a user and all its tokens. Lists the robots, webhooks, retention policies and policies that it leaves.
+    /// Delete a user and all its tokens. Lists the robots, webhooks, retention policies and access policies that it leaves.
     Delete {
         name: String,
         #[command(flatten)]

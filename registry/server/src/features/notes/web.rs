@@ -40,7 +40,7 @@ impl ShownNotes {
         let Some(decision) = &self.0.retention else { return Vec::new() };
         let first = match decision.expires.as_ref().zip(decision.by.as_ref()) {
             Some((time, by)) => {
-                let text = if decision.report_only { t.would_go_on } else { t.expires_on };
+                let text = if decision.report_only { t.would_expire_on } else { t.expires_on };
                 fill(text, time.split('T').next().unwrap_or_default()).replace("{by}", by)
             }
             None => t.kept.to_owned(),

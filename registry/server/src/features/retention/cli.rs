@@ -53,7 +53,7 @@ pub(crate) enum RetentionCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Release the deletion limit of a retention policy that would delete many tags at once.
+    /// Raise the deletion limit of a retention policy that would delete many tags at once.
     Confirm {
         name: String,
         /// Only in this repository.

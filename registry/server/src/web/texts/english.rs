@@ -239,7 +239,7 @@ pub static TEXTS: Texts = Texts {
     kept: "Kept",
     used_later: "used later",
     expires_on: "Expires on {} by {by}",
-    would_go_on: "Would go on {} by {by}, which only reports",
+    would_expire_on: "Would expire on {} by {by}, which only reports",
     delete_retention_hint: "Announced deletions do not happen. The tags in keep are no longer protected from other rules.",
     webhooks: "Webhooks",
     webhook_secret: "The receiver checks signatures with this secret. It is shown only now.",

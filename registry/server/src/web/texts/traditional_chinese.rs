@@ -239,7 +239,7 @@ pub static TEXTS: Texts = Texts {
     kept: "保留",
     used_later: "之後仍被使用",
     expires_on: "將於 {} 由 {by} 刪除",
-    would_go_on: "{by} 僅產生報告，否則將於 {} 刪除",
+    would_expire_on: "{by} 僅產生報告，否則將於 {} 刪除",
     delete_retention_hint: "已預告的刪除不會執行。keep 中的標籤將不再受保護，可能被其他規則刪除。",
     webhooks: "Webhook",
     webhook_secret: "接收端以此密鑰驗證簽章。密鑰只會顯示這一次。",
