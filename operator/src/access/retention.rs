@@ -25,12 +25,12 @@ impl ReconciledKind for Retentions {
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
         if reconciliation.status.applied.is_none() {
-            // An object that is applied again may still have the confirmation of an earlier deletion limit.
+            // An object that is applied again may still have a confirmation from earlier.
             reconciliation.status.request = reconciliation.object.annotations().get(CONFIRM_ANNOTATION).cloned();
         }
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         let is_confirmed = reconciliation.take_request(CONFIRM_ANNOTATION).await?;
-        // A deletion limit from before a change is about other rules.
+        // A limit that was exceeded before a change is about other rules.
         let mut state = before.filter(|_| found == Found::Same);
         if let Some(over_limit) = state.as_mut().filter(|state| is_confirmed && state.over_limit > 0) {
             admin_client.send(ConfirmRetention { name: name.clone(), only: OnlyRepository(None) }, &()).await?;

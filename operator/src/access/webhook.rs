@@ -16,6 +16,19 @@ use crate::crd::RegistryWebhook;
 /// Without it, the author of an object could send any Secret of the namespace to a receiver of their choice.
 const WEBHOOK_SECRET_LABEL: &str = "roadstead.dev/webhook";
 
+/// A spec in the form whose checksum 0.2 has recorded. With another one, an upgrade would put each webhook again, which enables it.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Written<'s> {
+    registry: &'s str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secret_name: Option<&'s str>,
+    #[serde(flatten)]
+    rest: WebhookBody,
+}
+
 impl ReconciledKind for Webhooks {
     async fn apply(
         reconciliation: &mut Reconciliation<'_, RegistryWebhook>,
@@ -23,9 +36,12 @@ impl ReconciledKind for Webhooks {
     ) -> Result<Reconciled, ReconcileError> {
         let (name, spec) = (reconciliation.object.name_any(), &reconciliation.object.spec);
         let mut wanted: WebhookBody = read_spec(spec, &["secretName"])?;
+        let secret_name = spec.fields.get("secretName").and_then(serde_json::Value::as_str);
+        let rest = WebhookBody { url: None, ..wanted.clone() };
+        let written = Written { registry: &spec.registry, url: wanted.url.clone(), secret_name, rest };
         let own_url = || format!("https://{}", admin_client.hostname);
         let registry_url = wanted.registry_url.get_or_insert_with(own_url).clone();
-        let secret_version = match spec.fields.get("secretName").and_then(serde_json::Value::as_str) {
+        let secret_version = match secret_name {
             Some(secret) => Some(add_secrets(reconciliation, secret, &mut wanted).await?),
             None => None,
         };
@@ -33,7 +49,7 @@ impl ReconciledKind for Webhooks {
             WebhookBody::of(&wanted.parse(String::new(), StoredSecrets::default(), registry_url).map_err(refused)?);
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &shown);
-        let version = (spec, &shown, secret_version);
+        let version = (written, &shown, secret_version);
         let state = before.filter(|_| found == Found::Same && reconciliation.is_applied(&name, &version));
         reconciliation.put_document(admin_client, found, (&wanted, &version)).await?;
         if reconciliation.take_request(RESEND_ANNOTATION).await? {

@@ -248,6 +248,7 @@ pub struct FirstOffer {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(rename = "TakeFirst")]
 pub struct FirstAdminBody {
     pub token: String,
     pub name: String,

@@ -62,6 +62,7 @@ impl From<SessionView> for SessionBody {
 /// A person from an issuer who has logged in to the web UI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "PersonBody")]
 pub struct ExternalUserBody {
     /// Such as `corp:dora@example.com`.
     pub subject: String,
@@ -87,6 +88,7 @@ pub struct SessionList {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PersonPage")]
 pub struct ExternalUserPage {
     pub people: Vec<ExternalUserBody>,
     pub next: Option<String>,

@@ -60,7 +60,7 @@ endpoints! {
     } = POST "retentions/{name}/try" (RetentionBody) -> RetentionReport,
         name "api_try_retention", needs Administrator, repository_admins true, about name;
 
-    /// Raises the deletion limit of a retention policy, for as many tags as it has shown.
+    /// Raises the deletion limit of a retention policy, for the tags that were reported as over the limit.
     ConfirmRetention { name: String, only: OnlyRepository } = POST "retentions/{name}/confirm" () -> (),
         name "api_confirm_retention", needs Administrator, repository_admins true, about name;
 }

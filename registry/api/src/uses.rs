@@ -73,6 +73,7 @@ impl From<uses::ClusterImageUsage> for ReportingCluster {
 /// What uses an image, or anything in a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "ImageUses")]
 pub struct ImageUsage {
     pub uses: Vec<ImageUseBody>,
     /// Whether there may be more than these: the list is full, or the registry has not examined everything. The image then counts as

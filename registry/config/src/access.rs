@@ -15,7 +15,7 @@ pub struct Access {
     pub encryption_keys: EncryptionKeys,
     pub kubernetes: Kubernetes,
     pub ldap: Ldap,
-    /// A directory with the clients that the web UI is at OpenID providers, to log people in there. For the issuer `google`, the file
+    /// A directory with the web UI's clients at OpenID providers, to log people in there. For the issuer `google`, the file
     /// `google.id` has the client ID, and `google.secret` the client secret.
     pub login_clients: Option<PathBuf>,
 }

@@ -12,7 +12,7 @@ use super::free_space::Shortage;
 use super::local::LocalIndex;
 use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection::{self, RollbackCheck};
-use crate::db::checksums::{self, RetentionDecision};
+use crate::db::checksums::{self, Comparison};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::volume_progress::VolumeProgress;
 use roadstead_types::time::Time;
@@ -135,7 +135,7 @@ fn compare_states(local: &LocalIndex, members: &[Member], others: &[NodeStatus])
     let theirs: Vec<_> =
         others.iter().filter(|status| is_voter(members, status.id)).map(|status| status.sums.as_slice()).collect();
     let voters = members.iter().filter(|member| member.voter).count();
-    if let RetentionDecision::OddOneOut { position, mine, theirs } =
+    if let Comparison::OddOneOut { position, mine, theirs } =
         checksums::compare(&node.state_checksums(), &theirs, voters)
     {
         let detail =

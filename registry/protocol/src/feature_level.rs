@@ -27,7 +27,7 @@ pub const SCALE_LEVEL: u32 = 5;
 /// Moves of several tags in one entry, undo, events with their cause, and what uses an image.
 pub const CHANGES_LEVEL: u32 = 6;
 
-/// Sessions of browsers, repository administrators of repositories, conditional edits of policies, and lists by the time of the last push.
+/// Sessions of browsers, repository administrators, conditional edits of policies, and lists by the time of the last push.
 pub const SESSIONS_LEVEL: u32 = 7;
 
 /// Permanent deletions keep what other deleted images need, signatures under tags are restored with their images, several moves of a tag

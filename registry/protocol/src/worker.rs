@@ -14,7 +14,7 @@ use roadstead_types::time::Time;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WorkerCommand {
     ApplyRetention(ApplyRetention),
-    /// Puts on the deletion limit of a repository or takes it off, unless a retention policy has changed since `revision`.
+    /// Records that a repository exceeds the deletion limit, or clears that, unless a retention policy has changed since `revision`.
     #[serde(rename = "SetBrake")]
     SetExceededLimit {
         repository: RepositoryName,

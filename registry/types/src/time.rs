@@ -44,7 +44,8 @@ pub fn rfc3339(time: Time) -> String {
 
 /// Parses a time. Times before 1970 are invalid.
 pub fn parse(text: &str) -> Option<Time> {
-    let pieces = Pieces::parse(text).ok()?;
+    // jiff also reads ISO 8601, which has times without seconds and a comma before their fraction.
+    let pieces = Pieces::parse(text).ok().filter(|_| text.get(16..17) == Some(":") && !text.contains(','))?;
     let offset = SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
     Time::from_local(pieces.date().to_datetime(pieces.time()?), offset)
 }
@@ -69,7 +70,15 @@ mod tests {
         assert_eq!(rfc3339(time.after(999)), "2025-12-31T23:59:59Z");
         assert_eq!(parse("2025-12-31t23:59:59.25z"), Some(time.after(250)));
         assert_eq!(parse("2025-12-31 23:59:59Z"), Some(time));
-        assert_eq!((parse("2025-12-31T23:59:59"), parse("2025-12-31")), (None, None));
+        for other in [
+            "2025-12-31T23:59:59",
+            "2025-12-31",
+            "2025-12-31T23:59Z",
+            "2025-12-31T23:59+01:00",
+            "2025-12-31T23:59:59,5Z",
+        ] {
+            assert_eq!(parse(other), None, "{other}");
+        }
         assert_eq!(parse("9999-12-31T23:59:59Z").map(rfc3339).as_deref(), Some("9999-12-31T23:59:59Z"));
     }
 }

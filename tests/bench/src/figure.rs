@@ -93,7 +93,7 @@ impl CaseResult {
 
 /// The result of comparing figures with a target.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RetentionDecision {
+pub struct TargetResult {
     pub ratio: f64,
     /// The product that the baseline comes from, unless it is roadstead.
     pub with: Option<Product>,
@@ -107,7 +107,7 @@ impl Target {
     }
 
     /// `None` means that roadstead or the baseline was not measured.
-    pub fn evaluate(&self, measured: &CaseResult) -> Option<RetentionDecision> {
+    pub fn evaluate(&self, measured: &CaseResult) -> Option<TargetResult> {
         let ours = measured.spread(Product::Roadstead, self.figure)?.median;
         let of = |product: Product| measured.spread(product, self.figure).map(|spread| (product, spread.median));
         let better = |a: f64, b: f64| match self.better {
@@ -133,7 +133,7 @@ impl Target {
             Better::Higher => ratio >= self.ratio,
             Better::Lower => ratio <= self.ratio,
         };
-        Some(RetentionDecision { ratio, with: (product != Product::Roadstead).then_some(product), is_met })
+        Some(TargetResult { ratio, with: (product != Product::Roadstead).then_some(product), is_met })
     }
 }
 

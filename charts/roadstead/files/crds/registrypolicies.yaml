@@ -105,18 +105,18 @@ spec:
                       minItems: 1
                       type: array
                     role:
-                      description: A named set of verbs. Each role includes the ones before it.
+                      description: "Allows all verbs of a role. Each role includes the ones before it: `pull`, `create`, `push`, `delete`, `admin`."
                       enum:
                       - pull
+                      - create
                       - push
                       - delete
                       - admin
-                      - create
                       - Pull
+                      - Create
                       - Push
                       - Delete
                       - Admin
-                      - Create
                       type: string
                     subjects:
                       description: |-

@@ -110,6 +110,22 @@ async fn a_webhook_reads_only_a_marked_secret_and_follows_its_changes() {
 }
 
 #[tokio::test]
+async fn a_webhook_has_the_checksum_that_the_previous_release_has_recorded() {
+    let (world, path) = world::<RegistryWebhook>(
+        json!({ "url": "https://hook", "repositories": ["a"], "tags": ["v*"], "format": "slack" }),
+    );
+    world.reconcile::<RegistryWebhook>(&path).await.unwrap();
+    let recorded = concat!(
+        r#"[{"registry":"images","url":"https://hook","repositories":["a"],"tags":["v*"],"format":"slack"},"#,
+        r#"{"repositories":["a"],"tags":["v*"],"events":["tag.set"],"format":"slack","registryUrl":"https://registry.example.com"},null]"#,
+    );
+    assert_eq!(
+        world.get(&path)["status"]["applied"]["sum"],
+        roadstead_types::digest::sha256_hex(recorded.as_bytes())[..16]
+    );
+}
+
+#[tokio::test]
 async fn a_release_is_made_once_for_each_spec() {
     let moves = |from: &str| json!({ "moves": [{ "from": from, "to": "prod:stable" }] });
     let (world, path) = world::<RegistryRelease>(moves("build:1"));

@@ -31,6 +31,7 @@ pub struct NamedRetention {
 
 /// A repository in which a retention policy would take too many tags.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BrakeBody")]
 pub struct ExceededLimitBody {
     pub repository: String,
     pub tags: u64,
@@ -73,6 +74,7 @@ impl NamedRetention {
 /// What retention does with a tag or an untagged image if nothing changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "FateBody")]
 pub struct RetentionDecisionBody {
     /// The earliest time of its deletion. Absent: it stays.
     #[serde(rename = "goes", default, skip_serializing_if = "Option::is_none")]

@@ -125,7 +125,7 @@ impl ChecksumChain {
 
 /// The result of comparing a member's checksums with those of its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RetentionDecision {
+pub enum Comparison {
     /// A majority of all voters, including this member, has the same checksum at a shared position, and no position shows a difference.
     Agree,
     /// There are too few checksums for the same position, or no majority.
@@ -136,8 +136,8 @@ pub enum RetentionDecision {
 
 /// Compares the marks of this member (`mine`) with those of the other voters that answered. `voters` is the number of all voters,
 /// including this member if it is one.
-pub fn compare(mine: &[ChecksumMark], others: &[&[ChecksumMark]], voters: usize) -> RetentionDecision {
-    let mut decision = RetentionDecision::Unknown;
+pub fn compare(mine: &[ChecksumMark], others: &[&[ChecksumMark]], voters: usize) -> Comparison {
+    let mut decision = Comparison::Unknown;
     for (position, my_sum) in mine.iter().rev() {
         let mut sums: Vec<u64> = others
             .iter()
@@ -146,11 +146,11 @@ pub fn compare(mine: &[ChecksumMark], others: &[&[ChecksumMark]], voters: usize)
         sums.sort_unstable();
         let mut theirs = sums.chunk_by(|a, b| a == b);
         if let Some(other) = theirs.find(|same| same[0] != *my_sum && same.len() * 2 > voters) {
-            return RetentionDecision::OddOneOut { position: *position, mine: *my_sum, theirs: other[0] };
+            return Comparison::OddOneOut { position: *position, mine: *my_sum, theirs: other[0] };
         }
         let same = 1 + sums.iter().filter(|sum| *sum == my_sum).count();
-        if decision == RetentionDecision::Unknown && same * 2 > voters {
-            decision = RetentionDecision::Agree;
+        if decision == Comparison::Unknown && same * 2 > voters {
+            decision = Comparison::Agree;
         }
     }
     decision
@@ -220,24 +220,24 @@ mod tests {
     fn only_a_majority_of_all_voters_makes_one_the_odd_one_out() {
         let a: &[ChecksumMark] = &[(10, 1), (20, 2)];
         let b: &[ChecksumMark] = &[(10, 1), (20, 3)];
-        let odd = RetentionDecision::OddOneOut { position: 20, mine: 2, theirs: 3 };
-        assert_eq!(compare(a, &[a, a], 3), RetentionDecision::Agree);
-        assert_eq!(compare(a, &[a, b], 3), RetentionDecision::Agree);
-        assert_eq!(compare(b, &[a, a], 3), RetentionDecision::OddOneOut { position: 20, mine: 3, theirs: 2 });
+        let odd = Comparison::OddOneOut { position: 20, mine: 2, theirs: 3 };
+        assert_eq!(compare(a, &[a, a], 3), Comparison::Agree);
+        assert_eq!(compare(a, &[a, b], 3), Comparison::Agree);
+        assert_eq!(compare(b, &[a, a], 3), Comparison::OddOneOut { position: 20, mine: 3, theirs: 2 });
         assert_eq!(compare(a, &[b, b], 3), odd);
-        assert_eq!(compare(a, &[b], 3), RetentionDecision::Agree, "at the position before");
-        assert_eq!(compare(a, &[b, b], 5), RetentionDecision::Agree, "two of five are no majority");
-        assert_eq!(compare(&a[1..], &[b, b], 5), RetentionDecision::Unknown);
+        assert_eq!(compare(a, &[b], 3), Comparison::Agree, "at the position before");
+        assert_eq!(compare(a, &[b, b], 5), Comparison::Agree, "two of five are no majority");
+        assert_eq!(compare(&a[1..], &[b, b], 5), Comparison::Unknown);
         assert_eq!(compare(&a[1..], &[b, b, b], 5), odd);
-        assert_eq!(compare(&[], &[b, b], 3), RetentionDecision::Unknown);
-        assert_eq!(compare(a, &[&[(30, 9)], &[(40, 9)]], 3), RetentionDecision::Unknown);
-        assert_eq!(compare(a, &[], 1), RetentionDecision::Agree);
+        assert_eq!(compare(&[], &[b, b], 3), Comparison::Unknown);
+        assert_eq!(compare(a, &[&[(30, 9)], &[(40, 9)]], 3), Comparison::Unknown);
+        assert_eq!(compare(a, &[], 1), Comparison::Agree);
     }
 
     #[test]
     fn a_state_that_differed_at_an_earlier_position_is_still_the_odd_one_out() {
         let wrong: &[ChecksumMark] = &[(10, 7), (20, 2)];
         let right: &[ChecksumMark] = &[(10, 1), (20, 2)];
-        assert!(matches!(compare(wrong, &[right, right], 3), RetentionDecision::OddOneOut { position: 10, .. }));
+        assert!(matches!(compare(wrong, &[right, right], 3), Comparison::OddOneOut { position: 10, .. }));
     }
 }

@@ -30,7 +30,7 @@ pub struct Allowance {
 }
 
 impl Allowance {
-    /// The allowance after a confirmation. It covers as many tags as the deletion limit has shown.
+    /// The allowance after a confirmation. It covers the tags that were reported as over the limit.
     pub const fn confirmed(exceeded_limit: &ExceededLimit, now: Time) -> Self {
         Self { began: now, tags: exceeded_limit.of, confirmed: exceeded_limit.tags, announced: 0 }
     }

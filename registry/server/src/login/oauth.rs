@@ -28,6 +28,9 @@ pub enum OAuthError {
     /// The provider has failed, or answers something else.
     #[error("{0}")]
     Failed(String),
+    /// Such as the refusal of a gateway.
+    #[error("{address} answers {status} with something else")]
+    Unexpected { address: String, status: StatusCode },
     #[error("the provider refused the login: {0}")]
     Refused(ProviderRefusal),
 }
@@ -90,8 +93,9 @@ impl TokenResponse for Tokens {
 struct Metadata {
     issuer: String,
     token_endpoint: TokenUrl,
-    authorization_endpoint: Option<AuthUrl>,
-    device_authorization_endpoint: Option<DeviceAuthorizationUrl>,
+    /// An invalid one of these must not keep the other flow from working.
+    authorization_endpoint: Option<String>,
+    device_authorization_endpoint: Option<String>,
 }
 
 #[derive(Debug)]
@@ -120,6 +124,9 @@ impl Transport {
         let text = read_response_text(answer, &address).await.map_err(OAuthError::Failed)?;
         // Some providers refuse with status 200, where RFC 6749, section 5.2, has 400.
         let is_refusal = serde_json::from_str::<BasicErrorResponse>(&text).is_ok();
+        if !is_refusal && !status.is_success() {
+            return Err(OAuthError::Unexpected { address, status });
+        }
         let mut response = HttpResponse::new(text.into_bytes());
         *response.status_mut() = if is_refusal && status.is_success() { StatusCode::BAD_REQUEST } else { status };
         Ok(response)
@@ -216,8 +223,10 @@ impl Provider {
             )));
         }
         let client = oauth2::Client::new(ClientId::new(id.to_owned()))
-            .set_auth_uri_option(metadata.authorization_endpoint)
-            .set_device_authorization_url_option(metadata.device_authorization_endpoint)
+            .set_auth_uri_option(metadata.authorization_endpoint.and_then(|url| AuthUrl::new(url).ok()))
+            .set_device_authorization_url_option(
+                metadata.device_authorization_endpoint.and_then(|url| DeviceAuthorizationUrl::new(url).ok()),
+            )
             .set_token_uri(metadata.token_endpoint);
         let client = secret.cloned().map(ClientSecret::new).into_iter().fold(client, oauth2::Client::set_client_secret);
         Ok(Self { transport, client })

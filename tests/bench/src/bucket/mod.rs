@@ -22,7 +22,7 @@ use crate::server::S3;
 use api::Objects;
 use object::Object;
 
-/// The figures that the transfer repository administrator of the AWS SDK for Rust assumes for one request to S3.
+/// The figures that the transfer manager of the AWS SDK for Rust assumes for one request to S3.
 const FIRST_BYTE_DELAY: Duration = Duration::from_millis(30);
 const DOWNLOAD_BYTES_PER_SECOND: f64 = 90e6;
 const UPLOAD_BYTES_PER_SECOND: f64 = 45e6;

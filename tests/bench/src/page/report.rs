@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::table::{Line, Table};
 use super::{format_number, format_spread, limits};
 use crate::cases::{self, Case};
-use crate::figure::{Baseline, Better, RetentionDecision, Target};
+use crate::figure::{Baseline, Better, Target, TargetResult};
 use crate::runner::{Results, Row};
 use crate::server::Product;
 
@@ -48,7 +48,7 @@ pub fn result_cells(target: &Target, row: &Row) -> String {
     }
 }
 
-const fn result_text(decision: &RetentionDecision) -> &'static str {
+const fn result_text(decision: &TargetResult) -> &'static str {
     if decision.is_met { "met" } else { "**missed**" }
 }
 

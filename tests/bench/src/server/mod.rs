@@ -66,7 +66,7 @@ impl Product {
     }
 }
 
-/// Paths of the binaries. Products without a program are left out of the comparison.
+/// Paths of the binaries. Products without a binary are left out of the comparison.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Programs {
     /// The release build of `roadstead`.

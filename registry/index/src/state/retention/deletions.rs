@@ -24,7 +24,7 @@ struct Application<'a> {
     command: &'a ApplyRetention,
     entry: &'a Entry<'a>,
     state: RepositoryState,
-    /// A hold or the deletion limit is exceeded, so only notices are withdrawn.
+    /// Retention is paused or over its deletion limit, so only notices are withdrawn.
     is_stopped: bool,
     /// The tags to delete, by the name of the retention.
     moves: BTreeMap<String, Vec<TagMove>>,

@@ -75,17 +75,31 @@ pub(super) async fn login_with_device(
     if let Some(complete_uri) = device.verification_uri_complete() {
         eprintln!("or open {}", plain(complete_uri.secret()));
     }
-    // The crate polls again after an error of the transport.
-    let is_failing = &AtomicBool::new(false);
+    // The crate polls again after any error of the transport, so one that a retry cannot fix ends the login through `fatal`.
+    let (is_failing, (fatal, mut failures)) = (&AtomicBool::new(false), tokio::sync::mpsc::unbounded_channel());
+    let fatal = &fatal;
     let poll = |request| async move {
         let response = transport.send(request).await;
-        if let (false, Err(error)) = (is_failing.swap(response.is_err(), Ordering::Relaxed), &response) {
-            eprintln!("roadstead: {}; trying again", plain(&error.to_string()));
+        let was_failing = is_failing.swap(response.is_err(), Ordering::Relaxed);
+        let Err(error) = response else { return response };
+        let text = error.to_string();
+        if matches!(&error, OAuthError::Unreachable { cause, .. } if !trust_hint(cause).is_empty())
+            || matches!(error, OAuthError::Unexpected { .. })
+        {
+            let _ = fatal.send(error);
+        } else if !was_failing {
+            eprintln!("roadstead: {}; trying again", plain(&text));
         }
-        response
+        // The crate doubles the interval, which may be 0.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        Err(OAuthError::Failed(text))
     };
     let request = client.exchange_device_access_token(&device).set_max_backoff_interval(MAX_BACKOFF);
-    match request.request_async(&poll, tokio::time::sleep, Some(device.expires_in().min(LOGIN_TIMEOUT))).await {
+    let result = tokio::select! {
+        Some(error) = failures.recv() => return Err(explain(error)),
+        result = request.request_async(&poll, tokio::time::sleep, Some(device.expires_in().min(LOGIN_TIMEOUT))) => result,
+    };
+    match result {
         Err(_) if is_failing.load(Ordering::Relaxed) => {
             Err(anyhow!("the provider did not answer before the code expired; run the command again"))
         }
@@ -193,6 +207,12 @@ mod tests {
         for secret in [None, Some("s")] {
             assert_eq!(device_login(secret, &polls).await.unwrap().id_token.as_deref(), Some("t"));
         }
+    }
+
+    #[tokio::test]
+    async fn a_device_login_ends_at_an_answer_that_is_not_of_oauth() {
+        let error = device_login(None, &[r#"403 {"message":"Forbidden"}"#]).await.unwrap_err().to_string();
+        assert!(error.ends_with("answers 403 Forbidden with something else"), "{error}");
     }
 
     #[tokio::test]

@@ -128,7 +128,7 @@ impl ResourceCommands for Retentions {
             Mode::Report => format!("retention {name} only reports: see `roadstead retention report {name}`"),
             Mode::Remove => format!(
                 "retention {name} deletes what `roadstead retention report {name}` shows; after its first pass, `roadstead \
-                 retention list` shows whether its brake is on"
+                 retention list` shows whether it exceeds the deletion limit"
             ),
         });
     }

@@ -111,7 +111,7 @@ impl Wanted {
         }
     }
 
-    /// The deletion limit that the repository needs. A new day does not release it: only a confirmation does, or fewer deletions.
+    /// By how much the repository exceeds the limit. A new day does not clear that: only a confirmation does, or fewer deletions.
     fn exceeded_limit(self, page: &ScanPage) -> Option<ExceededLimit> {
         let is_on = self.tags > page.room
             || page.exceeded_limit.as_ref().is_some_and(|exceeded_limit| self.tags >= exceeded_limit.tags);

@@ -23,7 +23,7 @@ pub(crate) trait EventHandler: StoredKind {
 pub(super) struct Worker<K> {
     context: WorkerContext,
     repositories: Vec<Pattern>,
-    /// A newer version may have written a spec that this one cannot read. Its events then wait.
+    /// A newer version may have written a spec that this one cannot read. Its events then fail, and can be attempted again.
     spec: Result<K, String>,
 }
 

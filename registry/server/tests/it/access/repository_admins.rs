@@ -1,4 +1,4 @@
-//! What repository administrators of repositories see of quotas and of the audit log, and how they are refused.
+//! What repository administrators see of quotas and of the audit log, and how they are refused.
 
 use roadstead_protocol::command::{Command, Expire};
 use serde_json::{Value, json};

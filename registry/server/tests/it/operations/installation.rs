@@ -1,4 +1,4 @@
-//! What packages and service repository administrators use: the version, completions, man pages, notifications, and the files in
+//! What packages and service managers use: the version, completions, man pages, notifications, and the files in
 //! `packaging/`.
 
 use std::os::unix::net::UnixDatagram;
@@ -12,7 +12,7 @@ use crate::support::cluster::Cluster;
 use crate::support::server::{Options, Server};
 use crate::support::wait::{WAIT_TIMEOUT, eventually};
 
-/// The socket of a service repository administrator.
+/// The socket of a service manager.
 fn notify_socket(directory: &Path) -> (UnixDatagram, String) {
     let path = directory.join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();

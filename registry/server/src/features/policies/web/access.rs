@@ -104,7 +104,7 @@ struct RuleNumber {
 }
 
 /// The answer to "may X do Y?".
-struct RetentionDecision {
+struct AccessAnswer {
     verb: Verb,
     question: String,
     is_allowed: bool,
@@ -126,7 +126,7 @@ struct AccessPage {
     verbs: Vec<(&'static str, &'static str)>,
     /// Who the forms are about.
     subject: String,
-    decision: Option<RetentionDecision>,
+    decision: Option<AccessAnswer>,
 }
 
 impl AccessPage {
@@ -210,12 +210,7 @@ async fn access_rows(context: &PageContext, t: &'static Texts, pattern: &Pattern
 }
 
 /// The page about the repositories of a pattern, or without one only its questions.
-async fn access_page(
-    context: &PageContext,
-    text: &str,
-    subject: String,
-    decision: Option<RetentionDecision>,
-) -> PageResult {
+async fn access_page(context: &PageContext, text: &str, subject: String, decision: Option<AccessAnswer>) -> PageResult {
     let frame = Frame::new(context);
     let t = frame.language.texts();
     let repository = text.parse::<RepositoryName>().ok();
@@ -265,7 +260,7 @@ async fn ask(Extension(context): PageExtension, Query(question): Query<AccessQue
         .call(Explain { subject: Some(subject.clone()), group: groups, verb, repository: repository.clone() })
         .await?;
     let t = frame.language.texts();
-    let decision = RetentionDecision {
+    let decision = AccessAnswer {
         question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
         verb,
         is_allowed: answer.allowed,
