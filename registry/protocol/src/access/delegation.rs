@@ -68,7 +68,10 @@ pub struct ObjectName {
 
 impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.kind.into_str(), self.name)
+        match self.kind {
+            ObjectKind::Resource => f.write_str(&self.name),
+            kind => write!(f, "{} {}", kind.into_str(), self.name),
+        }
     }
 }
 

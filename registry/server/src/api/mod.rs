@@ -241,7 +241,7 @@ pub(crate) fn outside_of(area: &ManagedArea) -> ApiError {
         *last = "…";
     }
     let text = format!(
-        "permission denied: you manage only {}; a policy, robot, retention or webhook that is about other repositories or a verb that \
+        "permission denied: you manage only {}; an object that is about other repositories or a verb that \
          you lack there, or a robot in a group or with a name that gives it more, needs a registry administrator",
         patterns.join(", ")
     );

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::extract::Path;
-use axum::routing::{get, post};
+use axum::routing::get;
 use axum::{Extension, Form, Router};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -85,11 +85,13 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
 
 pub fn routes<R: ResourcePages>() -> Router {
     let path = |rest: &str| format!("/-/{}{rest}", R::PLURAL);
+    // A document can have the name of a form.
+    let named = |name: &'static str| get(move |context| show::<R>(context, Path(name.to_owned())));
     Router::new()
         .route(&path(""), get(list::<R>))
         .route(&path("/{name}"), get(show::<R>))
-        .route(&path("/save"), post(save::<R>))
-        .route(&path("/delete"), post(delete::<R>))
+        .route(&path("/save"), named("save").post(save::<R>))
+        .route(&path("/delete"), named("delete").post(delete::<R>))
 }
 
 async fn list<R: ResourcePages>(Extension(context): PageExtension) -> PageResult {

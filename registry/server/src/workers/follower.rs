@@ -14,6 +14,7 @@ use super::{Job, WORKER_POLL_INTERVAL, repeat};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::Event;
+use roadstead_protocol::command::Refusal;
 use roadstead_protocol::follower::DeliveryState;
 use roadstead_protocol::worker::{GetRevisions, Revisions};
 use roadstead_types::time::Time;
@@ -52,6 +53,8 @@ pub struct Undelivered {
     pub error: String,
     /// The follower wants nothing before this time.
     pub not_before: Option<Time>,
+    /// Another attempt would fail as well, so the event counts as a failure at once.
+    pub is_final: bool,
     /// The follower wants nothing any more.
     pub is_gone: bool,
 }
@@ -64,7 +67,11 @@ impl From<String> for Undelivered {
 
 impl From<IndexError> for Undelivered {
     fn from(error: IndexError) -> Self {
-        error.to_string().into()
+        let is_final = match &error {
+            IndexError::Refused { refusal, .. } => !matches!(refusal, Refusal::Outdated | Refusal::RequestTooOld),
+            _ => false,
+        };
+        Self { is_final, ..error.to_string().into() }
     }
 }
 

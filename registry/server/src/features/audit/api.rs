@@ -8,6 +8,7 @@ use roadstead_api::audit::{self as api, AuditOrder, AuditRecord};
 use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
+use roadstead_protocol::resource::ResourceChange;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
@@ -62,14 +63,34 @@ async fn is_managed(
         | AccessChange::SuspendExternalUser { .. }
         | AccessChange::DeleteExternalUser { .. }
         | AccessChange::PutMirror { .. }
-        | AccessChange::DeleteMirror { .. }
-        | AccessChange::Resource(_) => return Ok(false),
+        | AccessChange::DeleteMirror { .. } => return Ok(false),
+        AccessChange::Resource(change) => return Ok(is_managed_resource(context, change)),
     };
     if !robots.contains_key(robot) {
         let account = context.index.query(GetAccount { name: robot.clone() }).await?;
         robots.insert(robot.clone(), account.is_some_and(|account| context.shows_account(&account)));
     }
     Ok(robots[robot])
+}
+
+/// Only notes and definitions say what they are about.
+fn is_managed_resource(context: ApiContext<'_>, change: &ResourceChange) -> bool {
+    let patterns: Vec<_> = match change {
+        ResourceChange::Describe { repository, .. } | ResourceChange::Deprecate { repository, .. } => {
+            return context.shows_repository(repository);
+        }
+        ResourceChange::PutRetention { retention, .. } => retention.repositories.iter().collect(),
+        ResourceChange::PutWebhook { webhook, .. } => webhook.repositories.iter().collect(),
+        ResourceChange::PutResource { resource, .. } => {
+            resource.grants.iter().map(|grant| &grant.repositories).collect()
+        }
+        ResourceChange::DeleteRetention { .. }
+        | ResourceChange::ConfirmRetention { .. }
+        | ResourceChange::DeleteWebhook { .. }
+        | ResourceChange::ResendWebhook { .. }
+        | ResourceChange::DeleteResource { .. } => Vec::new(),
+    };
+    !patterns.is_empty() && patterns.into_iter().all(|pattern| context.shows(pattern))
 }
 
 impl Handler for api::ListAudit {

@@ -20,10 +20,10 @@ use roadstead_api::stored::{FollowerStatus, Stored, StoredKind, Title, grants};
 use roadstead_config::input::document::{self, Definition, Kind};
 use roadstead_config::{AnonymousAccess, Config};
 use roadstead_index::metrics::IndexMetrics;
-use roadstead_index::{Index, IndexOptions};
+use roadstead_index::{Index, IndexError, IndexOptions};
 use roadstead_protocol::access::policy::{Grant, Verb};
 use roadstead_protocol::changes::{Event, EventChange};
-use roadstead_protocol::command::{Command, PutManifest};
+use roadstead_protocol::command::{Command, PutManifest, Refusal};
 use roadstead_protocol::notes::GetNotes;
 use roadstead_types::digest::Digest;
 
@@ -142,7 +142,7 @@ async fn a_resource_gets_its_events_also_those_from_a_time_without_a_worker() {
     }
 }
 
-/// Fails for one tag, and attempts nothing twice.
+/// The index refuses its work for one tag.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 struct Flaky {
     refused: String,
@@ -167,8 +167,6 @@ impl StoredKind for Flaky {
 }
 
 impl EventHandler for Flaky {
-    const RETRY_SECONDS: u64 = 0;
-
     fn wants(&self, event: &Event) -> bool {
         matches!(event.change, EventChange::TagSet { .. })
     }
@@ -176,7 +174,7 @@ impl EventHandler for Flaky {
     async fn handle(&self, _: &WorkerContext, event: &Event) -> Result<(), Undelivered> {
         let EventChange::TagSet { tag, .. } = &event.change else { return Ok(()) };
         if tag.as_str() == self.refused {
-            return Err("no".to_owned().into());
+            return Err(IndexError::Refused { command: "test", refusal: Refusal::TagUnknown }.into());
         }
         HANDLED.lock().unwrap().push(tag.to_string());
         Ok(())
@@ -184,7 +182,7 @@ impl EventHandler for Flaky {
 }
 
 #[tokio::test]
-async fn a_failed_event_blocks_nothing_and_is_attempted_again_when_the_resource_is_applied() {
+async fn a_refused_event_blocks_nothing_and_is_attempted_again_when_the_resource_is_applied() {
     let registry = Registry::new().await;
     let apply = async |refused: &str| {
         registry.api().call(Stored::put("team"), Flaky { refused: refused.into() }).await.unwrap()

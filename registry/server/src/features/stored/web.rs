@@ -2,7 +2,7 @@
 
 use super::api::put;
 use crate::web::documents::{DocumentForm, ResourcePages};
-use crate::web::texts::Language;
+use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageResult};
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
@@ -17,6 +17,10 @@ impl<K: StoredKind> ResourcePages for Stored<K> {
 
     fn summary(named: Named<K>) -> String {
         named.status.to_string()
+    }
+
+    fn delete_hint(t: &Texts) -> &'static str {
+        t.delete_webhook_hint
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<Named<K>>) -> PageResult {

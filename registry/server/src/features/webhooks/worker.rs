@@ -176,6 +176,7 @@ impl Receiver {
                 .headers()
                 .get(RETRY_AFTER)
                 .and_then(|value| retry_after(value.to_str().ok()?, index.time())),
+            is_final: false,
             is_gone: status == StatusCode::GONE,
         })
     }

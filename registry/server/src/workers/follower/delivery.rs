@@ -141,7 +141,7 @@ impl<F: Follower> Delivery<F> {
     }
 
     fn settle(&mut self, event: Event, result: Result<(), Undelivered>) {
-        let Err(Undelivered { error, not_before, is_gone }) = result else {
+        let Err(Undelivered { error, not_before, is_final, is_gone }) = result else {
             self.state.delivered += 1;
             return self.outbox.finish(&event.repository);
         };
@@ -152,7 +152,7 @@ impl<F: Follower> Delivery<F> {
         let (now, last) = (self.index.time(), event.time.after(self.follower.retry_seconds().saturating_mul(1000)));
         if is_gone {
             self.state.disabled = Some(error);
-        } else if now >= last && !self.index.has_clock_skew() {
+        } else if is_final || (now >= last && !self.index.has_clock_skew()) {
             self.outbox.finish(&event.repository);
             self.failed.push(Failure { event, error });
         } else {

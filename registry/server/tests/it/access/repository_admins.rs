@@ -62,3 +62,30 @@ async fn the_audit_of_a_repository_admin_has_the_changes_of_access_to_its_reposi
     let seen: Vec<_> = records.map(|record| json!([record["action"], record["subject"]])).collect();
     assert_eq!(json!(seen), json!([["put_policy", "owners"], ["put_account", "shop-ci"], ["put_token", "shop-ci"]]));
 }
+
+#[tokio::test]
+async fn the_audit_of_a_repository_admin_has_the_notes_and_definitions_of_its_repositories_and_no_others() {
+    let team = start().await;
+    for name in ["shop", "bank"] {
+        team.root.push_image(&format!("{name}/app"), "v1", name).await;
+        api(&team.root, "PATCH", &format!("notes?repository={name}/app"), &json!({ "description": name }))
+            .await
+            .expect(204);
+        let retention = json!({ "repositories": [format!("{name}/**"), "shop/app"], "untaggedFor": "7d" });
+        api(&team.root, "PUT", &format!("retentions/{name}"), &retention).await.expect(200);
+    }
+    let audit = api(&team.carol, "GET", "audit", &Value::Null).await.expect(200).json();
+    let actions: Vec<_> = audit["records"].as_array().unwrap().iter().map(|record| record["action"].clone()).collect();
+    assert_eq!(actions, ["put_policy", "put_manifest", "describe", "put_retention"]);
+    assert!(!audit.to_string().contains("bank"), "{audit}");
+}
+
+#[tokio::test]
+async fn a_document_with_the_name_of_a_form_has_its_page() {
+    let team = start().await;
+    for name in ["save", "delete"] {
+        api(&team.root, "PUT", &format!("policies/{name}"), &policy("shop/**")).await.expect(200);
+        let page = team.root.get(&format!("/-/policies/{name}")).await.expect(200);
+        assert!(String::from_utf8_lossy(&page.body).contains("shop/**"));
+    }
+}
