@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use roadstead::features::webhooks::worker::secrets::Secrets;
+use roadstead::features::webhooks::secrets::Secrets;
 use roadstead::login::secret_encryption::SecretCipher;
 use roadstead_api::retention::RetentionBody;
 use roadstead_api::webhooks::WebhookBody;
