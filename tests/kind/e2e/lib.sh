@@ -161,7 +161,7 @@ wait_rolled() { # NAME IMAGE
 
 # Pushes an image that a Pod can run.
 push_app() { # NAME HOST/NAME:TAG
-    crane push "$("$here/probe/image")" "$2"
+    crane push "$probe" "$2"
 }
 # Creates a Deployment that runs an image, with its Pods spread over the nodes.
 run_app() { # NAME IMAGE REPLICAS

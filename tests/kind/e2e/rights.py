@@ -1,10 +1,10 @@
 """Compares the permissions of the operator and the node agents with their requests: none was denied, and no permission is unused.
 
-    docker exec NODE zcat -f /var/log/kubernetes/audit/log* | rights.py --since TIME --taken FILE [--all]
+    rights.py --since TIME [--all] DIR
 
-Standard input is the audit log of the API server, with the policy manifests/audit.yaml. Permissions are read from the cluster. Unused
-permissions are reported only with --all, since a few tests do not use all of them. Times are in UTC, as `date -u +%FT%T` prints them.
-Lines of FILE are `from TIME` and `until TIME`: tests removed permissions on purpose in between.
+DIR has two files for each cluster. NAME.audit is the audit log of its API server, with the policy manifests/audit.yaml. The lines of
+NAME.taken are `from TIME` and `until TIME`: tests removed permissions on purpose in between. Times are in UTC, as `date -u +%FT%T` prints
+them. Permissions are read from the current cluster. Unused ones are reported only with --all, since a few tests do not use all of them.
 """
 
 import argparse
@@ -12,6 +12,8 @@ import collections
 import json
 import subprocess
 import sys
+from collections.abc import Iterator
+from pathlib import Path
 
 OPERATOR = "system:serviceaccount:roadstead-system:roadstead-operator"
 AGENT = "system:serviceaccount:roadstead-nodes:node-trust"
@@ -28,7 +30,7 @@ NOT_LOGGED = {
 def arguments():
     parser = argparse.ArgumentParser()
     parser.add_argument("--since", required=True)
-    parser.add_argument("--taken", required=True)
+    parser.add_argument("directory", type=Path)
     parser.add_argument("--all", action="store_true")
     return parser.parse_args()
 
@@ -59,11 +61,19 @@ def is_denied(event):
     return status.get("code") == 403 and not any(text in status.get("message", "") for text in excused)
 
 
-def read(lines, since, taken):
+def events(directory: Path) -> Iterator[tuple[dict, list[tuple[str, str]]]]:
+    """Yields each event of each cluster, with the intervals in which permissions were removed there."""
+    for path in directory.glob("*.taken"):
+        taken = taken_away(path)
+        with path.with_suffix(".audit").open() as lines:
+            for line in lines:
+                yield json.loads(line), taken
+
+
+def read(directory, since):
     """Returns the used permissions by account and namespace, the denied requests with their number and first occurrence, and the total."""
     used, denied, count = collections.defaultdict(set), {}, 0
-    for line in lines:
-        event = json.loads(line)
+    for event, taken in events(directory):
         at = event["requestReceivedTimestamp"]
         if at < since or ("objectRef" not in event and not is_denied(event)):
             continue
@@ -128,7 +138,7 @@ def unused(rights, used):
 
 def main():
     args = arguments()
-    used, denied, count = read(sys.stdin, args.since, taken_away(args.taken))
+    used, denied, count = read(args.directory, args.since)
     rights = sorted(set(granted()), key=str)
     problems = [f"{who}: {what} was denied {times} times, first at {first}" for (who, what), (times, first) in sorted(denied.items())]
     if args.all:
