@@ -19,8 +19,8 @@ def helps(binary: Path, command: list[str]) -> Iterator[str]:
     """The help of a command and of all its subcommands. The environment is empty, since a help shows the values of variables."""
     text = subprocess.check_output([binary, *command, "--help"], env={}, text=True)
     yield f"$ {' '.join([binary.name, *command])} --help\n" + re.sub(r" +$", "", text, flags=re.M)
-    listed = re.search(r"^Commands:\n((?: .*\n)+)", text, re.M)
-    for name in re.findall(r"^  (\S+)", listed[1] if listed else "", re.M):
+    listed = re.findall(r"^(?:C|\w+ c)ommands:\n((?: .*\n)+)", text, re.M)
+    for name in re.findall(r"^  (\S+)", "".join(listed), re.M):
         if name != "help":
             yield from helps(binary, [*command, name])
 

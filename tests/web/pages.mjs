@@ -106,6 +106,49 @@ await test("a write-once tag is deleted only after a question", async () => {
   await page.context().close();
 });
 
+await test("the newest version takes one click, and what differs from the one before takes three", async () => {
+  const page = await open();
+  await logIn(page, "/shop/cart");
+  await mouse(page).press("th >> text=Version");
+  check((await page.textContent("td.name a")) === "v2.10.1", "another version comes first");
+  runCopied(await clipboard(page, "tbody .copy"));
+  for (const row of [0, 1]) await page.locator("tbody input").nth(row).check();
+  await mouse(page).press("button >> text=Compare");
+  const setting = await page.textContent("tr:has-text('LABEL owner')");
+  check(setting.endsWith("v2.9.1v2.10.1"), `the label: ${setting}`);
+  await look(page, "comparison");
+  await page.context().close();
+});
+
+for (const [how, options, hands] of [["with the mouse", {}, mouse], ["by keyboard", {}, keyboard], ["without scripts", { javaScriptEnabled: false }, mouse]]) {
+  await test(`50 tags are deleted in three steps and restored in one, ${how}`, async () => {
+    const count = () => execFileSync("crane", ["ls", "--insecure", `${host}/shop/cart`], { encoding: "utf8" }).trim().split("\n").length;
+    const page = await open(options);
+    const { press, type } = hands(page);
+    await logIn(page, "/shop/cart");
+    await type("main input[type=search]", "pr-*");
+    await press(".heading button");
+    await press("button[name=all]");
+    if (how === "with the mouse") await look(page, "selection");
+    await press("button.danger");
+    check(count() === 3, `${count()} tags are left`);
+    await press(".notice button");
+    check(count() === 53, `${count()} tags are back`);
+    await page.context().close();
+  });
+}
+
+await test("what the untagged images would free takes three clicks", async () => {
+  const page = await open();
+  await logIn(page, "/shop/cart");
+  await mouse(page).press("a >> text=Untagged");
+  await page.check("#select-page");
+  await mouse(page).press("button >> text=Delete selected");
+  const [images, freed] = await page.locator(".figures dd").allTextContents();
+  check(images === "4" && /^[1-9]/.test(freed), `${images} images free ${freed}`);
+  await page.context().close();
+});
+
 /** A working day: log in, find an image, pull it, delete and restore a tag, move one back, make a robot, log out. */
 async function journey(page, { press, type }, robot, inspect) {
   const digest = (image) => execFileSync("crane", ["digest", "--insecure", `${host}/${image}`], { encoding: "utf8" });
@@ -214,8 +257,11 @@ await test("a page on another port can neither frame these pages nor send their 
 
 const pages = [
   "/",
+  "/team",
   "/team/app",
   "/team/app:1.4",
+  "/team/app?untagged=true",
+  "/-/compare?from=team/app:1.3&to=team/app:1.4",
   "/-/changes",
   "/-/search?q=a",
   "/-/deleted/team/app",

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::parameters::{LargeLimit, Parameter, ParameterError, ParameterInfo, Parameters, optional};
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::browse::{ImageSummary, ListOrder, RepositoryDetails, SearchHit, TagDetails};
+use roadstead_protocol::browse::{About, ImageSummary, ListOrder, RepositoryDetails, SearchHit, TagDetails};
 use roadstead_protocol::query::Referrer;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
@@ -19,6 +19,8 @@ endpoints! {
     ListRepositories {
         /// Only names that contain this text
         list: ListQuery,
+        /// Only repositories below this path, such as `payments`
+        team: Option<RepositoryName>,
     } = GET "repositories" () -> RepositoryPage,
         name "api_list_repositories", needs Index;
 
@@ -127,13 +129,34 @@ pub struct RepositoryBody {
     /// When a tag was last pushed or moved. Absent: that was before feature level 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pushed: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub about: Option<AboutBody>,
+}
+
+/// What a repository is for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AboutBody {
+    /// In Markdown.
+    pub description: String,
+    /// That of the tag that was pushed last.
+    pub artifact_type: Option<String>,
+    /// Whether clients can pull it without a login.
+    pub public: bool,
+    pub mirrored: bool,
 }
 
 impl From<RepositoryDetails> for RepositoryBody {
     fn from(details: RepositoryDetails) -> Self {
-        let RepositoryDetails { name, tags, manifests, bytes, created, pushed } = details;
+        let RepositoryDetails { name, tags, manifests, bytes, created, pushed, about } = details;
+        let about = about.map(|About { description, artifact_type, is_public, is_mirrored }| AboutBody {
+            description,
+            artifact_type,
+            public: is_public,
+            mirrored: is_mirrored,
+        });
         let (created, pushed) = (time::rfc3339(created), pushed.map(time::rfc3339));
-        Self { name: name.to_string(), tags, manifests, bytes, created, pushed }
+        Self { name: name.to_string(), tags, manifests, bytes, created, pushed, about }
     }
 }
 

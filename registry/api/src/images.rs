@@ -132,6 +132,16 @@ impl Changes {
         self.skips.extend(changed.skips.into_iter().map(skip));
         self.more = changed.more;
     }
+
+    /// Adds what a later request changed.
+    pub fn append(&mut self, later: Self) {
+        self.positions.splice(..0, later.positions);
+        self.tags += later.tags;
+        self.manifests += later.manifests;
+        self.skipped += later.skipped;
+        self.skips.extend(later.skips);
+        self.more = later.more;
+    }
 }
 
 /// The changes to revert.

@@ -5,11 +5,13 @@ pub mod accounts;
 pub mod audit;
 pub mod browse;
 pub mod call;
+pub mod comparison;
 pub mod endpoint;
 pub mod events;
 pub mod example;
 pub mod grants;
 pub mod history;
+pub mod image_list;
 pub mod images;
 pub mod issuers;
 pub mod managed_by;
@@ -24,6 +26,7 @@ pub mod quotas;
 pub mod releases;
 pub mod resource;
 pub mod retention;
+pub mod selection;
 pub mod status;
 pub mod stored;
 pub mod tokens;
@@ -39,8 +42,10 @@ pub type AllEndpoints = endpoint::list![
     accounts::Endpoints,
     audit::Endpoints,
     browse::Endpoints,
+    comparison::Endpoints,
     events::Endpoints,
     history::Endpoints,
+    image_list::Endpoints,
     images::Endpoints,
     issuers::Endpoints,
     managed_by::Endpoints,
@@ -51,6 +56,7 @@ pub type AllEndpoints = endpoint::list![
     preview::Endpoints,
     releases::Endpoints,
     retention::Endpoints,
+    selection::Endpoints,
     status::Endpoints,
     tokens::Endpoints,
     uses::Endpoints,

@@ -20,6 +20,10 @@ endpoints! {
     /// Revokes a token.
     DeleteToken { kind: AccountKind, name: String, id: String } = DELETE "{kind}/{name}/tokens/{id}" () -> (),
         name "api_delete_token", needs OwnerByPassword(name), repository_admins *kind == AccountKind::Robot, about name;
+
+    /// Revokes the token with which the request is sent, as `roadstead logout` does. A limited token cannot do that.
+    RevokeOwnToken {} = DELETE "self/token" () -> (),
+        name "api_revoke_own_token", needs Authenticated;
 }
 
 /// A new token.

@@ -49,6 +49,7 @@ impl CommandKind {
             | Command::MountManifest(_)
             | Command::Promote(_)
             | Command::DeleteImages(_)
+            | Command::DeleteSelected(_)
             | Command::Undo(_)
             | Command::RecordPulls(_)
             | Command::ReportImageUsage(_)

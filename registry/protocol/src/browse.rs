@@ -38,6 +38,29 @@ pub struct ListRepositoryDetails {
     pub order: ListOrder,
     pub last: Option<String>,
     pub limit: usize,
+    #[serde(default)]
+    pub scope: RepositoryScope,
+}
+
+/// An index node of version 0.2 ignores this.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RepositoryScope {
+    /// Only names that begin with this text.
+    pub prefix: String,
+    /// Only those of mirrors, or only the others.
+    pub is_mirrored: Option<bool>,
+    /// Asks for [`RepositoryDetails::about`]. This is a caller without a login.
+    pub about_for: Option<Caller>,
+}
+
+/// What a repository is for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct About {
+    pub description: String,
+    /// That of the tag that was pushed last.
+    pub artifact_type: Option<String>,
+    pub is_public: bool,
+    pub is_mirrored: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +73,8 @@ pub struct RepositoryDetails {
     pub created: Time,
     /// When a tag was last set. `None` if it was before feature level [`crate::feature_level::SESSIONS_LEVEL`].
     pub pushed: Option<Time>,
+    #[serde(default)]
+    pub about: Option<About>,
 }
 
 /// Lists the tags of a repository with their images, after `last`. Tags that clients made for attachments are left out.

@@ -176,6 +176,8 @@ pub enum SkipReason {
     /// The manifest was deleted too long ago or permanently, or one of its parts was.
     #[error("{digest} cannot be restored any more")]
     Gone { digest: Digest },
+    #[error(transparent)]
+    Spared(crate::image_list::SpareReason),
 }
 
 /// The place of an event in the order of all events: the epoch of the cluster, the log position, and the number of the event in its entry.

@@ -19,6 +19,7 @@ use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
 use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
 use super::worker::WorkerCommand;
+use crate::image_list::DeleteSelected;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::Tag;
@@ -195,6 +196,7 @@ pub enum Command {
     MountManifest(MountManifest),
     Promote(Promote),
     DeleteImages(DeleteImages),
+    DeleteSelected(DeleteSelected),
     Undo(Undo),
     RecordPulls(RecordPulls),
     #[serde(rename = "ReportUses")]

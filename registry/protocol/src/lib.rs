@@ -7,6 +7,7 @@ pub mod changes;
 pub mod command;
 pub mod feature_level;
 pub mod follower;
+pub mod image_list;
 pub mod mirror;
 pub mod notes;
 pub mod query;

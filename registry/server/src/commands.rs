@@ -3,6 +3,7 @@
 //! Exit codes: 0 success; 1 runtime error; 2 invalid command line; 78 (`EX_CONFIG` of sysexits.h) invalid
 //! configuration, so a restart without a change cannot help.
 
+mod help;
 mod shell_help;
 
 use std::process::ExitCode;
@@ -10,11 +11,12 @@ use std::process::ExitCode;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::cli::api::ApiArgs;
 use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
-    accounts, audit, backups, browse, cluster, events, images, notes, policies, quotas, retention, status, stored,
-    uses, webhooks,
+    accounts, audit, backups, browse, cluster, events, images, notes, policies, quotas, retention, space, status,
+    stored, uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
@@ -73,10 +75,12 @@ enum CliCommand {
     /// Manage trusted issuers of tokens: OpenID Connect providers, CI systems and Kubernetes clusters.
     #[command(subcommand)]
     Issuer(ResourceCommand<Issuers>),
-    /// Log in through an OpenID Connect provider that the registry trusts, for docker-credential-roadstead.
+    /// Log in to a registry, and make it the default of other commands.
     Login(login::LoginArgs),
-    /// Delete the stored login of a registry.
+    /// Delete the stored login of a registry, and revoke its token.
     Logout(login::LogoutArgs),
+    /// Show which registry commands use, and as whom.
+    Whoami(ApiArgs),
     /// Return credentials for an image to the kubelet, which runs this command as a credential provider plugin.
     CredentialProvider,
     /// Limit how much groups of repositories can store, and show their usage.
@@ -97,9 +101,13 @@ enum CliCommand {
     /// List, move, delete and restore tags.
     #[command(subcommand)]
     Tag(images::cli::TagCommand),
-    /// Show an image, and delete images and whole repositories.
+    /// List, show, compare and delete images.
     #[command(subcommand)]
     Image(images::cli::ImageCommand),
+    /// Show which repositories take the space.
+    ///
+    /// OWN is what the deletion of a repository would free. SHARED are layers that other repositories need too.
+    Du(space::cli::DuArgs),
     /// Find repositories, tags and images.
     Search(browse::cli::SearchArgs),
     /// Point tags at images of other repositories, all in one step. No content is copied.
@@ -129,7 +137,7 @@ enum CliCommand {
 
 /// All commands: those of [`CliCommand`], and one for each stored kind.
 fn command() -> clap::Command {
-    Cli::command().subcommands(stored::all().into_iter().map(|kind| kind.command))
+    help::arrange(Cli::command().subcommands(stored::all().into_iter().map(|kind| kind.command)))
 }
 
 /// The exit code by which a shell reports the end by SIGPIPE.
@@ -181,6 +189,8 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Issuer(verb) => verb.run(),
         CliCommand::Login(arguments) => login::run(&arguments),
         CliCommand::Logout(arguments) => login::logout(&arguments),
+        CliCommand::Whoami(api) => login::who_am_i(&api),
+        CliCommand::Du(arguments) => space::cli::run(&arguments),
         CliCommand::CredentialProvider => login::credential_helpers::run_kubelet_plugin(),
         CliCommand::Quota(verb) => quotas::cli::run(verb),
         CliCommand::Mirror(verb) => verb.run(),

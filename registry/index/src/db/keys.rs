@@ -36,6 +36,12 @@ pub fn digest_at(key: &[u8]) -> Option<Digest> {
     Digest::from_raw(algorithm, raw).ok()
 }
 
+/// Splits a key that begins with a digest into the digest and the rest.
+pub fn after_digest(key: &[u8]) -> Option<(Digest, &[u8])> {
+    let (digest, rest) = key.split_at_checked(if key.first() == Some(&1) { 33 } else { 65 })?;
+    Some((digest_at(digest)?, rest))
+}
+
 /// The prefix of all keys of a repository.
 pub fn repository(name: &RepositoryName) -> Vec<u8> {
     let mut key = Vec::with_capacity(name.as_str().len() + 66);

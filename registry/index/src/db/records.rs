@@ -3,7 +3,7 @@
 //! Queries read through [`Records`], which `store` implements for the database. Commands write through [`Transaction`].
 //! Values are MessagePack with field names, so old records can still be read after a field was added.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -96,6 +96,29 @@ pub fn scan_prefix(
         if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     Ok(found)
+}
+
+/// Like [`Records::scan`], with a visitor that can fail.
+pub fn try_scan(
+    records: &dyn Records,
+    table: Table,
+    (from, to): (&[u8], &[u8]),
+    descending: bool,
+    mut visit: impl FnMut(&[u8], &Bytes) -> Result<ControlFlow<()>, RecordsError>,
+) -> Result<(), RecordsError> {
+    let mut result = Ok(());
+    records.scan(table, from, to, descending, &mut |key, value| {
+        visit(key, value).unwrap_or_else(|error| {
+            result = Err(error);
+            ControlFlow::Break(())
+        })
+    })?;
+    result
+}
+
+/// Goes on with a scan while a condition holds.
+pub const fn go_on_if(condition: bool) -> ControlFlow<()> {
+    if condition { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
 }
 
 /// Like [`scan_prefix`], with decoded values.
@@ -272,6 +295,12 @@ impl<'a> Transaction<'a> {
     /// The number of changes since the last savepoint.
     pub fn changes_since_savepoint(&self) -> usize {
         self.undo.len()
+    }
+
+    /// The records of some tables that were put or removed since the last savepoint.
+    pub fn changed_keys(&self, tables: &[Table]) -> BTreeSet<(Table, Arc<[u8]>)> {
+        let changed = self.undo.iter().filter(|(table, ..)| tables.contains(table));
+        changed.map(|(table, key, _)| (*table, Arc::clone(key))).collect()
     }
 
     /// The number of records to write.

@@ -47,4 +47,5 @@ pub enum Table {
     Notes = 41,
     ManagedBy = 42,
     Resources = 43,
+    ImageRanks = 44,
 }

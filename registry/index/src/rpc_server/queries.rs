@@ -5,7 +5,9 @@ use crate::state::query::{Listed, ListedForCallers, Query, RepositoryQuery};
 use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
-use roadstead_protocol::{browse, changes, follower, mirror, notes, query, resource, retention, uses, webhook, worker};
+use roadstead_protocol::{
+    browse, changes, follower, image_list, mirror, notes, query, resource, retention, uses, webhook, worker,
+};
 
 macro_rules! queries {
     (of_one_repository: [$($authorized:ty,)*] others: [$($other:ty,)*]) => {
@@ -34,6 +36,9 @@ queries! {
         browse::ListTagDetails,
         changes::ListDeleted,
         changes::ListTagsAt,
+        image_list::GetSpace,
+        image_list::ListImages,
+        image_list::PlanDeletion,
         notes::GetNotes,
         query::FindParts,
         query::GetBlob,

@@ -1,5 +1,6 @@
 //! Lists of repositories and tags with their details. Each query visits a bounded number of records.
 
+mod about;
 mod image;
 mod search;
 
@@ -26,26 +27,33 @@ use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
 /// After so many bytes of manifests, a part of a list ends.
-const MAX_PART_MANIFEST_BYTES: usize = 4 << 20;
+pub const MAX_PART_MANIFEST_BYTES: usize = 4 << 20;
 
 /// Up to this number, the repositories that a caller may see are sorted in memory.
 const MAX_SORTED_REPOSITORIES: usize = MAX_SCANNED_RECORDS / 10;
 
-/// What a caller can see. `None` means everything.
-struct Visible(Option<ResolvedCaller>);
+/// What a caller can see.
+struct Visible {
+    /// `None` sees everything.
+    caller: Option<ResolvedCaller>,
+    /// Only names that begin with this are wanted.
+    prefix: String,
+}
 
 impl Visible {
     fn has(&self, name: &RepositoryName) -> bool {
-        self.0.as_ref().is_none_or(|resolved| resolved.can_list(name))
+        name.as_str().starts_with(&self.prefix) && self.caller.as_ref().is_none_or(|resolved| resolved.can_list(name))
     }
 
     fn of(records: &dyn Records, caller: Option<&Caller>) -> Result<Result<Self, Denial>, RecordsError> {
-        let Some(caller) = caller else { return Ok(Ok(Self(None))) };
-        Ok(guard::resolve_caller(records, caller)?.map(|resolved| Self(Some(resolved))))
+        let Some(caller) = caller else { return Ok(Ok(Self { caller: None, prefix: String::new() })) };
+        Ok(guard::resolve_caller(records, caller)?
+            .map(|resolved| Self { caller: Some(resolved), prefix: String::new() }))
     }
 
     fn prefixes(&self) -> VisiblePrefixes {
-        self.0.as_ref().map_or_else(VisiblePrefixes::all, ResolvedCaller::visible_prefixes)
+        let allowed = self.caller.as_ref().map_or_else(VisiblePrefixes::all, ResolvedCaller::visible_prefixes);
+        allowed.intersection(&VisiblePrefixes::only(&self.prefix))
     }
 
     /// Like [`latest::visit_repositories`], but a caller that can see few repositories does not scan all the others.
@@ -135,13 +143,26 @@ impl Query for ListRepositoryDetails {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let visible = match Visible::of(records, self.caller.as_ref())? {
-            Ok(visible) => visible,
+            Ok(visible) => Visible { prefix: self.scope.prefix.clone(), ..visible },
             Err(denial) => return Ok(Err(denial)),
         };
         let contains = self.contains.to_ascii_lowercase();
+        let describer = about::Describer::new(records, &self.scope, visible.caller.as_ref())?;
+        let is_wanted = |name: &RepositoryName| {
+            name.as_str().contains(&contains)
+                && self.scope.is_mirrored.is_none_or(|wanted| describer.is_mirrored(name) == wanted)
+        };
         let details = |name, record: &Repository| {
             let Repository { created, manifests, tags, bytes, pushed, .. } = *record;
-            RepositoryDetails { name, tags, manifests, bytes, created, pushed }
+            describer.about(&name).map(|about| RepositoryDetails {
+                name,
+                tags,
+                manifests,
+                bytes,
+                created,
+                pushed,
+                about,
+            })
         };
         if let Some(after) = sorted_after(records, self.order, self.last.as_deref())? {
             let mut items = Vec::new();
@@ -150,11 +171,11 @@ impl Query for ListRepositoryDetails {
                     let name: RepositoryName =
                         queries::parse_key_text(Table::RepositoriesByPush, cursor.name.as_bytes())?;
                     part.visit(&cursor, || {
-                        if !name.as_str().contains(&contains) || !visible.has(&name) {
+                        if !is_wanted(&name) || !visible.has(&name) {
                             return Ok(false);
                         }
                         let record = repositories::get(records, &name)?;
-                        items.extend(record.map(|record| details(name, &record)));
+                        items.extend(record.map(|record| details(name, &record)).transpose()?);
                         Ok(true)
                     })
                 })
@@ -163,14 +184,14 @@ impl Query for ListRepositoryDetails {
         }
         let (mut items, mut is_full) = (Vec::new(), false);
         let examined = visible.repositories(records, self.last.as_deref(), &mut |name, record| {
-            if !name.as_str().contains(&contains) {
+            if !is_wanted(&name) {
                 return Ok(ControlFlow::Continue(()));
             }
             if items.len() == self.limit {
                 is_full = true;
                 return Ok(ControlFlow::Break(()));
             }
-            items.push(details(name, record));
+            items.push(details(name, record)?);
             Ok(ControlFlow::Continue(()))
         })?;
         let last = items.last().filter(|_| is_full).map(|last: &RepositoryDetails| last.name.to_string());

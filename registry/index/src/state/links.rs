@@ -139,7 +139,7 @@ fn restart_grace(
     save(transaction, name, digest, &link);
 }
 
-fn size_of(records: &dyn Records, digest: &Digest) -> Result<u64, RecordsError> {
+pub fn size_of(records: &dyn Records, digest: &Digest) -> Result<u64, RecordsError> {
     Ok(blobs::get(records, digest)?.map_or(0, |blob| blob.size))
 }
 

@@ -18,6 +18,7 @@ mod deleted_parts;
 mod events;
 mod expiry;
 mod followers;
+mod image_list;
 mod image_summary;
 mod images;
 mod latest;
@@ -100,6 +101,7 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
     if reply.is_err() {
         transaction.rollback();
     }
+    image_list::ranks::follow_changes(transaction, &entry)?;
     access::audit::record_command(transaction, &entry, &proposal.command, &reply)?;
 
     let mut clock = settings::clock(transaction)?;
@@ -108,6 +110,19 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
     settings::save_clock(transaction, &clock);
     transaction.savepoint();
     Ok(reply)
+}
+
+/// Makes changes in a transaction that is never written, so that a query can tell what a command would do.
+fn trial<T>(
+    records: &dyn Records,
+    change: impl FnOnce(&mut Transaction<'_>, &Entry<'_>) -> Result<T, RecordsError>,
+) -> Result<T, RecordsError> {
+    // After all real log positions.
+    let position = u64::MAX >> 1;
+    let (time, gc, level) = (time(records)?, settings::gc(records)?, level(records)?);
+    let mut transaction = Transaction::new(records);
+    transaction.begin_entry(position);
+    change(&mut transaction, &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None })
 }
 
 /// The cluster that a state belongs to; `None` before the bootstrap.
@@ -185,6 +200,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::MountManifest(mount) => images::mount(transaction, entry, mount),
         Command::Promote(promote) => promotion::apply(transaction, entry, promote),
         Command::DeleteImages(delete) => images::delete(transaction, entry, delete),
+        Command::DeleteSelected(delete) => image_list::deletion::apply(transaction, entry, delete),
         Command::Undo(undo) => undo::apply(transaction, entry, undo),
         Command::RecordPulls(pulls) => pulls::record(transaction, entry, pulls),
         Command::ReportImageUsage(report) => uses::report(transaction, entry, report),

@@ -24,6 +24,10 @@ fn key(kind: u8, name: &RepositoryName) -> Vec<u8> {
     keys::count(kind, name.as_str().as_bytes())
 }
 
+pub fn description(records: &dyn Records, name: &RepositoryName) -> Result<String, RecordsError> {
+    Ok(load(records, Table::Notes, &key(DESCRIPTION_KIND, name))?.unwrap_or_default())
+}
+
 fn deprecations(records: &dyn Records, name: &RepositoryName) -> Result<Vec<Deprecation>, RecordsError> {
     Ok(load(records, Table::Notes, &key(DEPRECATIONS_KIND, name))?.unwrap_or_default())
 }
@@ -104,7 +108,7 @@ impl Query for GetNotes {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (all, name) = (retention::of_repository(records, &self.repository)?, &self.repository);
-        let description = load(records, Table::Notes, &key(DESCRIPTION_KIND, name))?.unwrap_or_default();
+        let description = description(records, name)?;
         let mut notes = Notes { description, deprecations: deprecations(records, name)?, ..Notes::default() };
         let Some(tag) = &self.tag else { return Ok(notes) };
         let evaluator = Evaluator::new(records, (&all, None), name, self.now)?.for_query(records)?;

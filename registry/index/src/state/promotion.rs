@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::access::guard;
 use super::query::Query;
-use super::{Entry, images, settings, tag_moves};
+use super::{Entry, images, tag_moves};
 use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::changes::{CheckPromotion, Promote};
 use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
@@ -12,9 +12,6 @@ use roadstead_types::reference::Tag;
 
 /// The cause of the events of what comes with a promoted tag: its manifests, and the tags of their attachments. An undo leaves them.
 pub const CAUSE: &str = "promotion";
-
-/// After all real log positions.
-const TRIAL_POSITION: u64 = u64::MAX >> 1;
 
 pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Promote) -> Result<Reply, RecordsError> {
     let Promote { mounts, moves } = promote;
@@ -64,11 +61,9 @@ impl Query for CheckPromotion {
         {
             return Ok(Err(Refusal::Forbidden { denial }));
         }
-        let (time, policy, level) = (settings::clock(records)?.time, settings::gc(records)?, settings::level(records)?);
-        let entry = Entry { position: TRIAL_POSITION, time, who: None, caller: None, gc: &policy, level, cause: None };
-        let mut transaction = Transaction::new(records);
-        transaction.begin_entry(TRIAL_POSITION);
-        let reply = apply(&mut transaction, &entry, &self.promote)?;
-        Ok(reply.and(transaction.take_refusal().map_or(Ok(()), Err)))
+        super::trial(records, |transaction, entry| {
+            let reply = apply(transaction, entry, &self.promote)?;
+            Ok(reply.and(transaction.take_refusal().map_or(Ok(()), Err)))
+        })
     }
 }

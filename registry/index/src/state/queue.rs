@@ -55,6 +55,8 @@ pub enum Item {
     CacheFill { key: Bytes },
     /// Pin the blobs of a mirror that no longer fetches, from this key of the table of links on.
     PinMirror { mirror: String, from: Bytes },
+    /// Rank the images from this key on: first of the table of tags by digest, then of the table of manifests.
+    RankImages { has_tags: bool, from: Bytes },
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::{latest, retention, settings};
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load, try_scan};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::repository_name::RepositoryName;
@@ -69,17 +69,11 @@ fn visit_encoded(
     prefix: &str,
     visit: &mut dyn FnMut(RepositoryName, &[u8]) -> Visited,
 ) -> Result<(), RecordsError> {
-    let mut result = Ok(());
     // Names are ASCII, so this byte sorts after all of them.
     let to = [prefix.as_bytes(), &[u8::MAX]].concat();
-    records.scan(Table::Repositories, from, &to, false, &mut |key, value| {
-        let visited = super::queries::parse_key_text(Table::Repositories, key).and_then(|name| visit(name, value));
-        visited.unwrap_or_else(|error| {
-            result = Err(error);
-            ControlFlow::Break(())
-        })
-    })?;
-    result
+    try_scan(records, Table::Repositories, (from, &to), false, |key, value| {
+        visit(super::queries::parse_key_text(Table::Repositories, key)?, value)
+    })
 }
 
 /// Changes the counters of a repository. Creates the repository with its first content and removes it with its last.

@@ -15,7 +15,11 @@ pub struct VisiblePrefixes(Vec<String>);
 impl VisiblePrefixes {
     /// All repositories.
     pub fn all() -> Self {
-        Self(vec![String::new()])
+        Self::only("")
+    }
+
+    pub fn only(prefix: &str) -> Self {
+        Self(vec![prefix.to_owned()])
     }
 
     /// The prefixes under which rules, grants or the configuration can allow `verb`. `rules` are those that apply to the caller.

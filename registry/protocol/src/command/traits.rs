@@ -123,6 +123,9 @@ impl Command {
                 .with_content(1024 * promote.moves.moves.len())
                 .adding_data(),
             Self::DeleteImages(_) => row("delete_images", CHANGES_LEVEL, Registry).large(),
+            Self::DeleteSelected(delete) => {
+                row("delete_selected", DRAFT_LEVEL, Registry).large().with_content(256 * delete.selected.len())
+            }
             Self::Undo(_) => row("undo", CHANGES_LEVEL, Registry).large(),
             Self::RecordPulls(pulls) => row("record_pulls", CHANGES_LEVEL, Registry)
                 .raised_if(pulls.reader.is_some(), DRAFT_LEVEL)

@@ -53,6 +53,21 @@ impl Version {
     }
 }
 
+/// Bytes that sort tags by their versions, for lists. A release is higher than its candidates and variants, and any dotted version is
+/// higher than a single number. Tags without a version are lowest. No key is the beginning of another.
+pub fn version_key(tag: &str) -> Vec<u8> {
+    let Some(Version { series, numbers, suffix }) = Version::of("*", tag) else { return NO_VERSION.to_vec() };
+    let mut key = vec![if series == Series::Number { 1 } else { 2 }];
+    for number in numbers {
+        key.push(1);
+        key.extend(number.to_be_bytes());
+    }
+    [&key, [0, u8::from(suffix.is_empty())].as_slice(), suffix.as_bytes(), &[0]].concat()
+}
+
+/// The [`version_key`] of a tag such as `latest`.
+pub const NO_VERSION: &[u8] = &[0];
+
 fn pad_numbers(text: &str) -> String {
     let mut padded = String::new();
     for run in text.as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit()) {
@@ -82,6 +97,13 @@ mod tests {
             let versions: Vec<_> = ascending.split(' ').map(|tag| Version::of(pattern, tag).unwrap()).collect();
             assert!(versions.is_sorted_by(|one, next| one < next && one.series == next.series), "{ascending}");
         }
+    }
+
+    #[test]
+    fn lists_put_a_release_above_its_candidates_and_build_numbers_below_both() {
+        let ascending =
+            "latest 2 1234567 v1.12.2 v2.9.1 2.10 2.10.1-alpine v2.10.1-rc.9 v2.10.1-rc.10 v2.10.1 3.0.0-beta";
+        assert!(ascending.split(' ').map(version_key).is_sorted_by(|one, next| one < next));
     }
 
     #[test]

@@ -45,7 +45,8 @@ impl AdminClient {
                 }
                 bail!(
                     "could not connect to a registry on {data}: none is running there; name the data directory of a running one with \
-                     --data, or the nodes of a cluster in cluster.index"
+                     --data, or the nodes of a cluster in cluster.index; for a registry elsewhere, most commands take --url, or use that of \
+                     `roadstead login` where there is no data directory and no configuration"
                 );
             }
             return Ok(Self { dialer: Arc::new(UnixSocketDialer(path)), names: vec!["self".into()] });

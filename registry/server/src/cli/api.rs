@@ -2,30 +2,31 @@
 //! through [`super::admin`], which needs no account.
 
 pub(crate) mod files;
+pub(crate) mod remote;
 pub(crate) mod secrets;
 
 use std::error::Error;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use bytes::Bytes;
 use clap::Args;
 use serde::Serialize;
 
 use super::admin::AdminClient;
-use super::terminal::escape_invisible;
+use super::login::registries::{Registries, stored_credentials};
+use super::login::store::UserFile;
+use super::terminal::{Progress, escape_invisible};
 use super::{ConfigArgs, Failure};
-use crate::login::external_token::http_client_with_ca;
+use crate::origin::Origin;
+use remote::{Credentials, Remote, origin_of};
 use roadstead_api::call;
 use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_api::status::GetStatus;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
-use secrets::{read_secret, secret_from_env};
-
-const API_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+use secrets::{read_password, secret_from_env};
 
 /// Environment variables of the API client. They are not keys of the configuration.
 const API_VARIABLES: [&str; 6] = [
@@ -44,15 +45,15 @@ pub(super) fn is_api_variable(name: &str) -> bool {
 /// Selects the registry and the account.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ApiArgs {
-    /// The URL of the registry, such as `https://registry.example.com`. Default: the registry on this machine, or the
-    /// cluster in the configuration; neither needs an account.
+    /// The registry, such as `registry.example.com` or `http://localhost:5000`. Default: the one in ./data or in the configuration,
+    /// or else that of the last `roadstead login`.
     ///
-    /// Without a URL, run the command as the user that runs the registry, or with an administrator's certificate of the
-    /// cluster. --data selects the registry on that directory, even when ROADSTEAD_URL is set.
+    /// The registry in ./data or in the configuration needs no account: run the command as the user that runs it, or with an
+    /// administrator's certificate of the cluster. --data selects the registry on that directory, even when ROADSTEAD_URL is set.
     #[arg(long, value_name = "URL", env = "ROADSTEAD_URL")]
     url: Option<String>,
     /// Log in to --url as this user, with the password in ROADSTEAD_PASSWORD or from the terminal. A token in
-    /// ROADSTEAD_TOKEN needs no user name.
+    /// ROADSTEAD_TOKEN needs no user name. Default: the login of `roadstead login`, or else that of `docker login`.
     #[arg(long, value_name = "NAME", env = "ROADSTEAD_USER")]
     user: Option<String>,
     /// A PEM file with CA certificates to trust for --url, in addition to those of the system.
@@ -70,23 +71,9 @@ pub(crate) struct ApiArgs {
 
 /// A connection to the API.
 pub(crate) enum ApiClient {
-    Http { client: reqwest::Client, base: String, secret: ApiCredentials },
-    Admin(AdminClient),
-}
-
-pub(crate) enum ApiCredentials {
-    /// Takes precedence over a user name. `instead_of` is that name, for the error message.
-    Token {
-        token: String,
-        instead_of: Option<String>,
-    },
-    Password {
-        user: String,
-        password: String,
-        /// Whether the password comes from the environment, where it may belong to another user.
-        is_ambient: bool,
-    },
-    None,
+    Http(Remote),
+    /// With the addresses under which clients know the registry.
+    Admin(AdminClient, Vec<Origin>),
 }
 
 impl ApiArgs {
@@ -101,13 +88,7 @@ impl ApiArgs {
         work: impl FnOnce(ApiClient) -> F,
     ) -> Result<(), Failure> {
         let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-        // --data takes precedence over ROADSTEAD_URL.
-        let api = if let Some(url) = self.url.as_ref().filter(|_| self.config.data.is_none()) {
-            self.http(url).map_err(Failure::Run)?
-        } else {
-            let config = self.config.clone().load()?;
-            ApiClient::Admin(runtime.block_on(AdminClient::new(&config)).map_err(Failure::Run)?)
-        };
+        let api = runtime.block_on(self.connect())?;
         runtime.block_on(work(api)).map_err(Failure::Run)
     }
 
@@ -120,33 +101,46 @@ impl ApiArgs {
         Ok(())
     }
 
-    fn http(&self, url: &str) -> anyhow::Result<ApiClient> {
-        if !reqwest::Url::parse(url).is_ok_and(|url| ["https", "http"].contains(&url.scheme())) {
-            bail!("could not use {:?} as the URL of a registry; write it as https://host", redact_url(url));
+    async fn connect(&self) -> Result<ApiClient, Failure> {
+        // --data takes precedence over ROADSTEAD_URL.
+        if let Some(url) = self.url.as_ref().filter(|_| self.config.data.is_none()) {
+            return Ok(ApiClient::Http(self.remote(url).await?));
         }
-        let ca = files::read_ca_certificates(self.ca.as_ref())?;
-        let client = http_client_with_ca(ca.as_deref(), API_REQUEST_TIMEOUT).context("could not set up HTTP")?;
+        if !self.config.names_a_registry()?
+            && let Some(url) = Registries::read()?.default_url()
+        {
+            return Ok(ApiClient::Http(self.remote(url).await?.by_default()));
+        }
+        let config = self.config.clone().load()?;
+        let local =
+            [format!("http://{}", config.server.listen), format!("http://localhost:{}", config.server.listen.port())];
+        let origins = config.server.public_url.iter().chain(&local).filter_map(|url| Origin::parse(url)).collect();
+        Ok(ApiClient::Admin(AdminClient::new(&config).await?, origins))
+    }
+
+    async fn remote(&self, address: &str) -> anyhow::Result<Remote> {
+        // A command that names its registry does not depend on the stored logins.
+        let registries =
+            Registries::read().inspect_err(|error| print_warnings([&format!("{error:#}")])).unwrap_or_default();
+        let (url, stored) = registries.find(address)?;
+        let ca = files::read_ca_certificates(self.ca.as_ref())?.or_else(|| stored?.ca.clone());
         let token = secret_from_env("ROADSTEAD_TOKEN")?.filter(|token| !token.is_empty());
         // Warn before the password prompt.
         if token.is_some() || self.user.is_some() || self.brings_secret {
-            warn_about_plain_http(url);
+            warn_about_plain_http(&url);
         }
-        let secret = match (token, &self.user) {
-            (Some(token), user) => ApiCredentials::Token { token, instead_of: user.clone() },
+        let credentials = match (token, &self.user) {
+            (Some(token), user) => Credentials::Token { token, instead_of: user.clone() },
             (None, Some(user)) => {
-                let known = secret_from_env("ROADSTEAD_PASSWORD")?;
-                let is_ambient = known.is_some();
-                let password = match known {
-                    Some(password) => password,
-                    None => read_secret(&format!("Password of {user}: ")).context(
-                        "could not read the password; set ROADSTEAD_PASSWORD, or run this command in a terminal",
-                    )?,
-                };
-                ApiCredentials::Password { user: user.clone(), password, is_ambient }
+                let (password, is_ambient) = read_password(user)?;
+                Credentials::Password { user: user.clone(), password, is_ambient }
             }
-            (None, None) => ApiCredentials::None,
+            (None, None) if self.brings_secret => Credentials::None,
+            (None, None) => stored_credentials(&url, stored).await?,
         };
-        Ok(ApiClient::Http { client, base: url.trim_end_matches('/').to_owned(), secret })
+        let mut remote = Remote::new(&url, ca.as_deref(), credentials)?;
+        remote.is_for_people = !self.json;
+        Ok(remote)
     }
 }
 
@@ -165,10 +159,23 @@ pub(crate) fn is_temporary(error: &anyhow::Error) -> bool {
 
 /// Whether the registry has answered that there is no such thing.
 pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
-    error.downcast_ref::<RefusedRequest>().is_some_and(|refused| refused.status == 404)
+    has_status(error, 404)
+}
+
+pub(crate) fn has_status(error: &anyhow::Error, status: u16) -> bool {
+    error.downcast_ref::<RefusedRequest>().is_some_and(|refused| refused.status == status)
 }
 
 impl ApiClient {
+    /// A name without the host of this registry, which people paste with it. Any other host is a part of the name.
+    pub fn without_host<'t>(&self, name: &'t str) -> &'t str {
+        let stripped = match self {
+            Self::Http(remote) => origin_of(&remote.url).and_then(|origin| origin.strip_host(name)),
+            Self::Admin(_, origins) => origins.iter().find_map(|origin| origin.strip_host(name)),
+        };
+        stripped.unwrap_or(name)
+    }
+
     /// Calls an endpoint that takes no body.
     pub async fn call<E: Endpoint<Body = ()>>(&self, request: E) -> anyhow::Result<E::Response> {
         self.send(request, &()).await
@@ -185,13 +192,18 @@ impl ApiClient {
         request: impl Fn(Option<Position>) -> E,
         split: impl Fn(E::Response) -> (Vec<Item>, Option<Position>),
     ) -> anyhow::Result<Vec<Item>> {
-        let (mut all, mut last) = (Vec::new(), None);
+        let (mut all, mut last, progress) = (Vec::new(), None, Progress::start());
         loop {
             let (items, next) = split(self.call(request(last)).await?);
             all.extend(items);
             if next.is_none() {
+                drop(progress);
+                if let Self::Http(remote) = self {
+                    remote.say_if_anonymous();
+                }
                 return Ok(all);
             }
+            progress.show(&format!("read {} entries", all.len()));
             last = next;
         }
     }
@@ -199,26 +211,12 @@ impl ApiClient {
     /// Returns the body of a success.
     async fn exchange(&self, call: ApiCall) -> anyhow::Result<Bytes> {
         let (status, bytes) = match self {
-            Self::Http { client, base, secret } => {
-                let mut request = client.request(call.method.parse()?, call::url(base, &call));
-                request = match secret {
-                    ApiCredentials::Token { token, .. } => request.bearer_auth(token),
-                    ApiCredentials::Password { user, password, .. } => request.basic_auth(user, Some(password)),
-                    ApiCredentials::None => request,
-                };
-                let request = request.header(http::header::CONTENT_TYPE, "application/json");
-                let reached = request.body(call.body).send().await;
-                let response = reached.map_err(|error| {
-                    let hint = trust_hint(&error);
-                    anyhow::Error::from(error).context(format!("could not reach {}{hint}", redact_url(base)))
-                })?;
-                (response.status().as_u16(), response.bytes().await.context("could not read the response")?)
-            }
-            Self::Admin(admin) if call.path == GetStatus::route().path => {
+            Self::Http(remote) => remote.exchange(&call).await?,
+            Self::Admin(admin, _) if call.path == GetStatus::route().path => {
                 let reply: ApiReply = admin.call_leader(REGISTRY_STATUS_PATH, &()).await?;
                 (reply.status, reply.body)
             }
-            Self::Admin(admin) => {
+            Self::Admin(admin, _) => {
                 let reply: ApiReply = admin.call_leader(API_RPC_PATH, &call).await?;
                 (reply.status, reply.body)
             }
@@ -226,18 +224,7 @@ impl ApiClient {
         if (200..300).contains(&status) {
             return Ok(bytes);
         }
-        let hint = match self {
-            Self::Http { secret: ApiCredentials::Token { instead_of: Some(user), .. }, .. }
-                if matches!(status, 401 | 403) =>
-            {
-                format!(" (the token in ROADSTEAD_TOKEN was used, and not --user {user})")
-            }
-            Self::Http { secret: ApiCredentials::Password { user, is_ambient: true, .. }, .. } if status == 401 => {
-                format!(" (the password in ROADSTEAD_PASSWORD was used: is it that of {user}?)")
-            }
-            _ if status == 401 => " (with --user NAME, or a token in ROADSTEAD_TOKEN)".to_owned(),
-            _ => String::new(),
-        };
+        let hint = if let Self::Http(remote) = self { remote.hint(status) } else { String::new() };
         let message = match call::error_message(&bytes) {
             Some(message) => format!("{}{hint}", escape_invisible(&message)),
             // The server may not be a registry, or may expect another protocol on this port.
@@ -255,7 +242,12 @@ impl ApiClient {
 /// other errors.
 pub(super) fn trust_hint(error: &(dyn Error + 'static)) -> &'static str {
     match tls_error(error) {
-        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
+        Some(rustls::Error::InvalidCertificate(
+            // The latter two if a trusted CA has the same name as its issuer, such as `localhost`.
+            rustls::CertificateError::UnknownIssuer
+            | rustls::CertificateError::BadSignature
+            | rustls::CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        )) => {
             " (its certificate was signed by a CA that is not trusted here; name the certificate of that CA with --ca FILE or ROADSTEAD_CA)"
         }
         Some(rustls::Error::InvalidMessage(_)) => " (the server does not speak TLS there; try http://)",
@@ -288,7 +280,7 @@ pub(super) fn redact_url(url: &str) -> String {
     if scheme.is_empty() { format!("{host}{path}") } else { format!("{scheme}://{host}{path}") }
 }
 
-fn is_unencrypted(url: &str) -> bool {
+pub(super) fn is_unencrypted(url: &str) -> bool {
     let Ok(url) = reqwest::Url::parse(url) else { return false };
     let host = url.host_str().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
     let is_here = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());

@@ -2,10 +2,10 @@
 
 use super::Failure;
 use super::api::{ApiArgs, is_temporary, print_json};
-use super::terminal::{escape_invisible, print_line};
+use super::terminal::print_line;
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::people::ListAuthored;
-use roadstead_protocol::access::delegation::{Authored, ObjectName};
+use roadstead_protocol::access::delegation::ObjectName;
 
 /// Deletes the account or the person `subject`, and lists the objects that it leaves.
 pub(crate) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body = ()>) -> Result<(), Failure> {
@@ -29,11 +29,6 @@ pub(crate) fn delete(api: &ApiArgs, subject: &str, deletion: impl Endpoint<Body 
         }
         Ok(())
     })
-}
-
-/// The end of a line about an object.
-pub(crate) fn by_author(authored: &Authored) -> String {
-    authored.text().map(|author| format!("; by {}", escape_invisible(&author))).unwrap_or_default()
 }
 
 /// Prints the objects of the status that no author bounds.

@@ -1,10 +1,11 @@
-//! `roadstead login`: logs a user in through an OpenID Connect provider that the registry trusts, in a browser on this
-//! machine or on another device. The tokens are stored for `docker-credential-roadstead` ([`credential_helpers`]). They
-//! are not a password of the registry.
+//! `roadstead login`, `logout` and `whoami`. A user logs in with a password, or through an OpenID Connect provider that the registry
+//! trusts. The tokens are stored for later commands, and for `docker-credential-roadstead` ([`credential_helpers`]).
 
 pub(crate) mod credential_helpers;
+mod password;
 mod provider;
-mod store;
+pub(super) mod registries;
+pub(super) mod store;
 
 use std::path::PathBuf;
 
@@ -13,16 +14,23 @@ use clap::Args;
 
 use super::Failure;
 use super::api::files::read_ca_certificates;
-use super::api::{redact_url, warn_about_plain_http};
-use super::terminal::escape_invisible;
+use super::api::remote::Credentials;
+use super::api::{ApiArgs, ApiClient, redact_url, warn_about_plain_http};
+use super::terminal::{escape_invisible, print_line};
+use registries::{Registries, Registry};
+use roadstead_api::accounts::WhoAmI;
 use roadstead_api::call;
 use roadstead_api::issuers::{ListLoginProviders, LoginProvider, LoginProviders};
-use store::{Login, Logins};
+use store::{Login, Logins, UserFile};
 
 #[derive(Debug, Args)]
 pub(crate) struct LoginArgs {
-    /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`.
+    /// The host of the registry, such as `registry.example.com`. Without TLS, its URL: `http://localhost:5000`.
     registry: String,
+    /// Log in as this user or robot, with a password or a token from the terminal, from stdin or in ROADSTEAD_PASSWORD. Default: log in
+    /// through an OpenID Connect provider.
+    #[arg(long, short = 'u', value_name = "NAME", conflicts_with_all = ["issuer", "device"])]
+    user: Option<String>,
     /// The name of the provider. Needed when the registry trusts several.
     #[arg(long, value_name = "NAME")]
     issuer: Option<String>,
@@ -39,33 +47,97 @@ pub(crate) struct LoginArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct LogoutArgs {
-    /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`.
-    registry: String,
+    /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`. Default: that of the last login.
+    registry: Option<String>,
+}
+
+fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::runtime::Runtime::new().context("could not start the runtime")?.block_on(work)
 }
 
 pub(crate) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-    runtime.block_on(login(arguments)).map_err(Failure::Run)
+    Ok(block_on(login(arguments))?)
 }
 
 pub(crate) fn logout(arguments: &LogoutArgs) -> Result<(), Failure> {
-    let host = host_of(&arguments.registry);
-    let gone = Logins::update(|logins| logins.remove(&host)).map_err(Failure::Run)?;
-    println!("{}", if gone { "logged out" } else { "not logged in" });
-    store::remove_docker_helper(&host).map_err(Failure::Run)
+    let default = Registries::read()?.default_url().map(str::to_owned);
+    let host = host_of(&arguments.registry.clone().or(default).context("there is no default registry; name its host")?);
+    println!("{}", if block_on(forget(&host))? { "logged out" } else { "not logged in" });
+    Ok(store::remove_docker_helper(&host)?)
+}
+
+/// Returns whether there was a login.
+async fn forget(host: &str) -> anyhow::Result<bool> {
+    let removed = Registries::update(|registries| registries.remove(host))?;
+    let existed = Logins::update(|logins| logins.remove(host))? || removed.is_some();
+    password::revoke(removed).await;
+    Ok(existed)
+}
+
+pub(crate) fn who_am_i(api: &ApiArgs) -> Result<(), Failure> {
+    api.run(|client| async move {
+        let identity = client.call(WhoAmI {}).await?;
+        let place = match &client {
+            ApiClient::Admin(..) => "on the host or the cluster of the registry, with all permissions".to_owned(),
+            ApiClient::Http(remote) => {
+                let source = match remote.credentials() {
+                    Credentials::Token { .. } => "ROADSTEAD_TOKEN",
+                    Credentials::Password { .. } | Credentials::None => "password",
+                    Credentials::Stored(_) => "roadstead login",
+                    Credentials::Docker { .. } => "docker login",
+                };
+                format!("at {}, by {source}", remote.shown_url())
+            }
+        };
+        api.print(&identity, |identity| {
+            let role = if identity.account.as_ref().is_some_and(|account| account.administrator) {
+                " (administrator)"
+            } else {
+                ""
+            };
+            print_line(&format!("{}{role} {place}", identity.subject.as_deref().unwrap_or("anonymous")));
+            let mut groups = identity.groups.clone();
+            groups.extend(identity.account.iter().flat_map(|account| account.groups.clone()));
+            if !groups.is_empty() {
+                print_line(&format!("groups: {}", Vec::from_iter(groups).join(", ")));
+            }
+        })
+    })
 }
 
 async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
-    let ca = read_ca_certificates(arguments.ca.as_ref())?;
-    let http = provider::http(ca.as_deref())?;
-    let host = host_of(&arguments.registry);
-    let base = if arguments.registry.contains("://") {
-        arguments.registry.trim_end_matches('/').to_owned()
+    let (registries, host) = (Registries::read()?, host_of(&arguments.registry));
+    let address = if arguments.registry.contains("://") { redact_url(&arguments.registry) } else { host.clone() };
+    let (url, before) = registries.find(&address)?;
+    let ca = read_ca_certificates(arguments.ca.as_ref())?.or_else(|| before?.ca.clone());
+    warn_about_plain_http(&url);
+    let (token, how) = if let Some(user) = &arguments.user {
+        let token = password::log_in(&url, ca.as_deref(), user).await?;
+        Logins::update(|logins| logins.remove(&host))?;
+        let how = format!("as {}", token.user);
+        (Some(token), how)
     } else {
-        format!("https://{host}")
+        (None, format!("with {}", login_with_provider(arguments, &url, ca.clone()).await?))
     };
-    warn_about_plain_http(&base);
-    let url = call::url(&base, &call::encode(&ListLoginProviders {}, &())?);
+    let secret = token.as_ref().map(|token| token.secret.clone());
+    let replaced = Registries::update(|registries| registries.put(Registry { url, ca, token }))?;
+    password::revoke(replaced.filter(|old| old.token.as_ref().map(|token| &token.secret) != secret.as_ref())).await;
+    print_line(&format!("logged in to {host} {how}"));
+    if arguments.docker {
+        store::add_docker_helper(&host)?;
+    } else if arguments.user.is_none() {
+        println!(
+            "To use this login with Docker, run this command with --docker, or add {{\"credHelpers\": {{\"{host}\": \"roadstead\"}}}} to \
+             ~/.docker/config.json.\nDocker also needs a link to this program with the name docker-credential-roadstead"
+        );
+    }
+    Ok(())
+}
+
+/// Stores the tokens of a provider, and returns its name.
+async fn login_with_provider(arguments: &LoginArgs, base: &str, ca: Option<String>) -> anyhow::Result<String> {
+    let (http, host) = (provider::http(ca.as_deref())?, host_of(base));
+    let url = call::url(base, &call::encode(&ListLoginProviders {}, &())?);
     let offers: LoginProviders =
         provider::fetch_json(http.get(url)).await.context("could not get the login providers of the registry")?;
     let offer = select_offer(&offers.issuers, arguments.issuer.as_deref(), &host)?;
@@ -86,20 +158,14 @@ async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
         refresh_token: tokens.refresh_token,
     };
     Logins::update(|logins| logins.put(&host, login))?;
-    println!("logged in to {host} with {}", escape_invisible(&offer.name));
-    if arguments.docker {
-        store::add_docker_helper(&host)?;
-    } else {
-        println!(
-            "To use this login with Docker, run this command with --docker, or add {{\"credHelpers\": {{\"{host}\": \"roadstead\"}}}} to \
-             ~/.docker/config.json.\nDocker also needs a link to this program with the name docker-credential-roadstead"
-        );
-    }
-    Ok(())
+    Ok(offer.name.clone())
 }
 
 fn select_offer<'o>(offers: &'o [LoginProvider], name: Option<&str>, host: &str) -> anyhow::Result<&'o LoginProvider> {
-    ensure!(!offers.is_empty(), "{host} offers no login provider; use docker login with a password or a token");
+    ensure!(
+        !offers.is_empty(),
+        "{host} offers no login provider; add --user NAME to log in with a password or a token"
+    );
     let names = || escape_invisible(&offers.iter().map(|offer| offer.name.as_str()).collect::<Vec<_>>().join(", "));
     match (name, offers) {
         (Some(name), _) => offers
@@ -113,7 +179,7 @@ fn select_offer<'o>(offers: &'o [LoginProvider], name: Option<&str>, host: &str)
 
 /// The key of a registry's credentials: the host, as in the configuration of Docker.
 fn host_of(registry: &str) -> String {
-    let shown = redact_url(registry);
+    let shown = redact_url(registry.trim());
     let rest = shown.split_once("://").map_or(shown.as_str(), |(_, rest)| rest);
     rest.split('/').next().unwrap_or(rest).to_ascii_lowercase()
 }
@@ -146,7 +212,7 @@ mod tests {
             scopes: Vec::new(),
         };
         let (none, one, two) = (vec![], vec![offer("a")], vec![offer("a"), offer("b")]);
-        assert!(select_offer(&none, None, "h").unwrap_err().to_string().contains("docker login"));
+        assert!(select_offer(&none, None, "h").unwrap_err().to_string().contains("--user NAME"));
         assert_eq!(select_offer(&one, None, "h").unwrap().name, "a");
         assert_eq!(select_offer(&two, Some("b"), "h").unwrap().name, "b");
         assert!(select_offer(&two, None, "h").unwrap_err().to_string().contains("a, b"));

@@ -6,6 +6,7 @@ pub(crate) mod api;
 pub(crate) mod authors;
 pub(crate) mod data_dir;
 pub(crate) mod login;
+pub(crate) mod names;
 pub(crate) mod peers;
 pub(crate) mod resource;
 pub(crate) mod table;
@@ -74,6 +75,14 @@ impl Failure {
 }
 
 impl ConfigArgs {
+    /// Whether any option, variable or data directory speaks of a registry that runs here.
+    fn names_a_registry(&self) -> Result<bool, Failure> {
+        let Self { config, set, listen, admin_listen, data } = self;
+        let has_option =
+            config.is_some() || !set.is_empty() || [listen, admin_listen, data].into_iter().any(Option::is_some);
+        Ok(has_option || !environment()?.is_empty() || Config::default().server.data.symlink_metadata().is_ok())
+    }
+
     /// Reads all sources and validates the result.
     pub(crate) fn load(self) -> Result<Config, Failure> {
         let mut sources = Sources { environment: environment()?, set: self.set, ..Sources::default() };

@@ -17,6 +17,16 @@ pub(crate) fn print_table<const N: usize>(columns: [(&str, Align); N], rows: &[[
     }
 }
 
+/// Prints a table without numbers.
+pub(crate) fn print_rows<const N: usize>(headings: [&str; N], rows: impl Iterator<Item = [String; N]>) {
+    print_table(headings.map(|heading| (heading, Align::Left)), &rows.collect::<Vec<_>>());
+}
+
+/// A cell with the marks that apply.
+pub(crate) fn marks<const N: usize>(all: [(bool, &str); N]) -> String {
+    all.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect::<Vec<_>>().join(",")
+}
+
 fn lines<const N: usize>(columns: [(&str, Align); N], rows: &[[String; N]]) -> Vec<String> {
     let headings = columns.map(|(heading, _)| heading.to_owned());
     let escaped = rows.iter().map(|row| row.each_ref().map(|cell| escape_invisible(cell)));

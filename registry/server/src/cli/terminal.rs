@@ -2,6 +2,7 @@
 //! start new lines or change the text direction. Output for programs (JSON, tokens, files for `apply`) is not escaped.
 
 use std::io::IsTerminal as _;
+use std::time::{Duration, Instant};
 
 /// Prints one line, escaped.
 pub(crate) fn print_line(line: &str) {
@@ -57,9 +58,31 @@ pub(crate) fn quote_name(name: &str) -> String {
     }
 }
 
-/// The singular or plural of "rule".
-pub(crate) const fn rule_or_rules(number: usize) -> &'static str {
-    if number == 1 { "rule" } else { "rules" }
+/// A number with its noun: `1 tag`, `2 tags`.
+pub(crate) fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// A line that says how far long work has come. It appears only on a terminal, after a moment, and goes away with this value.
+pub(crate) struct Progress(Instant);
+
+impl Progress {
+    pub fn start() -> Self {
+        Self(Instant::now())
+    }
+
+    pub fn show(&self, text: &str) {
+        if self.0.elapsed() > Duration::from_millis(500) && std::io::stderr().is_terminal() {
+            // "Erase in line" of ECMA-48.
+            eprint!("\r{text}\x1b[K");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.show("");
+    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod browse;
 pub(crate) mod cluster;
+mod comparison;
 pub(crate) mod events;
 #[cfg(test)]
 mod example;
@@ -17,6 +18,8 @@ pub(crate) mod notes;
 pub(crate) mod policies;
 pub(crate) mod quotas;
 pub(crate) mod retention;
+mod selection;
+pub(crate) mod space;
 pub(crate) mod status;
 pub(crate) mod stored;
 pub(crate) mod uses;
@@ -38,6 +41,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         accounts::web::routes(),
         audit::web::routes(),
         browse::web::routes(),
+        comparison::web::routes(),
         events::web::routes(),
         images::web::routes(),
         issuers::web::routes(),
@@ -46,6 +50,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         policies::web::routes(),
         quotas::web::routes(),
         retention::web::routes(),
+        selection::web::routes(),
         status::web::routes(),
         webhooks::web::routes(),
     ];

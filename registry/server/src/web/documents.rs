@@ -108,7 +108,7 @@ async fn save<R: ResourcePages>(Extension(context): PageExtension, Form(form): F
         Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => None,
         found => Some(found?),
     };
-    R::save(&context, form, before).await
+    form.keep_input::<R>(&context, R::save(&context, form.clone(), before).await)
 }
 
 async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(form): Form<DocumentForm>) -> PageResult {
@@ -145,6 +145,16 @@ struct DocumentPage {
     shown: String,
 }
 
+#[derive(Template)]
+#[template(path = "refused_document.html")]
+struct RefusedPage<'p> {
+    frame: Frame,
+    t: &'static Texts,
+    title: &'static str,
+    form: &'p DocumentForm,
+    problem: &'p str,
+}
+
 pub fn yaml(document: &impl Serialize) -> Result<String, PageError> {
     Ok(serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?)
 }
@@ -153,7 +163,7 @@ pub fn fingerprint(document: &impl Serialize) -> String {
     Digest::of(&serde_json::to_vec(document).unwrap_or_default()).to_string()
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub struct DocumentForm {
     pub name: String,
     #[serde(default)]
@@ -180,6 +190,21 @@ impl DocumentForm {
         let spec = self.read()?;
         self.check(before.map(R::spec).as_ref())?;
         context.send(R::put(&self.name), spec).await
+    }
+
+    /// Shows a refusal beside what the reader has typed.
+    fn keep_input<R: ResourcePages>(&self, context: &PageContext, result: PageResult) -> PageResult {
+        let error = match result {
+            Err(PageError(error)) if error.status.is_client_error() && error.status != StatusCode::UNAUTHORIZED => {
+                error
+            }
+            other => return other,
+        };
+        let frame = Frame { address: format!("/-/{}", R::PLURAL), ..Frame::new(context) };
+        let (t, title) = (frame.language.texts(), R::title(frame.language));
+        let mut response = page(&RefusedPage { frame, t, title, form: self, problem: &error.message })?;
+        *response.status_mut() = error.status;
+        Ok(response)
     }
 
     /// Leads to the page of the document.

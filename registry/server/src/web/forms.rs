@@ -42,6 +42,22 @@ pub fn given(text: &str) -> Option<&str> {
     Some(text.trim()).filter(|text| !text.is_empty())
 }
 
+/// A form whose fields can be repeated, such as the checkboxes of a table.
+#[derive(Debug, Deserialize)]
+#[serde(transparent)]
+pub struct Fields(pub Vec<(String, String)>);
+
+impl Fields {
+    pub fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(move |(field, _)| field == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Empty if the field is missing.
+    pub fn one(&self, name: &'static str) -> &str {
+        self.all(name).next().unwrap_or_default()
+    }
+}
+
 /// An image as people type or paste it, without the host of this registry.
 pub fn typed_image<'t>(context: &PageContext, text: &'t str) -> &'t str {
     let text = text.trim();

@@ -9,10 +9,12 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use super::cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
 use super::forms::own_path;
 use super::texts::{Language, fill};
-use super::{PageContext, assets};
+use super::{PageContext, PageError, assets};
 use crate::api::open_registry::CLOSING_SETTING;
 use roadstead_api::StoredKinds;
 use roadstead_api::stored::KindList;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::Verb;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
@@ -44,6 +46,15 @@ pub struct Frame {
     pub address: String,
     /// Where the reader logs in, and comes back from.
     pub login: String,
+    pub repository: Option<RepositoryTabs>,
+}
+
+/// The heading of all pages about one repository.
+#[derive(Debug)]
+pub struct RepositoryTabs {
+    pub name: String,
+    /// The address and the title of each tab, and whether it is open.
+    pub tabs: Vec<(String, &'static str, bool)>,
 }
 
 /// What was just done.
@@ -62,6 +73,7 @@ pub struct Notice {
 pub enum Done {
     Moved,
     Deleted,
+    DeletedMany,
     Undone,
     Saved,
     Gone,
@@ -98,6 +110,7 @@ impl Notice {
         let text = match done {
             Done::Moved => t.done_moved,
             Done::Deleted => t.done_deleted,
+            Done::DeletedMany => t.done_deleted_many,
             Done::Undone => t.done_undone,
             Done::Saved => t.done_saved,
             Done::Gone => t.done_gone,
@@ -142,6 +155,35 @@ impl Frame {
             search: String::new(),
             notice: cookie(headers, NOTICE_COOKIE).and_then(|value| Notice::parse(value, language)),
             path: uri.path().to_owned(),
+            repository: None,
+        }
+    }
+
+    pub async fn in_repository(context: &PageContext, name: &RepositoryName) -> Result<Self, PageError> {
+        let frame = Self::new(context);
+        let t = frame.language.texts();
+        let all = [
+            (repository_address(name), t.images, true),
+            (format!("/-/changes?repository={name}"), t.changes, true),
+            (format!("/-/past/{name}"), t.past_tags, true),
+            (format!("/-/deleted/{name}"), t.deleted_tab, true),
+            (format!("/-/notes/{name}"), t.notes, context.api().rights(name).await?.has(Verb::Overwrite)),
+            (format!("/-/access/{name}"), t.access, context.repository_admin.area.contains(&Pattern::exactly(name))),
+        ];
+        let open =
+            all.iter().position(|(address, ..)| address.split('?').next() == Some(&frame.path)).unwrap_or_default();
+        let tab = |(number, (address, title, is_shown)): (usize, (_, _, bool))| {
+            is_shown.then_some((address, title, number == open))
+        };
+        let tabs = all.into_iter().enumerate().filter_map(tab).collect();
+        Ok(Self { repository: Some(RepositoryTabs { name: name.to_string(), tabs }), ..frame })
+    }
+
+    /// For a page about the repositories of a pattern, which may be a single one.
+    pub async fn for_pattern(context: &PageContext, pattern: &str) -> Result<Self, PageError> {
+        match pattern.parse() {
+            Ok(name) => Self::in_repository(context, &name).await,
+            Err(_) => Ok(Self::new(context)),
         }
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod documents;
 pub(crate) mod forms;
 pub(crate) mod frame;
 pub(crate) mod login;
+pub(crate) mod markdown;
 pub(crate) mod questions;
 pub(crate) mod texts;
 

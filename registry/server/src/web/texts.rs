@@ -2,69 +2,10 @@
 //! a field to [`Texts`] and its value to each file in `texts/`.
 
 mod english;
+mod language;
 mod traditional_chinese;
 
-use roadstead_api::stored::Title;
-
-/// A language of the web UI.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Language {
-    #[default]
-    English,
-    /// As written in Taiwan.
-    TraditionalChinese,
-}
-
-impl Language {
-    /// The language tag (BCP 47).
-    pub const fn tag(self) -> &'static str {
-        match self {
-            Self::English => "en",
-            Self::TraditionalChinese => "zh-Hant",
-        }
-    }
-
-    pub const fn texts(self) -> &'static Texts {
-        match self {
-            Self::English => &english::TEXTS,
-            Self::TraditionalChinese => &traditional_chinese::TEXTS,
-        }
-    }
-
-    pub const fn choose(self, title: Title) -> &'static str {
-        match self {
-            Self::English => title.english,
-            Self::TraditionalChinese => title.traditional_chinese,
-        }
-    }
-
-    /// The language for a tag such as `en-GB` or `zh-TW`. `None` for languages that the web UI does not have.
-    pub fn from_tag(tag: &str) -> Option<Self> {
-        let tag = tag.trim().to_ascii_lowercase();
-        let mut parts = tag.split('-');
-        match parts.next()? {
-            "en" => Some(Self::English),
-            "zh" if parts.any(|part| matches!(part, "hant" | "tw" | "hk" | "mo")) => Some(Self::TraditionalChinese),
-            _ => None,
-        }
-    }
-
-    /// The first language that the reader prefers and the web UI has (RFC 9110, "Accept-Language").
-    pub fn negotiate(accepted: &str) -> Self {
-        let weight =
-            |parameters: &str| parameters.trim().strip_prefix("q=").and_then(|q| q.parse().ok()).unwrap_or(1.0);
-        let mut wanted: Vec<(f32, Self)> = accepted
-            .split(',')
-            .filter_map(|range| {
-                let (tag, parameters) = range.split_once(';').unwrap_or((range, ""));
-                Some((weight(parameters), Self::from_tag(tag)?))
-            })
-            .filter(|(weight, _)| *weight > 0.0)
-            .collect();
-        wanted.sort_by(|(a, _), (b, _)| b.total_cmp(a)); // stable: the first of equals wins
-        wanted.first().map_or_else(Self::default, |(_, language)| *language)
-    }
-}
+pub use language::Language;
 
 /// Every text of the web UI. In some, `{}` stands for a name or a number: see [`fill`].
 #[derive(Debug)]
@@ -92,6 +33,14 @@ pub struct Texts {
 
     pub repositories: &'static str,
     pub no_repositories: &'static str,
+    pub hosted: &'static str,
+    pub model: &'static str,
+    pub artifact: &'static str,
+    pub public: &'static str,
+    pub private: &'static str,
+    pub no_team: &'static str,
+    pub manage: &'static str,
+    pub none_visible: &'static str,
     pub no_tags: &'static str,
     pub name: &'static str,
     pub tag: &'static str,
@@ -99,7 +48,6 @@ pub struct Texts {
     pub image: &'static str,
     pub digest: &'static str,
     pub size: &'static str,
-    pub download: &'static str,
     pub created: &'static str,
     pub pushed: &'static str,
     pub first_pushed: &'static str,
@@ -117,6 +65,51 @@ pub struct Texts {
     pub content: &'static str,
     pub attachments: &'static str,
 
+    pub images: &'static str,
+    pub tagged: &'static str,
+    pub untagged: &'static str,
+    pub no_untagged: &'static str,
+    pub deleted_tab: &'static str,
+    pub filter_hint: &'static str,
+    pub by_version: &'static str,
+    pub shown: &'static str,
+    pub partial_list: &'static str,
+    pub more_tags: &'static str,
+    pub helm_chart: &'static str,
+    pub running: &'static str,
+    pub write_once: &'static str,
+    pub due: &'static str,
+    pub select: &'static str,
+    pub select_page: &'static str,
+    pub delete_selected: &'static str,
+    pub delete_matching: &'static str,
+    pub review_deletion: &'static str,
+    pub selection_changed: &'static str,
+    pub nothing_selected: &'static str,
+    pub all_spared: &'static str,
+    pub back: &'static str,
+    pub frees: &'static str,
+    pub to_delete: &'static str,
+    pub images_go_too: &'static str,
+    pub undoable: &'static str,
+    pub not_undoable: &'static str,
+    pub silent_clusters: &'static str,
+    pub more_match: &'static str,
+    pub spared_running: &'static str,
+    pub spared_write_once: &'static str,
+    pub done_deleted_many: &'static str,
+
+    pub compare: &'static str,
+    pub compare_images: &'static str,
+    pub older_image: &'static str,
+    pub newer_image: &'static str,
+    pub platform: &'static str,
+    pub update_download: &'static str,
+    pub layer_same: &'static str,
+    pub layer_removed: &'static str,
+    pub layer_added: &'static str,
+    pub same_configuration: &'static str,
+
     pub configuration: &'static str,
     pub entrypoint: &'static str,
     pub command: &'static str,
@@ -130,7 +123,6 @@ pub struct Texts {
     pub copy_command: &'static str,
     pub copy_command_of: &'static str,
     pub copy_digest: &'static str,
-    pub copy_digest_of: &'static str,
 
     pub changes: &'static str,
     pub no_changes: &'static str,
@@ -392,6 +384,14 @@ pub struct Texts {
 }
 
 impl Texts {
+    pub fn shown_of(&self, shown: usize, all: u64) -> String {
+        fill(&fill(self.shown, &shown.to_string()), &all.to_string())
+    }
+
+    pub fn expires_at(&self, time: &str) -> String {
+        fill(self.due, time.split('T').next().unwrap_or_default())
+    }
+
     pub fn in_days(&self, days: &str) -> String {
         fill(self.days, days)
     }
@@ -400,35 +400,4 @@ impl Texts {
 /// Puts a value in the place of `{}`.
 pub fn fill(text: &str, value: &str) -> String {
     text.replacen("{}", value, 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_preferred_language_is_chosen() {
-        for (accepted, language) in [
-            ("", Language::English),
-            ("de-DE,de;q=0.9", Language::English),
-            ("zh-TW,zh;q=0.9,en-US;q=0.8,en;q=0.7", Language::TraditionalChinese),
-            ("zh-Hant-HK", Language::TraditionalChinese),
-            ("zh-CN,zh;q=0.9", Language::English),
-            ("en;q=0.5, zh-Hant;q=0.8", Language::TraditionalChinese),
-            ("zh-Hant;q=0, en", Language::English),
-            ("*;q=0.5", Language::English),
-        ] {
-            assert_eq!(Language::negotiate(accepted), language, "{accepted:?}");
-        }
-    }
-
-    #[test]
-    fn texts_of_both_languages_have_the_same_places() {
-        let places = |language: Language| -> Vec<(String, usize)> {
-            let all = format!("{:#?}", language.texts());
-            let fields = all.lines().filter_map(|line| line.split_once(": "));
-            fields.map(|(name, text)| (name.trim().to_owned(), text.matches("{}").count())).collect()
-        };
-        assert_eq!(places(Language::English), places(Language::TraditionalChinese));
-    }
 }

@@ -117,6 +117,21 @@ pub async fn manifests(server: &Server, plan: &Plan, numbers: Range<usize>) -> R
     Ok((done, incomplete_note(done, &numbers, "manifests")))
 }
 
+/// Pushes a different image for each number into one repository, which has the blobs already.
+pub async fn images(
+    server: &Server,
+    plan: &Plan,
+    repository: &str,
+    numbers: Range<usize>,
+) -> Result<(usize, Option<String>)> {
+    let mut connections = server.endpoint.connect_many(CLIENTS).await?;
+    let done = for_each_number(&mut connections, plan, &numbers, async |connection, number| {
+        connection.put_manifest(repository, &tag(number), &manifest_at(number).2).await
+    })
+    .await?;
+    Ok((done, incomplete_note(done, &numbers, "images")))
+}
+
 /// The repository, the tag and the content of a manifest that [`manifests`] pushes.
 pub fn manifest_at(number: usize) -> (String, String, Manifest) {
     (repository_of(number), tag(number % MANIFESTS_PER_REPOSITORY), image(&format!("manifest {number}")))

@@ -41,14 +41,27 @@ macro_rules! at_most {
 pub const PAGES: Case = Case {
     id: "P27",
     title: "Pages of 10,000 repositories and 100,000 tags",
-    description: "one browser opens the list of repositories, the latest tags, and tags that contain a text; then 8 clients pull \
-                  manifests by tag, without a browser and beside one that opens 10 pages a second",
+    description: "one browser opens the list of repositories, a team, the images of one in each order, and tags that contain a text; \
+                  then 8 clients pull manifests by tag, without a browser and beside one that opens 10 pages a second",
     needs: Needs { pinned: true, ..Needs::NONE },
     products: &[Product::Roadstead],
-    figures: &["repositories p99, ms", "tags p99, ms", "tags that contain a text p99, ms", "pulls/s", RATIO],
-    targets: at_most!["repositories p99, ms": 50.0, "tags p99, ms": 50.0, "tags that contain a text p99, ms": 200.0],
+    figures: &[
+        "repositories p99, ms",
+        "team p99, ms",
+        "tags p99, ms",
+        "by version p99, ms",
+        "by pull p99, ms",
+        "by size p99, ms",
+        "tags that contain a text p99, ms",
+        "pulls/s",
+        RATIO,
+    ],
+    targets: at_most![
+        "repositories p99, ms": 50.0, "tags p99, ms": 50.0, "tags that contain a text p99, ms": 200.0,
+        "by version p99, ms": 50.0, "by pull p99, ms": 50.0, "by size p99, ms": 50.0, "team p99, ms": 50.0
+    ],
     limit: None,
-    work: Work::Registries(|| Box::new(Pages { image: fill::only_manifest() })),
+    work: Work::Registries(|| Box::new(Pages { image: fill::manifest_at(0).2 })),
 };
 
 struct Pages {
@@ -69,7 +82,7 @@ impl Workload for Pages {
             if number == 0 { REPOSITORY.to_owned() } else { format!("team-{:02}/app-{number:05}", number / 100) }
         };
         let (_, note) = fill::repositories(server, plan, name, 0..plan.count(REPOSITORIES)).await?;
-        let (_, too_few_tags) = fill::tags(server, plan, REPOSITORY, &self.image, 0..plan.count(TAGS)).await?;
+        let (_, too_few_tags) = fill::images(server, plan, REPOSITORY, 0..plan.count(TAGS)).await?;
         Ok(note.or(too_few_tags))
     }
 
@@ -80,7 +93,11 @@ impl Workload for Pages {
         let contains = format!("/{REPOSITORY}?q={}", &fill::tag(0)[1..]);
         for (figure, path) in [
             ("repositories p99, ms", "/"),
+            ("team p99, ms", "/team-01"),
             ("tags p99, ms", &*format!("/{REPOSITORY}")),
+            ("by version p99, ms", &format!("/{REPOSITORY}?sort=version")),
+            ("by pull p99, ms", &format!("/{REPOSITORY}?sort=pulled")),
+            ("by size p99, ms", &format!("/{REPOSITORY}?sort=size")),
             ("tags that contain a text p99, ms", &contains),
         ] {
             let timings = run(&mut browser, Until::Elapsed(plan.time), async |it, _| open(it, path).await).await?;

@@ -48,7 +48,7 @@ pub fn record_command(
     };
     let Some(mut audited) = audited(command, caller) else { return Ok(()) };
     // These commands do not say what they change, but their events do.
-    if matches!(command, Command::Undo(_) | Command::Worker(_)) {
+    if matches!(command, Command::Undo(_) | Command::DeleteSelected(_) | Command::Worker(_)) {
         for event in events::of_entry(transaction, &settings::clock(transaction)?, entry.position)? {
             audited.add_change(&event.repository, event.change.tag());
         }
@@ -131,6 +131,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.repository = Some(delete.repository.clone());
             audited.digest = delete.digest;
         }
+        Command::DeleteSelected(delete) => audited.repository = Some(delete.repository.clone()),
         Command::Undo(undo) => {
             audited.repository.clone_from(&undo.repository);
             audited.subject = Some(undo.position.to_string());

@@ -314,6 +314,7 @@ pub fn authorize_command<'c>(
             mounts.and(may_move(records, &resolved, &promote.moves)?)
         }
         Command::DeleteImages(delete) => may_delete_images(records, &resolved, delete)?,
+        Command::DeleteSelected(delete) => resolved.check(Verb::Delete, &delete.repository),
         Command::Undo(undo) => may_undo(records, &resolved, undo)?,
         Command::ReportImageUsage(ReportImageUsage { cluster, .. })
         | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => {

@@ -234,6 +234,7 @@ pub fn command_refusal(records: &dyn Records, command: &Command) -> Result<Optio
         | Command::MoveTags(_)
         | Command::Promote(_)
         | Command::DeleteImages(_)
+        | Command::DeleteSelected(_)
         | Command::Undo(_)
         | Command::RecordPulls(_)
         | Command::ReportImageUsage(_)

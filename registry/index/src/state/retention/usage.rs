@@ -186,7 +186,7 @@ pub struct UsageReader {
     known_since: Time,
     restarted: Time,
     silences: Silences,
-    has_uses: bool,
+    pub has_uses: bool,
     /// See [`named_manifests`]. It is read only for an image with a tag: one entry can expire thousands of untagged ones.
     named: OnceLock<Option<BTreeSet<Digest>>>,
 }

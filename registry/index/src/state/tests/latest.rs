@@ -2,7 +2,7 @@
 
 use super::*;
 use roadstead_protocol::browse::{
-    ListOrder, ListRepositoryDetails, ListTagDetails, Part, RepositoryDetails, TagDetails,
+    ListOrder, ListRepositoryDetails, ListTagDetails, Part, RepositoryDetails, RepositoryScope, TagDetails,
 };
 use roadstead_protocol::changes::{MoveTags, TagMove};
 use roadstead_protocol::command::RaiseLevel;
@@ -28,7 +28,14 @@ fn tag_names(world: &World) -> Vec<String> {
 }
 
 fn repositories(world: &World, last: Option<String>, limit: usize) -> Part<RepositoryDetails> {
-    let list = ListRepositoryDetails { caller: None, contains: String::new(), order: ListOrder::Pushed, last, limit };
+    let list = ListRepositoryDetails {
+        caller: None,
+        contains: String::new(),
+        order: ListOrder::Pushed,
+        last,
+        limit,
+        scope: RepositoryScope::default(),
+    };
     world.ask(list).unwrap()
 }
 

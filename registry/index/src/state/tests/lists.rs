@@ -82,7 +82,14 @@ fn a_list_by_the_last_push_does_not_scan_all_repositories_for_a_few() {
         let caller =
             Caller { grants: may_read(pattern), ..Caller::anonymous(AnonymousAccess::Nothing, None, world.now) };
         let (records, contains) = (Counting::new(&world.records), String::new());
-        let ask = ListRepositoryDetails { caller: Some(caller), contains, order: ListOrder::Pushed, last, limit: 2 };
+        let ask = ListRepositoryDetails {
+            caller: Some(caller),
+            contains,
+            order: ListOrder::Pushed,
+            last,
+            limit: 2,
+            scope: roadstead_protocol::browse::RepositoryScope::default(),
+        };
         let part = ask.answer(&records).unwrap().unwrap();
         let names: Vec<_> = part.items.iter().map(|details| details.name.as_str()).collect();
         (names.join(" "), part.next, records.seen.take().len())

@@ -11,6 +11,7 @@ use roadstead_protocol::access::policy::{Grant, Verb, Verbs};
 use roadstead_protocol::changes::{MountManifest, MoveTags, Promote, TagMove};
 use roadstead_protocol::command::{Command, RaiseLevel};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::image_list::{DeleteSelected, Selected};
 use roadstead_types::digest::Digest;
 
 #[test]
@@ -21,6 +22,14 @@ fn promotions_of_all_released_versions_can_be_read() {
     let moves = vec![TagMove { repository, tag, to: Some(digest), condition: None, unchanged_since: None }];
     let moves = MoveTags { moves, partial: false, cause: None };
     check("command-promote", &Command::Promote(Promote { mounts: vec![mount], moves }));
+}
+
+#[test]
+fn deletions_of_selections_of_all_released_versions_can_be_read() {
+    let selected =
+        [Some(("pr-1".parse().unwrap(), 7)), None].map(|tag| Selected { digest: Digest::of(b""), tag }).into();
+    let delete = DeleteSelected { repository: "team/app".parse().unwrap(), selected, keeps_images: false };
+    check("command-delete-selected", &Command::DeleteSelected(delete));
 }
 
 #[test]

@@ -43,6 +43,18 @@ pub(crate) fn read_secret(prompt: &str) -> anyhow::Result<String> {
     Ok(secret)
 }
 
+/// Reads the password of a user. Also returns whether it comes from the environment.
+pub(crate) fn read_password(user: &str) -> anyhow::Result<(String, bool)> {
+    if let Some(password) = secret_from_env("ROADSTEAD_PASSWORD")? {
+        return Ok((password, true));
+    }
+    let typed = read_secret(&format!("Password of {user}: "));
+    Ok((
+        typed.context("could not read the password; set ROADSTEAD_PASSWORD, or run this command in a terminal")?,
+        false,
+    ))
+}
+
 /// Reads a secret from an environment variable. Line ends and byte-order marks are removed, since `$(cat FILE)` passes
 /// them on.
 pub(super) fn secret_from_env(variable: &str) -> anyhow::Result<Option<String>> {

@@ -2,6 +2,7 @@
 //! helpers and returns the tokens of `roadstead login`. `roadstead credential-provider` is called by the kubelet and
 //! passes on the ServiceAccount token of the Pod that needs an image (KEP-4412).
 
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::process::ExitCode;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::super::Failure;
-use super::host_of;
-use super::provider;
-use super::store::{Login, Logins};
+use super::registries::Registries;
+use super::store::{Login, Logins, UserFile};
+use super::{block_on, forget, host_of, provider};
 
 /// Docker recognizes this exact text as "no credentials".
 const CREDENTIALS_NOT_FOUND: &str = "credentials not found in native keychain";
@@ -41,7 +42,7 @@ fn answer_docker(verb: Option<&str>) -> ExitCode {
     let done = read.context("could not read stdin").and_then(|_| match verb {
         Some("get") => get(input.trim()),
         Some("list") => list(),
-        Some("erase") => Logins::update(|logins| logins.remove(&host_of(input.trim()))).map(|_| String::new()),
+        Some("erase") => block_on(forget(&host_of(&input))).map(|_| String::new()),
         Some("store") => {
             bail!("could not store a password; use `roadstead login` instead of docker login for this registry")
         }
@@ -62,23 +63,33 @@ fn answer_docker(verb: Option<&str>) -> ExitCode {
 
 fn get(server: &str) -> anyhow::Result<String> {
     let host = host_of(server);
-    let Some(login) = Logins::read()?.get(&host).cloned() else { bail!("{CREDENTIALS_NOT_FOUND}") };
-    let token = if is_valid(&login.id_token, now()) { login.id_token } else { renew(&host, login)? };
-    Ok(json!({ "ServerURL": server, "Username": TOKEN_USER_NAME, "Secret": token }).to_string())
+    let (user, secret) = match Registries::read()?.hosts.remove(&host).and_then(|registry| registry.token) {
+        Some(token) => (token.user, token.secret),
+        None => (TOKEN_USER_NAME.to_owned(), block_on(provider_token(&host))?.context(CREDENTIALS_NOT_FOUND)?),
+    };
+    Ok(json!({ "ServerURL": server, "Username": user, "Secret": secret }).to_string())
 }
 
 fn list() -> anyhow::Result<String> {
-    let logins = Logins::read()?;
-    Ok(json!(logins.hosts().map(|host| (host.clone(), TOKEN_USER_NAME)).collect::<std::collections::BTreeMap<_, _>>())
-        .to_string())
+    let mut users: BTreeMap<_, _> =
+        Logins::read()?.hosts().map(|host| (host.clone(), TOKEN_USER_NAME.to_owned())).collect();
+    users.extend(
+        Registries::read()?.hosts.into_iter().filter_map(|(host, registry)| Some((host, registry.token?.user))),
+    );
+    Ok(json!(users).to_string())
+}
+
+/// A valid token of the provider with which the user has logged in to a registry.
+pub(super) async fn provider_token(host: &str) -> anyhow::Result<Option<String>> {
+    let Some(login) = Logins::read()?.get(host).cloned() else { return Ok(None) };
+    Ok(Some(if is_valid(&login.id_token, now()) { login.id_token } else { renew(host, login).await? }))
 }
 
 /// Renews an expired token and stores the new one.
-fn renew(host: &str, login: Login) -> anyhow::Result<String> {
+async fn renew(host: &str, login: Login) -> anyhow::Result<String> {
     let expired = || format!("the login to {host} has expired; run `roadstead login {host}` again");
     let refresh = login.refresh_token.clone().with_context(expired)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let tokens = runtime.block_on(async {
+    let tokens = async {
         let provider = provider::discover(
             provider::http(login.ca.as_deref())?,
             &login.issuer,
@@ -87,8 +98,8 @@ fn renew(host: &str, login: Login) -> anyhow::Result<String> {
         )
         .await?;
         provider.refresh(&refresh).await.map_err(provider::explain)
-    });
-    let tokens = tokens.with_context(expired)?;
+    };
+    let tokens = tokens.await.with_context(expired)?;
     let token = tokens.id_token.with_context(expired)?;
     let renewed = Login { id_token: token.clone(), refresh_token: tokens.refresh_token, ..login };
     Logins::update(|logins| logins.put(host, renewed))?;

@@ -1,4 +1,4 @@
-//! The file with the tokens of `roadstead login`, which only its owner can read, and the configuration of Docker.
+//! The files of `roadstead login`, which only their owner can read, and the configuration of Docker.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ const CREDENTIAL_HELPER: &str = "roadstead";
 /// Symbolic links that are followed in a row; the limit of Linux.
 const MAX_SYMLINKS: usize = 40;
 
-/// Logins by registry.
+/// The tokens of providers, by registry.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct Logins(BTreeMap<String, Login>);
@@ -42,17 +42,21 @@ impl std::fmt::Debug for Login {
     }
 }
 
-impl Logins {
-    pub fn read() -> anyhow::Result<Self> {
-        let path = file()?;
+/// A JSON file in the configuration directory of the user.
+pub(crate) trait UserFile: Default + Serialize + DeserializeOwned {
+    const NAME: &str;
+
+    fn read() -> anyhow::Result<Self> {
+        // A service may have no home, and so no logins.
+        let Some(path) = file(Self::NAME).ok().filter(|path| path.exists()) else { return Ok(Self::default()) };
         Ok(read_json(&path)
             .with_context(|| format!("could not load the logins; delete {} and log in again", path.display()))?
             .unwrap_or_default())
     }
 
-    /// Changes the stored logins under a lock, so that concurrent processes wait for each other.
-    pub fn update<T>(what: impl FnOnce(&mut Self) -> T) -> anyhow::Result<T> {
-        let path = file()?;
+    /// Changes the file under a lock, so that concurrent processes wait for each other.
+    fn update<T>(what: impl FnOnce(&mut Self) -> T) -> anyhow::Result<T> {
+        let path = file(Self::NAME)?;
         let directory = path.parent().unwrap_or(Path::new("."));
         // The logins are private to the user.
         let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
@@ -64,7 +68,13 @@ impl Logins {
         write(&path, &serde_json::to_vec_pretty(&logins)?)?;
         Ok(result)
     }
+}
 
+impl UserFile for Logins {
+    const NAME: &str = "logins.json";
+}
+
+impl Logins {
     pub fn get(&self, host: &str) -> Option<&Login> {
         self.0.get(host)
     }
@@ -86,12 +96,12 @@ fn home() -> anyhow::Result<PathBuf> {
     std::env::var_os("HOME").map(PathBuf::from).context("HOME is not set")
 }
 
-fn file() -> anyhow::Result<PathBuf> {
+fn file(name: &str) -> anyhow::Result<PathBuf> {
     let directory = match std::env::var_os("XDG_CONFIG_HOME") {
         Some(directory) if !directory.is_empty() => PathBuf::from(directory),
         _ => home()?.join(".config"),
     };
-    Ok(directory.join("roadstead/logins.json"))
+    Ok(directory.join("roadstead").join(name))
 }
 
 /// Reads a JSON file. `None` means that the file is missing or empty; Docker treats both alike. Errors do not include
@@ -177,7 +187,7 @@ fn remove_helper(config: &mut Value, host: &str) -> bool {
     true
 }
 
-fn docker_file() -> anyhow::Result<PathBuf> {
+pub(super) fn docker_file() -> anyhow::Result<PathBuf> {
     let directory = match std::env::var_os("DOCKER_CONFIG") {
         Some(directory) if !directory.is_empty() => PathBuf::from(directory),
         _ => home()?.join(".docker"),

@@ -11,7 +11,8 @@ use clap::{Args, Subcommand};
 
 use crate::cli::api::secrets::{read_new_secret, read_secret};
 use crate::cli::api::{ApiArgs, ApiClient, print_json};
-use crate::cli::terminal::{escape_invisible, print_line};
+use crate::cli::table::print_rows;
+use crate::cli::terminal::escape_invisible;
 use crate::cli::times::{now, parse_duration};
 use crate::cli::{Failure, authors};
 use roadstead_api::accounts::{
@@ -361,9 +362,8 @@ pub(crate) fn group(verb: GroupCommand) -> Result<(), Failure> {
                 if api.json {
                     return print_json(&groups);
                 }
-                for Group { name, members } in groups {
-                    print_line(&format!("{name:<24} {}", Vec::from_iter(members).join(" ")));
-                }
+                let row = |Group { name, members }| [name, Vec::from_iter(members).join(" ")];
+                print_rows(["GROUP", "MEMBERS"], groups.into_iter().map(row));
                 Ok(())
             });
         }
@@ -388,9 +388,7 @@ pub(crate) fn token(verb: TokenCommand) -> Result<(), Failure> {
             if api.json {
                 return print_json(&tokens);
             }
-            for token in tokens {
-                print_line(&output::token_line(&token));
-            }
+            output::print_tokens(tokens);
             Ok(())
         }),
         TokenCommand::Delete { id, account, api } => api.run(|client| async move {
@@ -459,10 +457,7 @@ async fn list(client: &ApiClient, kind: AccountKind, as_json: bool) -> anyhow::R
     if as_json {
         return print_json(&accounts);
     }
-    let now = now();
-    for account in &accounts {
-        print_line(&output::account_line(account, now));
-    }
+    output::print_accounts(&accounts);
     Ok(())
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn run(arguments: AuditArgs) -> Result<(), Failure> {
     let AuditArgs { repository, who, after, newest_first, since, until, limit, api } = arguments;
     let is_newest_first = newest_first || since.is_some() || until.is_some();
     api.run(|client| async move {
-        let repository = repository.map(|name| name.parse()).transpose()?;
+        let repository = repository.map(|name| client.without_host(&name).parse()).transpose()?;
         let (mut left, mut is_found, mut from) = (limit.unwrap_or(usize::MAX), false, None);
         loop {
             let order = if is_newest_first {

@@ -99,7 +99,9 @@ impl Texts {
         let name = match action {
             "put_manifest" | "mount_manifest" => self.change_pushed,
             "move_tags" => self.change_moved,
-            "delete_tag" | "delete_manifest" | "delete_images" | "delete_blob" => self.change_deleted,
+            "delete_tag" | "delete_manifest" | "delete_images" | "delete_selected" | "delete_blob" => {
+                self.change_deleted
+            }
             "undo" => self.undo,
             "set_password" => self.new_password,
             "put_token" => self.new_token,

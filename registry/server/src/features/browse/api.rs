@@ -1,6 +1,8 @@
 //! API operations for people who look around: repositories and tags with their details, one image, the search, and the caller's
 //! permissions. The web UI calls the same functions.
 
+mod image_list;
+
 use futures::TryStreamExt;
 
 use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
@@ -11,10 +13,12 @@ use roadstead_api::browse::{
     SearchHitBody, SelectedImage, TagBody,
 };
 use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verbs;
 use roadstead_protocol::browse::{
-    GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, SearchImages, SearchText, SelectedManifest,
+    GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, RepositoryScope, SearchImages, SearchText,
+    SelectedManifest,
 };
 use roadstead_protocol::query::{GetBlob, Lookup};
 use roadstead_store::blob_reader;
@@ -29,15 +33,37 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 const TITLE_ANNOTATION: &str = "org.opencontainers.image.title";
 
 impl ApiContext<'_> {
+    /// Asks for all repositories, or for those of a team, with what they are for.
+    pub fn described(&self, team: Option<&RepositoryName>) -> RepositoryScope {
+        let (prefix, anonymous) = (
+            team.map(|team| format!("{team}/")).unwrap_or_default(),
+            Caller::anonymous(self.everyone, None, self.index.time()),
+        );
+        RepositoryScope { prefix, is_mirrored: None, about_for: Some(anonymous) }
+    }
+
     /// The repositories that the caller can pull.
-    pub async fn repositories(&self, list: ListQuery) -> Result<Part<RepositoryBody>, ApiError> {
+    pub async fn repositories(
+        &self,
+        list: ListQuery,
+        scope: RepositoryScope,
+    ) -> Result<Part<RepositoryBody>, ApiError> {
         let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
         let mut found = Part { items: Vec::new(), next: None };
         loop {
             let (caller, rest) = (self.caller(), limit - found.items.len());
-            let query = ListRepositoryDetails { caller, contains: contains.clone(), order, last, limit: rest };
+            let query = ListRepositoryDetails {
+                caller,
+                contains: contains.clone(),
+                order,
+                last,
+                limit: rest,
+                scope: scope.clone(),
+            };
             let part = self.index.query(query).await?.map_err(denied)?;
-            found.items.extend(part.items.into_iter().map(RepositoryBody::from));
+            // An older index node ignores the scope.
+            let wanted = part.items.into_iter().filter(|details| details.name.as_str().starts_with(&scope.prefix));
+            found.items.extend(wanted.map(RepositoryBody::from));
             if part.next.is_none() || found.items.len() == limit {
                 return Ok(Part { next: part.next, ..found });
             }
@@ -195,7 +221,7 @@ fn config_body(config: ImageConfig) -> ConfigBody {
 
 impl Handler for api::ListRepositories {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::RepositoryPage> {
-        let Part { items, next } = context.repositories(self.list).await?;
+        let Part { items, next } = context.repositories(self.list, context.described(self.team.as_ref())).await?;
         Ok(api::RepositoryPage { repositories: items, next })
     }
 }

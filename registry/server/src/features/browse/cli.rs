@@ -1,19 +1,22 @@
-//! `roadstead repository list`, `tag list`, `image show` and `search`: what a running registry has.
+//! `roadstead repository list`, `image show` and `search`: what a running registry has.
 
 pub(crate) mod image_argument;
+pub(crate) mod lists;
 
 use clap::{Args, Subcommand};
 
-use super::image_kind::is_container_image;
+use super::image_kind::{Kind, is_container_image};
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, print_json};
-use crate::cli::table::{Align, print_table};
+use crate::cli::names::Hosted;
+use crate::cli::table::{Align, marks, print_table};
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::display_size::display_size as size;
+use crate::web::markdown;
 use image_argument::ImageArgument;
 use roadstead_api::browse::{
-    AttachmentBody, ConfigBody, GetImage, GetPermissions, ImageBody, LayerBody, ListQuery, ListRepositories, ListTags,
-    RepositoryBody, Search, SearchHitBody, SelectedImage, SummaryBody, TagBody,
+    AttachmentBody, ConfigBody, GetImage, GetPermissions, ImageBody, LayerBody, ListQuery, ListRepositories,
+    RepositoryBody, Search, SearchHitBody, SelectedImage, SummaryBody,
 };
 use roadstead_api::parameters::Limit;
 use roadstead_protocol::browse::ListOrder;
@@ -30,7 +33,7 @@ pub(crate) enum RepositoryCommand {
     },
     /// Show what you may do in a repository.
     Permissions {
-        repository: RepositoryName,
+        repository: Hosted<RepositoryName>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -45,6 +48,9 @@ pub(crate) struct ListArgs {
     /// Sort by name, which is the default, or with the latest push first.
     #[arg(long, value_parser = ["name", "pushed"])]
     sort: Option<String>,
+    /// List only the repositories below this path, such as payments.
+    #[arg(long, value_name = "PATH")]
+    team: Option<Hosted<RepositoryName>>,
 }
 
 impl ListArgs {
@@ -57,7 +63,7 @@ impl ListArgs {
 #[derive(Debug, Args)]
 pub(crate) struct ShowArgs {
     /// The image, such as team/app:1.4 or team/app@sha256:….
-    image: ImageArgument,
+    image: Hosted<ImageArgument>,
     /// Show the layers of this platform, such as linux/arm64. Default: linux/amd64, or else the first one.
     #[arg(long)]
     platform: Option<String>,
@@ -74,7 +80,7 @@ pub(crate) struct SearchArgs {
 }
 
 /// A digest as people compare it.
-fn short(digest: &str) -> String {
+pub(crate) fn short(digest: &str) -> String {
     digest.chars().take("sha256:".len() + 12).collect()
 }
 
@@ -93,8 +99,13 @@ pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
             api.run(|client| async move { list_repositories(&client, &list, api.json).await })
         }
         RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
-            let verbs: Vec<_> =
-                client.call(GetPermissions { repository }).await?.verbs.into_iter().map(<&str>::from).collect();
+            let verbs: Vec<_> = client
+                .call(GetPermissions { repository: repository.at(&client)? })
+                .await?
+                .verbs
+                .into_iter()
+                .map(<&str>::from)
+                .collect();
             if api.json {
                 return print_json(&verbs);
             }
@@ -105,15 +116,26 @@ pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
 }
 
 async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> anyhow::Result<()> {
+    let team = list.team.as_ref().map(|team| team.at(client)).transpose()?;
     let all = client
-        .list_all(|last| ListRepositories { list: list.query(last) }, |page| (page.repositories, page.next))
+        .list_all(
+            |last| ListRepositories { list: list.query(last), team: team.clone() },
+            |page| (page.repositories, page.next),
+        )
         .await?;
     if json {
         return print_json(&all);
     }
     let row = |repository: RepositoryBody| {
-        let RepositoryBody { name, tags, bytes, created, pushed, .. } = repository;
-        [name, tags.to_string(), size(bytes), created, pushed.unwrap_or_default()]
+        let RepositoryBody { name, tags, bytes, created, pushed, about, .. } = repository;
+        let [kind, status, description] = about.map_or_else(Default::default, |about| {
+            [
+                Kind::of(about.artifact_type.as_deref()).into_str().to_owned(),
+                marks([(about.public, "public"), (about.mirrored, "mirrored")]),
+                markdown::summary(&about.description),
+            ]
+        });
+        [name, tags.to_string(), size(bytes), created, pushed.unwrap_or_default(), kind, status, description]
     };
     let columns = [
         ("REPOSITORY", Align::Left),
@@ -121,37 +143,9 @@ async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> a
         ("SIZE", Align::Right),
         ("CREATED", Align::Left),
         ("PUSHED", Align::Left),
-    ];
-    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
-    Ok(())
-}
-
-/// Lists the tags of a repository with their images.
-pub(crate) async fn list_tags(
-    client: &ApiClient,
-    repository: &RepositoryName,
-    list: &ListArgs,
-    json: bool,
-) -> anyhow::Result<()> {
-    let request = |last| ListTags { repository: repository.clone(), list: list.query(last) };
-    let all = client.list_all(request, |page| (page.tags, page.next)).await?;
-    if json {
-        return print_json(&all);
-    }
-    let row = |tag: TagBody| {
-        let TagBody { tag, pushed, who, image } = tag;
-        let signed = if image.signed { "yes" } else { "" };
-        let who = who.unwrap_or_default();
-        [tag, short(&image.digest), size(image.size), pushed, who, signed.to_owned(), kind(&image)]
-    };
-    let columns = [
-        ("TAG", Align::Left),
-        ("DIGEST", Align::Left),
-        ("SIZE", Align::Right),
-        ("PUSHED", Align::Left),
-        ("BY", Align::Left),
-        ("SIGNED", Align::Left),
-        ("PLATFORMS", Align::Left),
+        ("KIND", Align::Left),
+        ("STATUS", Align::Left),
+        ("DESCRIPTION", Align::Left),
     ];
     print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
     Ok(())

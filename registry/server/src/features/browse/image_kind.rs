@@ -6,6 +6,29 @@ use roadstead_api::browse::SummaryBody;
 const IMAGE_CONFIGS: [&str; 2] =
     ["application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json"];
 
+pub const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
+
 pub fn is_container_image(image: &SummaryBody) -> bool {
-    !image.platforms.is_empty() || image.artifact_type.as_deref().is_none_or(|kind| IMAGE_CONFIGS.contains(&kind))
+    !image.platforms.is_empty() || Kind::of(image.artifact_type.as_deref()) == Kind::Image
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase", const_into_str)]
+pub enum Kind {
+    Image,
+    Chart,
+    Model,
+    Artifact,
+}
+
+impl Kind {
+    pub fn of(artifact_type: Option<&str>) -> Self {
+        match artifact_type {
+            Some(HELM_CONFIG) => Self::Chart,
+            // Such as `application/vnd.cncf.model.manifest.v1+json`.
+            Some(other) if other.contains(".model") => Self::Model,
+            Some(other) if !IMAGE_CONFIGS.contains(&other) => Self::Artifact,
+            _ => Self::Image,
+        }
+    }
 }

@@ -1,6 +1,9 @@
 //! The pages that show what the registry has: repositories, tags, images and search results.
 
 mod pull_command;
+mod repositories;
+mod repository;
+mod team;
 
 use askama::Template;
 use axum::Extension;
@@ -8,32 +11,29 @@ use axum::Router;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Redirect};
 use axum::routing::get;
-use http::StatusCode;
 use serde::Deserialize;
 
-use super::image_kind::is_container_image;
+use super::image_kind::{Kind, is_container_image};
 use crate::api_error::ApiError;
 use crate::display_size::display_size;
-use crate::features::images::web::deleted;
 use crate::features::notes::web::ShownNotes;
 use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short};
-use crate::web::texts::{Texts, fill};
+use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
 use pull_command::pull_command;
 use roadstead_api::browse::{
-    AttachmentBody, ImageBody, LayerBody, ListQuery, PlatformBody, SearchHitBody, SelectedImage, SummaryBody, TagBody,
+    AttachmentBody, ImageBody, LayerBody, ListQuery, PlatformBody, SearchHitBody, SelectedImage, SummaryBody,
 };
 use roadstead_api::parameters::Limit;
 use roadstead_api::uses::{ImageUsage, ImageUseBody};
-use roadstead_config::AnonymousAccess;
-use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::ListOrder;
 use roadstead_types::image_name::ImageName;
 
 pub fn routes() -> Router {
     Router::new()
-        .route("/", get(repositories))
+        .route("/", get(repositories::start))
+        .route("/-/team/{*team}", get(repositories::team))
         .route("/-/search", get(search))
         .route("/-/image/{*image}", get(image))
         .route("/{*image}", get(image))
@@ -44,10 +44,13 @@ pub fn routes() -> Router {
 #[serde(default)]
 pub struct ListParameters {
     q: String,
-    /// `name`. By default, the latest push comes first.
+    /// `name`, or an order of images. By default, the latest push comes first.
     sort: String,
     last: Option<String>,
     platform: Option<String>,
+    untagged: bool,
+    /// Not empty: the repositories of mirrors.
+    mirrors: String,
 }
 
 impl ListParameters {
@@ -62,116 +65,30 @@ impl ListParameters {
 
     fn other_order(&self) -> String {
         let sort = if self.sort == "name" { "" } else { "name" };
-        query_of([("q", &self.q), ("sort", sort)])
+        query_of([("q", &self.q), ("mirrors", &self.mirrors), ("sort", sort)])
     }
 
     /// The query of the next page.
     fn next(&self, next: Option<String>) -> Option<String> {
-        next.map(|last| query_of([("q", &self.q), ("sort", &self.sort), ("last", &last)]))
+        next.map(|last| query_of([("q", &self.q), ("mirrors", &self.mirrors), ("sort", &self.sort), ("last", &last)]))
     }
-}
-
-#[derive(Template)]
-#[template(path = "browse/repositories.html")]
-struct RepositoriesPage {
-    frame: Frame,
-    t: &'static Texts,
-    filter: String,
-    by_name: bool,
-    /// The address of the list in the other order.
-    other_order: String,
-    /// Whether the reader can see no repository at all.
-    is_empty: bool,
-    /// Whether the reader cannot push without logging in.
-    needs_login: bool,
-    first_push: Vec<String>,
-    rows: Vec<RepositoryRow>,
-    next: Option<String>,
-}
-
-struct RepositoryRow {
-    name: String,
-    address: String,
-    tags: u64,
-    size: String,
-    /// The last push, or else when the repository was created.
-    pushed: Moment,
-}
-
-pub async fn repositories(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
-    let found = context.api().repositories(query.list()).await?;
-    let frame = Frame::new(&context);
-    let host = &frame.host;
-    let first_push = vec![format!("docker tag alpine {host}/alpine"), format!("docker push {host}/alpine")];
-    let rows: Vec<_> = found
-        .items
-        .into_iter()
-        .map(|repository| RepositoryRow {
-            address: repository.name.parse().as_ref().map(repository_address).unwrap_or_default(),
-            name: repository.name,
-            tags: repository.tags,
-            size: display_size(repository.bytes),
-            pushed: repository.pushed.unwrap_or(repository.created).into(),
-        })
-        .collect();
-    page(&RepositoriesPage {
-        t: frame.language.texts(),
-        first_push,
-        needs_login: frame.person.is_none() && context.api().everyone < AnonymousAccess::Push,
-        is_empty: rows.is_empty() && query.q.is_empty() && query.last.is_none(),
-        next: query.next(found.next),
-        by_name: query.order() == ListOrder::Name,
-        other_order: query.other_order(),
-        filter: query.q,
-        rows,
-        frame,
-    })
-}
-
-#[derive(Template)]
-#[template(path = "browse/repository.html")]
-struct RepositoryPage {
-    frame: Frame,
-    t: &'static Texts,
-    name: String,
-    address: String,
-    filter: String,
-    /// The command that pulls the first image of the list.
-    command: Option<String>,
-    by_name: bool,
-    /// The address of the list in the other order.
-    other_order: String,
-    rows: Vec<TagRow>,
-    next: Option<String>,
-    may_delete: bool,
-    /// Whether the reader can give access to the repository.
-    may_administer: bool,
-    /// Says that the repository belongs to a mirror.
-    mirror_note: Option<String>,
-    notes: ShownNotes,
-    may_describe: bool,
-}
-
-struct TagRow {
-    address: String,
-    command: String,
-    copy_command: String,
-    copy_digest: String,
-    tag: String,
-    digest: String,
-    short: String,
-    kind: String,
-    size: String,
-    signed: bool,
-    pushed: Moment,
-    who: Option<String>,
 }
 
 /// The platforms of an image, or what else it is.
 fn kind(t: &Texts, image: &SummaryBody) -> String {
-    match (&image.artifact_type, image.platforms.as_slice()) {
-        (Some(artifact), []) if !is_container_image(image) => artifact_name(artifact),
-        _ => platforms_text(t, image),
+    match Kind::of(image.artifact_type.as_deref()) {
+        _ if is_container_image(image) => platforms_text(t, image),
+        Kind::Artifact => artifact_name(image.artifact_type.as_deref().unwrap_or_default()),
+        kind => kind_name(t, kind).to_owned(),
+    }
+}
+
+const fn kind_name(t: &Texts, kind: Kind) -> &'static str {
+    match kind {
+        Kind::Image => t.image,
+        Kind::Chart => t.helm_chart,
+        Kind::Model => t.model,
+        Kind::Artifact => t.artifact,
     }
 }
 
@@ -189,58 +106,6 @@ fn artifact_name(media_type: &str) -> String {
 pub async fn may_delete(context: &PageContext, image: &ImageName) -> Result<bool, ApiError> {
     let is_enabled = context.request.app.config.delete.enabled;
     Ok(is_enabled && context.api().rights(&image.repository).await?.has(Verb::Delete))
-}
-
-async fn repository(context: &PageContext, image: &ImageName, query: &ListParameters) -> PageResult {
-    let found = context.api().tags(&image.repository, query.list()).await;
-    // A deleted repository leads to where it can be restored.
-    if found.as_ref().is_err_and(|error| error.status == StatusCode::NOT_FOUND)
-        && deleted::manifests(context, &image.repository, 1).await.is_ok_and(|found| !found.is_empty())
-    {
-        return Ok(Redirect::to(&format!("/-/deleted/{}", image.repository)).into_response());
-    }
-    let found = found?;
-    let frame = Frame::new(context);
-    let (t, name) = (frame.language.texts(), image.repository.to_string());
-    let row = |tag: TagBody| {
-        let TagBody { tag, pushed, who, image } = tag;
-        TagRow {
-            address: format!("{}:{tag}", repository_address_of(&name)),
-            command: pull_command(&frame.host, &format!("{name}:{tag}"), &image, None),
-            copy_command: fill(t.copy_command_of, &tag),
-            copy_digest: fill(t.copy_digest_of, &tag),
-            short: short(&image.digest),
-            kind: kind(t, &image),
-            size: display_size(image.size),
-            signed: image.signed,
-            digest: image.digest,
-            pushed: pushed.into(),
-            who,
-            tag,
-        }
-    };
-    let rows: Vec<_> = found.items.into_iter().map(row).collect();
-    page(&RepositoryPage {
-        t,
-        address: repository_address(&image.repository),
-        command: rows.iter().find(|row| row.tag == "latest").or(rows.first()).map(|row| row.command.clone()),
-        next: query.next(found.next),
-        may_delete: may_delete(context, image).await?,
-        may_administer: context.repository_admin.area.contains(&Pattern::exactly(&image.repository)),
-        mirror_note: context.api().mirror_of(&image.repository).await.map(|mirror| fill(t.mirror_note, &mirror)),
-        notes: ShownNotes::of(context, image).await,
-        may_describe: context.api().rights(&image.repository).await?.has(Verb::Overwrite),
-        by_name: query.order() == ListOrder::Name,
-        other_order: query.other_order(),
-        filter: query.q.clone(),
-        name,
-        rows,
-        frame,
-    })
-}
-
-fn repository_address_of(name: &str) -> String {
-    name.parse().as_ref().map(repository_address).unwrap_or_default()
 }
 
 #[derive(Template)]
@@ -318,7 +183,7 @@ pub async fn image(
 ) -> PageResult {
     let name: ImageName = text.trim_end_matches('/').parse().map_err(|_| not_found())?;
     if name.reference().is_none() {
-        return repository(&context, &name, &query).await;
+        return repository::show(&context, &name, &query).await;
     }
     let api = context.api();
     let asks_platform = query.platform.is_some();

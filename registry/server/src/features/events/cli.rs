@@ -49,7 +49,8 @@ const LATEST_EVENTS: usize = 20;
 pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
     let EventsArgs { repository, after, follow, limit, api } = arguments;
     api.run(|client| async move {
-        let patterns: Vec<Pattern> = repository.iter().map(|pattern| pattern.parse()).collect::<Result<_, _>>()?;
+        let patterns: Vec<Pattern> =
+            repository.iter().map(|pattern| client.without_host(pattern).parse()).collect::<Result<_, _>>()?;
         let mut left = if follow { usize::MAX } else { limit.unwrap_or(usize::MAX) };
         let mut after = match after {
             Some(after) if after.contains('.') => after.parse()?,

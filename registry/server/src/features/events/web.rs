@@ -69,7 +69,7 @@ pub async fn list(Extension(context): PageExtension, Query(query): Query<ChangeP
     let repositories = name.map(str::parse).transpose().map_err(|_| not_found())?.into_iter().collect();
     let events = EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS);
     let found = context.api().events(&events).await?;
-    let frame = Frame::new(&context);
+    let frame = Frame::for_pattern(&context, query.repository.as_deref().unwrap_or_default()).await?;
     let t = frame.language.texts();
     let names = tag_names(&context, &found.items).await;
     // Newest first, so an undo is listed above the change that it reverted.
@@ -210,7 +210,7 @@ pub async fn history(Extension(context): PageExtension, Path(text): Path<String>
     let changes = context.request.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
     let rights = context.api().rights(&repository).await?;
     let hides_names = context.request.caller.subject.is_none();
-    let frame = Frame::new(&context);
+    let frame = Frame::in_repository(&context, &repository).await?;
     let t = frame.language.texts();
     let current = changes.first().and_then(|change| change.digest);
     let needed = if current.is_some() { Verb::Overwrite } else { Verb::Push };

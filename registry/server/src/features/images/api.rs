@@ -55,7 +55,7 @@ impl ApiContext<'_> {
         }
     }
 
-    async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {
+    pub(crate) async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {
         let outcome = match self.submit(command).await {
             Err(IndexError::Refused { refusal: Refusal::ChangeFailed { skipped }, .. }) => {
                 return Err(self.change_failed(skipped).await);
@@ -146,7 +146,7 @@ impl ApiContext<'_> {
     }
 
     /// An image name without the host of this registry, which people paste with it. Any other host is part of the repository's name.
-    pub(super) fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
+    pub(crate) fn without_own_host<'t>(&self, text: &'t str) -> &'t str {
         let mut origins = self.config.server.public_url.iter().filter_map(|url| Origin::parse(url));
         origins.find_map(|origin| origin.strip_host(text)).unwrap_or(text)
     }

@@ -1,22 +1,28 @@
 //! `roadstead tag`, `promote`, `release` and `image`: move, delete and restore tags and images of a running registry.
 
 pub(crate) mod questions;
+mod tags_argument;
 pub(crate) mod undo;
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
 
 use crate::cli::Failure;
 use crate::cli::api::files::read_document;
 use crate::cli::api::{ApiArgs, ApiClient, print_json};
-use crate::cli::terminal::{confirm, escape_invisible, print_line};
+use crate::cli::names::Hosted;
+use crate::cli::table::print_rows;
+use crate::cli::terminal::{Progress, confirm, count, escape_invisible, print_line};
 use crate::features::audit::cli::time_or_age;
 use crate::features::browse::cli::image_argument::ImageArgument;
-use crate::features::browse::cli::{ListArgs, ShowArgs, list_tags, run_show};
+use crate::features::browse::cli::lists::{ImageListArgs, TagListArgs, list_images, list_tags};
+use crate::features::browse::cli::{ShowArgs, run_show};
+use crate::features::comparison;
 use crate::features::events::cli::print_history;
+use crate::features::selection::cli::SelectionArgs;
 use questions::{Confirmation, Deletion};
 use roadstead_api::browse::GetImage;
 use roadstead_api::history::{DeletedManifestBody, ListDeleted, ListTagsAt, TagHistory};
@@ -24,19 +30,22 @@ use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveB
 use roadstead_api::parameters::{Limit, Value};
 use roadstead_api::preview::PlannedChange;
 use roadstead_api::releases::{Release, ReleaseBody};
+use roadstead_api::selection::Selection;
 use roadstead_api::status::{BackupBody, GetStatus};
 use roadstead_protocol::changes::Moment;
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH};
 use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{self, Time};
+use tags_argument::Tags;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TagCommand {
     /// Point a tag at an image of the same repository or of another one. No content is copied.
     Move {
         /// The tag, such as team/app:stable.
-        tag: ImageName,
+        tag: Hosted<ImageName>,
         /// The image, such as team/app:1.4, build/app@sha256:…, or a digest of the same repository.
         to: String,
         /// Move the tag only if it points at this digest now; `none`: only if it does not exist.
@@ -50,17 +59,25 @@ pub(crate) enum TagCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// Delete a tag. Its image stays. Asks first if the tag is write-once, or a cluster uses the image.
+    /// Delete a tag, or all that match a pattern.
+    ///
+    /// The image of a single tag stays. Asks first if the tag is write-once, or a cluster uses the image.
+    ///
+    /// A pattern spares those tags, and also deletes the images that lose their last tag. In a terminal, it shows them and asks.
     Delete {
-        tag: ImageName,
+        /// A tag such as team/app:1.4, or a pattern such as 'team/app:pr-*'.
+        tag: Hosted<Tags>,
+        /// Keep the images that lose their last tag by a pattern.
+        #[arg(long)]
+        keep_images: bool,
         #[command(flatten)]
-        sure: Confirmation,
+        options: SelectionArgs,
         #[command(flatten)]
         api: ApiArgs,
     },
     /// Point a tag at the image that it had before its last change, for example before it was deleted.
     Restore {
-        tag: ImageName,
+        tag: Hosted<ImageName>,
         #[command(flatten)]
         sure: Confirmation,
         #[command(flatten)]
@@ -68,15 +85,15 @@ pub(crate) enum TagCommand {
     },
     /// Show who moved a tag, when, and from where to where, the newest change first.
     History {
-        tag: ImageName,
+        tag: Hosted<ImageName>,
         #[command(flatten)]
         api: ApiArgs,
     },
     /// List the tags of a repository with their images, or as they were at a moment.
     List {
-        repository: ImageName,
+        repository: Hosted<ImageName>,
         #[command(flatten)]
-        list: ListArgs,
+        list: TagListArgs,
         /// Show where the tags pointed at this position, as in the output of `roadstead events`, at a time such as
         /// 2026-01-31T23:59:59Z, or at an age such as 2h.
         #[arg(long, value_name = "MOMENT", value_parser = moment, conflicts_with_all = ["contains", "sort"])]
@@ -90,6 +107,18 @@ pub(crate) enum TagCommand {
 pub(crate) enum ImageCommand {
     /// Show an image: its platforms, tags, layers, configuration and attachments.
     Show(ShowArgs),
+    /// List the images of a repository, each with its tags.
+    List(ImageListArgs),
+    /// Compare the layers and the configuration of two images.
+    Diff(comparison::cli::DiffArgs),
+    /// Delete the untagged images of a repository, except those that run.
+    Prune {
+        repository: Hosted<RepositoryName>,
+        #[command(flatten)]
+        options: SelectionArgs,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
     /// Delete an image with its tags, platforms and attachments, or a whole repository.
     ///
     /// Asks first if a cluster uses it. In a terminal, it also asks for a whole repository, for write-once tags, and with --now.
@@ -97,7 +126,7 @@ pub(crate) enum ImageCommand {
     /// `roadstead undo` restores it until reclaim.undo_seconds is over. Its space becomes free about a day later (reclaim.grace_seconds).
     Delete {
         /// The image, such as team/app:1.4 or team/app@sha256:…; a name alone means the whole repository.
-        image: ImageArgument,
+        image: Hosted<ImageArgument>,
         /// Free the space as soon as possible, for secrets that were pushed and for full disks. This cannot be undone. Also
         /// frees what was deleted before.
         #[arg(long)]
@@ -109,7 +138,7 @@ pub(crate) enum ImageCommand {
     },
     /// List the deleted manifests of a repository that can be restored.
     Deleted {
-        repository: ImageName,
+        repository: Hosted<ImageName>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -118,12 +147,12 @@ pub(crate) enum ImageCommand {
 #[derive(Debug, Args)]
 pub(crate) struct PromoteArgs {
     /// The image, such as build/app:7f3c.
-    from: ImageArgument,
+    from: Hosted<ImageArgument>,
     /// The tag to point at it, such as prod/app:stable. Its repository gets the image with its platforms and attachments.
-    to: ImageArgument,
+    to: Hosted<ImageArgument>,
     /// Further images and tags, in pairs. All tags move in one step or none does.
     #[arg(value_name = "FROM TO")]
-    more: Vec<ImageArgument>,
+    more: Vec<Hosted<ImageArgument>>,
     /// The name of the release, for the history and events.
     #[arg(long, value_name = "NAME")]
     release: Option<String>,
@@ -158,7 +187,6 @@ pub(super) fn print_changes(json: bool, what: &str, changes: &Changes) -> anyhow
     let undo = changes.positions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let hint = if undo.is_empty() { String::new() } else { format!("; `roadstead undo {undo}` reverts it") };
     if changes.tags + changes.manifests > 0 || changes.skipped == 0 {
-        let count = |number: u64, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
         print_line(&format!("{what}: {}, {}{hint}", count(changes.tags, "tag"), count(changes.manifests, "manifest")));
     }
     for skipped in &changes.skips {
@@ -175,6 +203,23 @@ pub(super) fn print_changes(json: bool, what: &str, changes: &Changes) -> anyhow
     Ok(())
 }
 
+/// Repeats a deletion until nothing is left. Reports what was deleted, also if a later step fails.
+pub(crate) async fn delete_in_steps(
+    json: bool,
+    what: &str,
+    mut step: impl AsyncFnMut() -> anyhow::Result<Changes>,
+) -> anyhow::Result<()> {
+    let progress = Progress::start();
+    let (mut all, mut result) = (step().await?, Ok(()));
+    while all.more && result.is_ok() {
+        progress.show(&format!("deleted {} and {}", count(all.tags, "tag"), count(all.manifests, "manifest")));
+        result = step().await.map(|changes| all.append(changes));
+    }
+    drop(progress);
+    print_changes(json, &format!("deleted {}{what}", if all.more { "a part of " } else { "" }), &all)?;
+    result
+}
+
 async fn send_moves(client: &ApiClient, moves: Vec<TagMoveBody>, release: Option<String>) -> anyhow::Result<Changes> {
     client.send(MoveTags {}, &TagMoves { moves, partial: false, release }).await
 }
@@ -182,22 +227,36 @@ async fn send_moves(client: &ApiClient, moves: Vec<TagMoveBody>, release: Option
 pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
     match verb {
         TagCommand::Move { tag, to, expect, unchanged_since, sure, api } => api.run(|client| async move {
+            let (tag, to) = (tag.at(&client)?, client.without_host(&to).to_owned());
             let a_move = TagMoveBody { tag: tag.to_string(), to: Some(to), expect, unchanged_since, restore: false };
             let moves = vec![a_move];
             sure.before_change(&client, &PlannedChange::Moves(moves.clone())).await?;
             print_changes(api.json, &format!("moved {tag}"), &send_moves(&client, moves, None).await?)
         }),
-        TagCommand::Delete { tag, sure, api } => api.run(|client| async move {
-            sure.before_deletion(&client, &tag, Deletion::Tag).await?;
+        TagCommand::Delete { tag, keep_images, options, api } => api.run(|client| async move {
+            let tag = match tag.at(&client)? {
+                Tags::One(tag) => tag,
+                Tags::Matching(repository, pattern) => {
+                    let selection = Selection { tags: Some(pattern), keep_images, ..Selection::default() };
+                    return options.delete(&client, repository, selection, api.json).await;
+                }
+            };
+            ensure!(options.older_than.is_none(), "--older-than needs a pattern, such as '{}:pr-*'", tag.repository);
+            if options.dry_run {
+                return questions::try_deletion(&client, &tag, api.json).await;
+            }
+            options.sure.before_deletion(&client, &tag, Deletion::Tag).await?;
             let moves = vec![TagMoveBody { tag: tag.to_string(), ..TagMoveBody::default() }];
             print_changes(api.json, &format!("deleted {tag}"), &send_moves(&client, moves, None).await?)
         }),
         TagCommand::Restore { tag, sure, api } => api.run(|client| async move {
+            let tag = tag.at(&client)?;
             let moves = vec![TagMoveBody { tag: tag.to_string(), restore: true, ..TagMoveBody::default() }];
             sure.before_change(&client, &PlannedChange::Moves(moves.clone())).await?;
             print_changes(api.json, &format!("restored {tag}"), &send_moves(&client, moves, None).await?)
         }),
         TagCommand::History { tag, api } => api.run(|client| async move {
+            let tag = tag.at(&client)?;
             let Some(name) = tag.tag.clone() else {
                 bail!("{tag} names no tag; write it as {}:latest", tag.repository)
             };
@@ -209,9 +268,12 @@ pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             print_history(&client, &tag, changes).await
         }),
         TagCommand::List { repository, list, at: None, api } => {
-            api.run(|client| async move { list_tags(&client, &repository.repository, &list, api.json).await })
+            api.run(
+                |client| async move { list_tags(&client, &repository.at(&client)?.repository, &list, api.json).await },
+            )
         }
         TagCommand::List { repository, at: Some(at), api, .. } => api.run(|client| async move {
+            let repository = repository.at(&client)?;
             let request =
                 |last| ListTagsAt { repository: repository.repository.clone(), at, last, limit: Limit::default() };
             let tags = client.list_all(request, |page| (page.tags, page.next)).await?;
@@ -230,42 +292,40 @@ pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
 pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
     match verb {
         ImageCommand::Show(arguments) => run_show(arguments),
+        ImageCommand::List(arguments) => list_images(&arguments),
+        ImageCommand::Diff(arguments) => comparison::cli::run(&arguments),
+        ImageCommand::Prune { repository, options, api } => api.run(|client| async move {
+            options
+                .delete(
+                    &client,
+                    repository.at(&client)?,
+                    Selection { untagged: true, ..Selection::default() },
+                    api.json,
+                )
+                .await
+        }),
         ImageCommand::Delete { image, now, sure, api } => api.run(|client| async move {
             let image = image.complete(&client).await?;
             sure.before_deletion(&client, &image, if now { Deletion::Permanently } else { Deletion::Images }).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
-            let mut all = Changes::default();
-            loop {
-                let answer = client.call(DeleteImages { permanent: Permanent(now), image: image.clone() }).await;
-                if answer.is_err() && all.more {
-                    print_changes(api.json, &format!("deleted a part of {image}"), &all)?;
-                }
-                let mut changes = answer?;
-                changes.positions.append(&mut all.positions);
-                changes.tags += all.tags;
-                changes.manifests += all.manifests;
-                all = changes;
-                if !all.more {
-                    break;
-                }
-            }
-            print_changes(api.json, &format!("deleted {image}"), &all)?;
+            let request = DeleteImages { permanent: Permanent(now), image: image.clone() };
+            delete_in_steps(api.json, &image.to_string(), async || client.call(request.clone()).await).await?;
             if now {
                 offer_backups(&client, pushed).await?;
             }
             Ok(())
         }),
         ImageCommand::Deleted { repository, api } => api.run(|client| async move {
+            let repository = repository.at(&client)?;
             let request =
                 |last| ListDeleted { repository: repository.repository.clone(), last, limit: Limit::default() };
             let deleted = client.list_all(request, |page| (page.deleted, page.next)).await?;
             if api.json {
                 return print_json(&deleted);
             }
-            for manifest in deleted {
-                let DeletedManifestBody { digest, position, time, until, .. } = manifest;
-                print_line(&format!("{digest} deleted {time} at {position}, can be restored until {until}"));
-            }
+            let row =
+                |DeletedManifestBody { digest, position, time, until, .. }| [digest, time, position.to_string(), until];
+            print_rows(["DIGEST", "DELETED", "POSITION", "RESTORABLE UNTIL"], deleted.into_iter().map(row));
             Ok(())
         }),
     }
@@ -280,7 +340,7 @@ async fn time_of_push(client: &ApiClient, image: &ImageName) -> Option<Time> {
 
 /// Names the backups that may still contain what was deleted permanently, and offers to delete them. `pushed` is when the image came.
 async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Result<()> {
-    let ApiClient::Admin(admin) = client else {
+    let ApiClient::Admin(admin, _) = client else {
         let Ok(status) = client.call(GetStatus {}).await else {
             eprintln!("roadstead: backups of the registry may still contain it; ask an administrator to delete them");
             return Ok(());
@@ -327,7 +387,8 @@ async fn offer_backups(client: &ApiClient, pushed: Option<Time>) -> anyhow::Resu
 pub(crate) fn run_promote(arguments: PromoteArgs) -> Result<(), Failure> {
     let PromoteArgs { from, to, more, release, sure, api } = arguments;
     api.run(|client| async move {
-        let names: Vec<_> = [from, to].into_iter().chain(more).collect();
+        let names: Vec<_> =
+            [from, to].into_iter().chain(more).map(|name| name.at(&client)).collect::<Result<_, _>>()?;
         if names.len() % 2 == 1 {
             bail!("{} has no tag to go to; write images and tags in pairs", names[names.len() - 1]);
         }

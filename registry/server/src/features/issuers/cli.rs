@@ -9,7 +9,8 @@ use serde::de::IgnoredAny;
 use crate::cli::api::ApiClient;
 use crate::cli::api::files::{display_name, read_ca_certificates, read_document, read_validated};
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommands};
-use crate::cli::terminal::{print_line, rule_or_rules};
+use crate::cli::table::print_rows;
+use crate::cli::terminal::{count, print_line};
 use roadstead_api::issuers::{Issuers, NamedIssuer};
 use roadstead_api::resource::Resource;
 use roadstead_protocol::access::issuer::{Issuer, NO_KEYS_MESSAGE, parse_key_set};
@@ -58,16 +59,15 @@ impl ResourceCommands for Issuers {
     }
 
     fn print_list(objects: &[NamedIssuer]) {
-        for NamedIssuer { name, issuer } in objects {
-            let number = issuer.rules.len();
-            let (kind, address, description) = (rule_or_rules(number), &issuer.issuer, &issuer.description);
-            print_line(&format!("{name:<16} {number:>3} {kind:<5}  {address}  {description}"));
-        }
+        let row = |NamedIssuer { name, issuer }: &NamedIssuer| {
+            [name.clone(), issuer.rules.len().to_string(), issuer.issuer.clone(), issuer.description.clone()]
+        };
+        print_rows(["NAME", "RULES", "ISSUER", "DESCRIPTION"], objects.iter().map(row));
     }
 
     fn print_applied(NamedIssuer { name, issuer }: &NamedIssuer) {
         let (address, number) = (&issuer.issuer, issuer.rules.len());
-        print_line(&format!("issuer {name}: tokens of {address} are accepted by {number} {}", rule_or_rules(number)));
+        print_line(&format!("issuer {name}: tokens of {address} are accepted by {}", count(number as u64, "rule")));
     }
 
     async fn apply(

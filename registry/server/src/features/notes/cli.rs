@@ -15,7 +15,7 @@ use roadstead_types::image_name::ImageName;
 pub(crate) struct NoteArgs {
     /// A repository, or tags in it: team/app, team/app:1.2 or 'team/app:1.*'.
     name: String,
-    /// What the repository is for. An empty text removes it.
+    /// What the repository is for, in Markdown. An empty text removes it.
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     /// What clients are told when they pull, such as "use 2.x". An empty text ends the deprecation.
@@ -28,8 +28,9 @@ pub(crate) struct NoteArgs {
 pub(crate) fn run(NoteArgs { name, description, deprecated, api }: NoteArgs) -> Result<(), Failure> {
     let is_json = api.json;
     api.run(|client| async move {
+        let name = client.without_host(&name);
         let (repository, tags) =
-            name.split_once(':').map_or((name.as_str(), None), |(repository, tags)| (repository, Some(tags)));
+            name.split_once(':').map_or((name, None), |(repository, tags)| (repository, Some(tags)));
         let repository = repository.parse().with_context(|| format!("{name:?} is not a repository or a tag"))?;
         let image = ImageName { repository, tag: tags.and_then(|tag| tag.parse().ok()), digest: None };
         if description.is_some() || deprecated.is_some() {

@@ -6,9 +6,9 @@ use axum::routing::get;
 use axum::{Extension, Form, Router};
 
 use crate::web::forms::{given, go_to};
-use crate::web::frame::{Done, Frame, repository_address};
+use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageContext, PageExtension, PageResult, not_found, page};
+use crate::web::{PageContext, PageExtension, PageResult, markdown, not_found, page};
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
@@ -26,8 +26,8 @@ impl ShownNotes {
         Self(context.call(GetNotes { image: image.clone() }).await.unwrap_or_default())
     }
 
-    pub fn description(&self) -> std::str::Lines<'_> {
-        self.0.description.lines()
+    pub fn description_html(&self) -> String {
+        markdown::to_html(&self.0.description)
     }
 
     /// The deprecation of a tag, or with an empty text that of the whole repository.
@@ -55,15 +55,14 @@ struct NotesPage {
     frame: Frame,
     t: &'static Texts,
     name: String,
-    repository_address: String,
     notes: NotesBody,
 }
 
 async fn form(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
     let repository: RepositoryName = text.parse().map_err(|_| not_found())?;
-    let (frame, repository_address) = (Frame::new(&context), repository_address(&repository));
+    let frame = Frame::in_repository(&context, &repository).await?;
     let notes = context.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
-    page(&NotesPage { t: frame.language.texts(), name: text, repository_address, notes, frame })
+    page(&NotesPage { t: frame.language.texts(), name: text, notes, frame })
 }
 
 async fn save(

@@ -10,7 +10,8 @@ use crate::cli::Failure;
 use crate::cli::api::files::{display_name, read_document};
 use crate::cli::api::{ApiArgs, ApiClient, complete_subject, is_temporary, print_json, print_warnings};
 use crate::cli::resource::{FileArg, ResourceCommand, ResourceCommands};
-use crate::cli::terminal::{print_line, rule_or_rules};
+use crate::cli::table::print_rows;
+use crate::cli::terminal::{count, print_line};
 use crate::features::images::cli::questions::Confirmation;
 use roadstead_api::issuers::Issuers;
 use roadstead_api::policies::{Explain, NamedPolicy, Policies};
@@ -47,8 +48,14 @@ pub(crate) fn run(verb: PolicyCommand) -> Result<(), Failure> {
             let decided = &is_allowed;
             api.run(|client| async move {
                 let (subject, group) = (Some(complete_subject(&subject)), groups.into_iter().collect());
-                let answer =
-                    client.call(Explain { subject, group, verb: action, repository: repository.parse()? }).await?;
+                let answer = client
+                    .call(Explain {
+                        subject,
+                        group,
+                        verb: action,
+                        repository: client.without_host(&repository).parse()?,
+                    })
+                    .await?;
                 decided.set(answer.allowed);
                 if api.json {
                     return print_json(&answer);
@@ -95,15 +102,15 @@ impl ResourceCommands for Policies {
     }
 
     fn print_list(objects: &[NamedPolicy]) {
-        for NamedPolicy { name, policy, .. } in objects {
-            let number = policy.rules.len();
-            print_line(&format!("{name:<24} {number:>3} {:<5}  {}", rule_or_rules(number), policy.description));
-        }
+        let row = |NamedPolicy { name, policy, .. }: &NamedPolicy| {
+            [name.clone(), policy.rules.len().to_string(), policy.description.clone()]
+        };
+        print_rows(["NAME", "RULES", "DESCRIPTION"], objects.iter().map(row));
     }
 
     fn print_applied(NamedPolicy { name, policy, .. }: &NamedPolicy) {
         let number = policy.rules.len();
-        println!("applied policy {name} with {number} {}", rule_or_rules(number));
+        println!("applied policy {name} with {}", count(number as u64, "rule"));
     }
 
     async fn apply(

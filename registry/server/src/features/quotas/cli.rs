@@ -8,7 +8,8 @@ use crate::cli::Failure;
 use crate::cli::api::ApiArgs;
 use crate::cli::api::files::{display_name, read_document};
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::terminal::print_line;
+use crate::cli::table::print_rows;
+use crate::display_size::display_size;
 use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
 use roadstead_api::resource::Resource;
 use roadstead_config::input::document::{Definition, Kind, not_null};
@@ -41,7 +42,7 @@ pub(crate) fn run(verb: QuotaCommand) -> Result<(), Failure> {
         QuotaCommand::Common(verb) => verb.run(),
         QuotaCommand::Set { name, repositories, bytes, tags, api } => {
             let (request, body, api) = (Quotas::put(&name), QuotaBody { repositories, bytes, tags }, &api);
-            api.run(|client| async move { api.print(&client.send(request, &body).await?, print) })
+            api.run(|client| async move { api.print(&client.send(request, &body).await?, Quotas::print_applied) })
         }
     }
 }
@@ -77,22 +78,29 @@ impl ResourceCommands for Quotas {
     }
 
     fn print_list(objects: &[NamedQuota]) {
-        objects.iter().for_each(print);
+        print_rows(["NAME", "REPOSITORIES", "SIZE", "TAGS", "STATUS"], objects.iter().flat_map(rows));
     }
 
     fn print_applied(quota: &NamedQuota) {
-        print(quota);
+        Self::print_list(std::slice::from_ref(quota));
     }
 }
 
-fn print(quota: &NamedQuota) {
-    let limit = |limit: Option<u64>| limit.map_or("unlimited".to_owned(), |limit| limit.to_string());
-    let counting = if quota.counted { "" } else { ", still counting; not enforced yet" };
-    let (bytes, tags) = (limit(quota.bytes), limit(quota.tags));
-    print_line(&format!("{}  {}: {bytes} bytes, {tags} tags{counting}", quota.name, quota.repositories));
-    for share in &quota.shares {
-        print_line(&format!("  {:<32} {:>16} bytes {:>8} tags", share.share, share.bytes, share.tags));
-    }
+/// The limits, and below them what each share uses.
+fn rows(quota: &NamedQuota) -> impl Iterator<Item = [String; 5]> {
+    let limit = |limit: Option<String>| limit.map_or("unlimited".to_owned(), |limit| format!("at most {limit}"));
+    let status = if quota.counted { "enforced" } else { "still counting; not enforced yet" };
+    let limits = [
+        quota.name.clone(),
+        quota.repositories.clone(),
+        limit(quota.bytes.map(display_size)),
+        limit(quota.tags.map(|tags| tags.to_string())),
+        status.to_owned(),
+    ];
+    let shares = quota.shares.iter().map(|share| {
+        [String::new(), share.share.clone(), display_size(share.bytes), share.tags.to_string(), String::new()]
+    });
+    std::iter::once(limits).chain(shares)
 }
 
 /// Parses a number of bytes, or a size with a unit.

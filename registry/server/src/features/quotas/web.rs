@@ -17,7 +17,7 @@ pub fn routes() -> Router {
     Router::new().route("/-/quotas", get(quotas).post(save_quota)).route("/-/quotas/delete", post(delete_quota))
 }
 
-struct QuotaRow {
+pub struct QuotaRow {
     name: String,
     /// The name is shown with the first share.
     is_first: bool,
@@ -25,11 +25,11 @@ struct QuotaRow {
     pattern: String,
     /// Whether what was there before the quota is counted. Until then, it is not enforced.
     is_counted: bool,
-    share: String,
-    size: String,
-    tags: String,
+    pub share: String,
+    pub size: String,
+    pub tags: String,
     /// How much of the limit is used, in percent.
-    percent: Option<u64>,
+    pub percent: Option<u64>,
 }
 
 #[derive(Template)]
@@ -40,7 +40,7 @@ struct QuotasPage {
     rows: Vec<QuotaRow>,
 }
 
-fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
+pub fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
     let NamedQuota { name, repositories, bytes, tags, shares, counted } = quota;
     let row = |number: usize, share: String, used_bytes: u64, used_tags: u64| {
         let of = |used: u64, most: Option<u64>| most.map(|most| (used * 100).checked_div(most).unwrap_or(100));

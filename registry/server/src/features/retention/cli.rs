@@ -8,9 +8,9 @@ use clap::Subcommand;
 use crate::cli::Failure;
 use crate::cli::api::files::{display_name, read_document};
 use crate::cli::api::{ApiArgs, ApiClient, print_json, print_warnings};
-use crate::cli::authors::by_author;
+use crate::cli::names::Hosted;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::table::{Align, print_table};
+use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
 use crate::features::audit::cli::time_or_age;
 use roadstead_api::endpoint::Endpoint;
@@ -58,7 +58,7 @@ pub(crate) enum RetentionCommand {
         name: String,
         /// Only in this repository.
         #[arg(long, value_name = "NAME")]
-        repository: Option<RepositoryName>,
+        repository: Option<Hosted<RepositoryName>>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -90,7 +90,12 @@ pub(crate) fn run(verb: RetentionCommand) -> Result<(), Failure> {
         }),
         RetentionCommand::Confirm { name, repository, api } => api.run(|client| async move {
             let before = client.call(Retentions::get(&name)).await?;
-            client.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
+            client
+                .call(ConfirmRetention {
+                    name: name.clone(),
+                    only: OnlyRepository(repository.map(|name| name.at(&client)).transpose()?),
+                })
+                .await?;
             let after = client.call(Retentions::get(&name)).await?;
             if api.json {
                 return print_json(&after);
@@ -117,9 +122,7 @@ impl ResourceCommands for Retentions {
     }
 
     fn print_list(objects: &[NamedRetention]) {
-        for named in objects {
-            print_line(&summary(named));
-        }
+        print_rows(["NAME", "MODE", "REPOSITORIES", "AUTHOR", "PROBLEMS"], objects.iter().map(list_row));
     }
 
     fn print_applied(NamedRetention { name, definition, warnings, paused, .. }: &NamedRetention) {
@@ -139,10 +142,15 @@ fn problems(named: &NamedRetention) -> impl Iterator<Item = String> {
     named.limit_text().map(confirm).into_iter().chain(named.paused.clone())
 }
 
-fn summary(named: &NamedRetention) -> String {
+fn list_row(named: &NamedRetention) -> [String; 5] {
     let RetentionBody { mode, repositories, .. } = &named.definition;
-    let first = format!("{} {mode:?} {}", named.name, repositories.join(","));
-    std::iter::once(first).chain(problems(named)).collect::<Vec<_>>().join("; ") + &by_author(&named.authored)
+    [
+        named.name.clone(),
+        format!("{mode:?}"),
+        repositories.join(","),
+        named.authored.text().unwrap_or_default(),
+        problems(named).collect::<Vec<_>>().join("; "),
+    ]
 }
 
 /// Reads all pages. `request` gets the position after which a page starts.

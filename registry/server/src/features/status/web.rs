@@ -15,6 +15,7 @@ use roadstead_api::parameters::Limit;
 use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
 use roadstead_config::{Config, StorageKind};
 use roadstead_protocol::browse::ListOrder;
+use roadstead_protocol::browse::RepositoryScope;
 use roadstead_store::disk_space::free_bytes;
 
 pub fn routes() -> Router {
@@ -57,7 +58,7 @@ async fn largest(context: &PageContext) -> Result<Vec<(String, String, String)>,
     let (mut all, mut compared, mut last) = (Vec::new(), 0, None);
     while compared < MAX_COMPARED_REPOSITORIES {
         let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: Limit(1000) };
-        let found = context.api().repositories(list).await?;
+        let found = context.api().repositories(list, RepositoryScope::default()).await?;
         compared += found.items.len();
         all.extend(found.items);
         all.sort_by_key(|repository| Reverse(repository.bytes));

@@ -4,9 +4,9 @@ use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
 use crate::cli::Failure;
 use crate::cli::api::files::read_document;
-use crate::cli::authors::by_author;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::terminal::{escape_invisible, print_line};
+use crate::cli::table::print_rows;
+use crate::cli::terminal::print_line;
 use roadstead_api::stored::{Named, Stored, StoredKind};
 
 pub(super) fn command<K: StoredKind>() -> Command {
@@ -31,9 +31,10 @@ impl<K: StoredKind> ResourceCommands for Stored<K> {
     }
 
     fn print_list(objects: &[Named<K>]) {
-        for Named { name, status, authored, .. } in objects {
-            print_line(&format!("{name}: {}{}", escape_invisible(&status.to_string()), by_author(authored)));
-        }
+        let row = |named: &Named<K>| {
+            [named.name.clone(), named.authored.text().unwrap_or_default(), named.status.to_string()]
+        };
+        print_rows(["NAME", "AUTHOR", "STATUS"], objects.iter().map(row));
     }
 
     fn print_applied(object: &Named<K>) {

@@ -5,6 +5,7 @@ use futures::{StreamExt, stream};
 
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, print_json};
+use crate::cli::names::Hosted;
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::features::browse::cli::image_argument::ImageArgument;
 use roadstead_api::uses::{GetImageUsage, ImageUsage, ImageUseBody};
@@ -18,7 +19,7 @@ pub(crate) const INCOMPLETE: &str = "the answer is incomplete, so this counts as
 #[derive(Debug, Args)]
 pub(crate) struct UsesArgs {
     /// The image, such as team/app:1.4; a name alone means everything in the repository.
-    image: ImageArgument,
+    image: Hosted<ImageArgument>,
     #[command(flatten)]
     api: ApiArgs,
 }

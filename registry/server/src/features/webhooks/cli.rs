@@ -6,10 +6,9 @@ use clap::Subcommand;
 use crate::cli::Failure;
 use crate::cli::api::files::{display_name, read_document};
 use crate::cli::api::{ApiArgs, print_json};
-use crate::cli::authors::by_author;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::table::{Align, print_table};
-use crate::cli::terminal::{escape_invisible, print_line};
+use crate::cli::table::{Align, print_rows, print_table};
+use crate::cli::terminal::print_line;
 use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, WebhookBody, Webhooks};
 use roadstead_config::input::pem;
 use roadstead_protocol::changes::EventCursor;
@@ -49,9 +48,15 @@ impl ResourceCommands for Webhooks {
     }
 
     fn print_list(objects: &[NamedWebhook]) {
-        for NamedWebhook { name, receiver, status, authored, .. } in objects {
-            print_line(&format!("{name} {receiver}: {}{}", escape_invisible(&status.to_string()), by_author(authored)));
-        }
+        let row = |named: &NamedWebhook| {
+            [
+                named.name.clone(),
+                named.receiver.clone(),
+                named.authored.text().unwrap_or_default(),
+                named.status.to_string(),
+            ]
+        };
+        print_rows(["NAME", "RECEIVER", "AUTHOR", "STATUS"], objects.iter().map(row));
     }
 
     fn print_applied(NamedWebhook { name, definition, receiver, generated_secret, .. }: &NamedWebhook) {

@@ -35,6 +35,13 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
+const selectPage = document.getElementById("select-page");
+if (selectPage instanceof HTMLInputElement) {
+  selectPage.addEventListener("change", () => {
+    for (const box of selectPage.closest("table")?.querySelectorAll("input") ?? []) box.checked = selectPage.checked;
+  });
+}
+
 const units = /** @type {const} */ ([["year", 31536e6], ["month", 2592e6], ["day", 864e5], ["hour", 36e5], ["minute", 6e4]]);
 const relative = new Intl.RelativeTimeFormat(document.documentElement.lang, { numeric: "auto" });
 const exact = new Intl.DateTimeFormat(document.documentElement.lang, { dateStyle: "medium", timeStyle: "long" });

@@ -64,7 +64,7 @@ async fn a_later_deny_rule_takes_its_repositories_from_the_objects_and_the_answe
     assert_has(&left, &["retention own", "robot ci", "webhook own"]);
     cli(&server, "policy delete deny", "").unwrap();
     push(&server, "team/secret/db:3 team/app:3").await;
-    wait_for_state(&server, "3 delivered, 0 pending, 0 failed; by user:olga (deleted)").await;
+    wait_for_state(&server, "user:olga (deleted)  3 delivered, 0 pending, 0 failed").await;
     assert_eq!(receiver.accepted(), ["team/app:1", "team/app:2", "team/app:3"]);
     robot.get("/v2/team/app/manifests/1").await.expect(200);
     robot.get("/v2/team/secret/db/manifests/1").await.expect(404);

@@ -4,6 +4,8 @@ mod definitions;
 mod delegation;
 mod deliveries;
 mod formats;
+mod image_lists;
+mod laptop;
 mod notes;
 mod questions;
 mod releases;

@@ -219,7 +219,7 @@ async fn rules_that_are_not_understood_are_refused_with_the_cause() {
             &[cause],
         );
     }
-    assert_eq!(cli(&server, "retention list", "").unwrap(), "");
+    assert_eq!(cli(&server, "retention list", "").unwrap().lines().count(), 1, "only the headings");
     let doubtful = "repositories: [a]\nkeep: ['stable.*', '1.*']\nuntaggedFor: 3m";
     let warnings = cli(&server, "retention apply team -", doubtful).unwrap();
     assert!(

@@ -24,7 +24,14 @@ async fn raising_the_level_of_the_second_release_ends_the_risks_that_status_list
     let server = serve_data_of("427da0d5", directory.path()).await;
     let status = || admin(&server, &["status"], b"").text;
     eventually("status lists the risks", async || status().contains("backups lack what a mirror fetched")).await;
+    let images =
+        async || server.client().get("/api/v1/image-list?repository=team/app&sort=version").await.expect(200).json();
+    let unranked = images().await;
+    assert_eq!(unranked["images"][0]["tags"][0]["name"], "v1");
+    assert!(admin(&server, &["tag", "delete", "team/app:*"], b"").text.contains("roadstead index raise"));
     assert_eq!(admin(&server, &["index", "raise"], b"").code, Some(0));
+    eventually("the images are ranked", async || images().await["tagged"] == 1).await;
+    assert_eq!(images().await["images"], unranked["images"]);
     assert!(status().contains("feature level") && !status().contains("index raise"), "{}", status());
 
     for image in ["team/app/manifests/v1", "hub/library/app/manifests/1"] {

@@ -28,7 +28,7 @@ pub fn run(arguments: &[&str], stdin: &[u8], environment: &[(&str, &str)]) -> Co
     finish(command, stdin)
 }
 
-fn finish(mut command: Command, stdin: &[u8]) -> CommandOutput {
+pub fn finish(mut command: Command, stdin: &[u8]) -> CommandOutput {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // The command may exit before it has read all of its input.
     let _ = child.stdin.take().unwrap().write_all(stdin);

@@ -255,6 +255,8 @@ fn clean(binary: &str) -> Command {
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ROADSTEAD_")) {
         command.env_remove(name);
     }
+    // A test must never reach the registry to which its developer has logged in.
+    command.env("XDG_CONFIG_HOME", "/nonexistent").env("DOCKER_CONFIG", "/nonexistent");
     command
 }
 

@@ -6,6 +6,7 @@ mod logging_in;
 mod looking;
 mod providers;
 mod questions;
+mod teams;
 mod typed_input;
 
 use std::sync::Mutex;

@@ -6,6 +6,7 @@ use crate::api_error::bad_request;
 use roadstead_api::accounts::time;
 use roadstead_api::grants::grants;
 use roadstead_api::tokens::{self as api, IssuedToken, NewToken, Token};
+use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind};
 use roadstead_protocol::access::messages::{AccessChange, ListTokens, PutToken};
 use roadstead_protocol::access::secret::TokenSecret;
 
@@ -55,5 +56,15 @@ impl Handler for api::DeleteToken {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
         context.change(AccessChange::DeleteToken { account: self.name, id: self.id }).await?;
         Ok(())
+    }
+}
+
+impl Handler for api::RevokeOwnToken {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let proof = context.caller().and_then(|caller| caller.proof);
+        let Some(AccountCredentials { account, by: CredentialKind::Token(id) }) = proof else {
+            return Err(bad_request("this request was not sent with a token of an account"));
+        };
+        context.change(AccessChange::DeleteToken { account, id }).await.map(drop)
     }
 }

@@ -1,7 +1,7 @@
 //! Prints accounts and tokens as text.
 
 use crate::cli::api::{print_json, print_warnings};
-use crate::cli::authors::by_author;
+use crate::cli::table::{marks, print_rows};
 use crate::cli::terminal::print_line;
 use crate::cli::times::now;
 use roadstead_api::accounts::Account;
@@ -10,23 +10,25 @@ use roadstead_api::tokens::Token;
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
-/// One line of the list of accounts. `now` is the time of this machine: the API does not tell which accounts have
-/// expired.
-pub(super) fn account_line(account: &Account, now: Time) -> String {
-    let is_expired = is_expired(account, now);
-    let marks = [(account.administrator, "administrator"), (account.disabled, "disabled"), (is_expired, "expired")];
-    let marks: Vec<&str> = marks.iter().filter(|(is, _)| *is).map(|(_, mark)| *mark).collect();
-    let groups: Vec<&str> = account.groups.iter().map(String::as_str).collect();
-    let expiry = account.expires.as_ref().map(|at| format!("{} {at} ", expiry_label(is_expired))).unwrap_or_default();
-    let grants = account.grants.iter().map(grant_text).collect::<Vec<_>>();
-    format!(
-        "{:<24} {:<24} {expiry}{}{}{}",
-        account.name,
-        marks.join(","),
-        groups.join(" "),
-        grants.join(", "),
-        by_author(&account.authored)
-    )
+pub(super) fn print_accounts(accounts: &[Account]) {
+    let rows = accounts.iter().map(|account| account_row(account, now()));
+    print_rows(["NAME", "STATUS", "EXPIRES", "GROUPS", "PERMISSIONS", "AUTHOR"], rows);
+}
+
+/// `now` is the time of this machine: the API does not tell which accounts have expired.
+fn account_row(account: &Account, now: Time) -> [String; 6] {
+    [
+        account.name.clone(),
+        marks([
+            (account.administrator, "administrator"),
+            (account.disabled, "disabled"),
+            (is_expired(account, now), "expired"),
+        ]),
+        account.expires.clone().unwrap_or_default(),
+        Vec::from_iter(account.groups.clone()).join(","),
+        account.grants.iter().map(grant_text).collect::<Vec<_>>().join(", "),
+        account.authored.text().unwrap_or_default(),
+    ]
 }
 
 /// Prints one account.
@@ -50,14 +52,18 @@ pub(super) fn print_account(account: &Account, now: Time) {
     }
 }
 
-/// One line of the list of tokens.
-pub(super) fn token_line(token: &Token) -> String {
-    let expires = token.expires.as_deref().unwrap_or("with the account");
-    let used = token.last_used.as_deref().unwrap_or("never");
-    let limits = token.limits.iter().flatten().map(|limit| format!("only {}  ", grant_text(limit)));
-    let limits = limits.collect::<String>();
-    let author = token.author.as_ref().map(|author| format!("by {author}  ")).unwrap_or_default();
-    format!("{}  expires {expires:<20}  used {used:<20}  {limits}{author}{}", token.id, token.description)
+pub(super) fn print_tokens(tokens: Vec<Token>) {
+    let row = |token: Token| {
+        [
+            token.id,
+            token.expires.unwrap_or_else(|| "with the account".to_owned()),
+            token.last_used.unwrap_or_else(|| "never".to_owned()),
+            token.limits.iter().flatten().map(grant_text).collect::<Vec<_>>().join(", "),
+            token.author.unwrap_or_default(),
+            token.description,
+        ]
+    };
+    print_rows(["ID", "EXPIRES", "LAST USED", "LIMITED TO", "AUTHOR", "DESCRIPTION"], tokens.into_iter().map(row));
 }
 
 fn is_expired(account: &Account, now: Time) -> bool {
@@ -96,12 +102,8 @@ mod tests {
             "administrator": false, "expires": "2026-06-01T00:00:00Z", "groups": [], "grants": [], "hasPassword": false,
         }))
         .unwrap();
-        let at = |text| account_line(&account, roadstead_types::time::parse(text).unwrap());
-        assert!(
-            !at("2026-05-31T23:59:59Z").contains("expired") && at("2026-05-31T23:59:59Z").contains(" expires 2026-06")
-        );
-        assert!(
-            at("2026-06-01T00:00:00Z").contains("expired") && at("2026-06-01T00:00:00Z").contains("expired 2026-06")
-        );
+        let at = |text| account_row(&account, time::parse(text).unwrap());
+        assert_eq!(at("2026-05-31T23:59:59Z")[1..3], ["", "2026-06-01T00:00:00Z"]);
+        assert_eq!(at("2026-06-01T00:00:00Z")[1..3], ["expired", "2026-06-01T00:00:00Z"]);
     }
 }

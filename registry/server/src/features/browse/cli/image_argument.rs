@@ -6,6 +6,7 @@ use std::str::FromStr;
 use anyhow::bail;
 
 use crate::cli::api::ApiClient;
+use crate::cli::names::Hosted;
 use roadstead_protocol::browse::shortened_digest;
 use roadstead_types::image_name::{ImageName, ImageNameError};
 
@@ -34,14 +35,15 @@ impl fmt::Display for ImageArgument {
     }
 }
 
-impl ImageArgument {
+impl Hosted<ImageArgument> {
     /// The image with its whole digest. Asks the registry if the digest was shortened.
-    pub(crate) async fn complete(self, client: &ApiClient) -> anyhow::Result<ImageName> {
-        let Some(digits) = &self.digits else { return Ok(self.name) };
-        let repository = self.name.repository.as_str();
+    pub(crate) async fn complete(&self, client: &ApiClient) -> anyhow::Result<ImageName> {
+        let ImageArgument { name, digits } = self.at(client)?;
+        let Some(digits) = digits else { return Ok(name) };
+        let repository = name.repository.as_str();
         let hits = super::search(client, &format!("sha256:{digits}")).await?;
         match hits.iter().find(|hit| hit.repository == repository).map_or(&[][..], |hit| &hit.digests) {
-            [digest] => Ok(ImageName { digest: Some(digest.parse()?), ..self.name }),
+            [digest] => Ok(ImageName { digest: Some(digest.parse()?), ..name }),
             [] => bail!("no image of {repository} has a digest that begins with {digits}"),
             _ => bail!("several images of {repository} begin with {digits}; add more characters"),
         }

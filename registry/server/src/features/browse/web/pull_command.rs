@@ -1,12 +1,13 @@
 //! The command with which people pull an artifact.
 
+use crate::features::browse::image_kind::HELM_CONFIG;
 use crate::features::browse::image_kind::is_container_image;
 use roadstead_api::browse::SummaryBody;
 
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
 pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
     match summary.artifact_type.as_deref() {
-        Some("application/vnd.cncf.helm.config.v1+json") => match image.split_once(':') {
+        Some(HELM_CONFIG) => match image.split_once(':') {
             Some((chart, version)) if !image.contains('@') => {
                 format!("helm pull oci://{host}/{chart} --version {version}")
             }

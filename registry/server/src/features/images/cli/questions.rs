@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use crate::cli::api::{ApiClient, is_not_found};
+use crate::cli::api::{ApiClient, is_not_found, print_json};
 use crate::cli::terminal::{confirm, escape_invisible};
 use crate::features::uses;
 use roadstead_api::images::TagMoveBody;
@@ -20,7 +20,7 @@ use roadstead_types::image_name::ImageName;
 pub(crate) struct Confirmation {
     /// Do not ask, even if something is in use, is protected, or cannot be restored.
     #[arg(long, short = 'y')]
-    yes: bool,
+    pub yes: bool,
 }
 
 /// What is deleted.
@@ -64,8 +64,27 @@ fn ask(reasons: &[String], question: &str, refusal: &'static str) -> anyhow::Res
     Ok(())
 }
 
+/// Says what the deletion of one tag would do, and what it would ask about.
+pub(super) async fn try_deletion(client: &ApiClient, tag: &ImageName, json: bool) -> anyhow::Result<()> {
+    let moves = vec![TagMoveBody { tag: tag.to_string(), ..TagMoveBody::default() }];
+    let (uses, preview) =
+        (use_lines(client, tag).await?, client.send(PreviewChange {}, &PlannedChange::Moves(moves)).await?);
+    if json {
+        return print_json(&preview);
+    }
+    print_lines(&[uses, write_once_lines(&preview)].concat());
+    println!("would delete {tag}; its image stays");
+    Ok(())
+}
+
+async fn use_lines(client: &ApiClient, image: &ImageName) -> anyhow::Result<Vec<String>> {
+    let found = uses::cli::fetch(client, image).await?;
+    let lines = found.uses.iter().map(|used| format!("{image} is used {}", uses::cli::place(used)));
+    Ok(lines.chain(found.more.then(|| format!("{image}: {}", uses::cli::INCOMPLETE))).collect())
+}
+
 impl Confirmation {
-    fn asks(self) -> bool {
+    pub fn asks(self) -> bool {
         !self.yes && std::io::stdin().is_terminal()
     }
 
@@ -84,10 +103,7 @@ impl Confirmation {
         if self.yes {
             return Ok(());
         }
-        let found = uses::cli::fetch(client, image).await?;
-        let mut reasons: Vec<_> =
-            found.uses.iter().map(|used| format!("{image} is used {}", uses::cli::place(used))).collect();
-        reasons.extend(found.more.then(|| format!("{image}: {}", uses::cli::INCOMPLETE)));
+        let mut reasons = use_lines(client, image).await?;
         if !self.asks() {
             print_lines(&reasons);
             if !reasons.is_empty() {

@@ -89,7 +89,10 @@ pub(crate) fn run(arguments: UndoArgs) -> Result<(), Failure> {
     api.run(|client| async move {
         let mut failed = Vec::new();
         for position in positions {
-            let undo = UndoBody { position, repository: repository.clone() };
+            let undo = UndoBody {
+                position,
+                repository: repository.as_deref().map(|name| client.without_host(name).to_owned()),
+            };
             sure.before_change(&client, &PlannedChange::Undo(undo.clone())).await?;
             match revert(&client, &undo, api.json).await {
                 Ok(true) => continue,

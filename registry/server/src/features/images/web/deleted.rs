@@ -116,7 +116,7 @@ pub async fn list(
     let name: RepositoryName = text.parse().map_err(|_| not_found())?;
     let manifests = manifests(&context, &name, MAX_READ_RECORDS).await?;
     let all = deletions(tags(&context, &name).await?, manifests);
-    let frame = Frame::new(&context);
+    let frame = Frame::in_repository(&context, &name).await?;
     let t = frame.language.texts();
     let mut newest = all.range(..before.unwrap_or(u64::MAX)).rev();
     let row = |(position, deletion): (&u64, &Deletion)| DeletedRow {

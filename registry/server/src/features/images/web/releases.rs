@@ -100,7 +100,7 @@ async fn past(
     let found =
         context.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
     let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));
-    let frame = Frame::new(&context);
+    let frame = Frame::in_repository(&context, &name).await?;
     page(&PastPage {
         t: frame.language.texts(),
         rows: found.tags.into_iter().map(row).collect(),

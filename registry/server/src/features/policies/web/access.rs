@@ -82,14 +82,14 @@ pub fn rule_text(t: &Texts, rule: &Rule) -> String {
     }
 }
 
-struct AccessRow {
-    subject: String,
-    is_disabled: bool,
-    repositories: String,
-    may: String,
+pub struct AccessRow {
+    pub subject: String,
+    pub is_disabled: bool,
+    pub repositories: String,
+    pub may: String,
     /// Where the access was given, and the page of that.
     source: String,
-    address: Option<String>,
+    pub address: Option<String>,
     /// What a form removes. The access of a robot is changed on its page.
     rule: Option<RuleNumber>,
 }
@@ -144,7 +144,11 @@ async fn show(Extension(context): PageExtension, Path(text): Path<String>) -> Pa
 }
 
 /// Who has access to the repositories of a pattern.
-async fn access_rows(context: &PageContext, t: &'static Texts, pattern: &Pattern) -> Result<Vec<AccessRow>, PageError> {
+pub async fn access_rows(
+    context: &PageContext,
+    t: &'static Texts,
+    pattern: &Pattern,
+) -> Result<Vec<AccessRow>, PageError> {
     let robots = accounts(context, AccountKind::Robot).await?;
     let users = if context.repository_admin.is_administrator {
         accounts(context, AccountKind::User).await?
@@ -211,7 +215,7 @@ async fn access_rows(context: &PageContext, t: &'static Texts, pattern: &Pattern
 
 /// The page about the repositories of a pattern, or without one only its questions.
 async fn access_page(context: &PageContext, text: &str, subject: String, decision: Option<AccessAnswer>) -> PageResult {
-    let frame = Frame::new(context);
+    let frame = Frame::for_pattern(context, text).await?;
     let t = frame.language.texts();
     let repository = text.parse::<RepositoryName>().ok();
     let rows = if text.is_empty() {

@@ -1,0 +1,109 @@
+//! What differs between two images.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::browse::{ConfigBody, LayerBody, SelectedImage};
+use crate::endpoint::endpoints;
+
+endpoints! {
+    /// Compares the layers and the configuration of two images.
+    CompareImages {
+        /// The older image, such as `team/app:1.3` or `team/app@sha256:…`
+        from: String,
+        /// The newer image
+        to: String,
+        /// Such as `linux/arm64`. Default: `linux/amd64`, or else the first of the older image
+        platform: Option<String>,
+    } = GET "comparison" () -> Comparison,
+        name "api_compare_images", needs Index;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Comparison {
+    /// The platform of the newer image.
+    pub platform: Option<String>,
+    /// The size of the layers that a node with the older image lacks.
+    pub download_bytes: u64,
+    /// Those of the older image, and then the added ones.
+    pub layers: Vec<ComparedLayer>,
+    /// Null if one of the images has no configuration that could be read.
+    pub configuration: Option<Vec<ChangedSetting>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ComparedLayer {
+    pub change: LayerChange,
+    #[serde(flatten)]
+    pub layer: LayerBody,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase", const_into_str)]
+pub enum LayerChange {
+    Same,
+    Removed,
+    Added,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChangedSetting {
+    /// As in a Dockerfile: `USER`, `ENV PATH`.
+    pub name: String,
+    pub from: Option<String>,
+    pub to: Option<String>,
+}
+
+fn settings(image: &SelectedImage) -> Option<BTreeMap<String, String>> {
+    let ConfigBody { created: _, user, working_directory, entrypoint, command, environment, ports, labels } =
+        image.config.clone()?;
+    let words = |words: Vec<String>| if words.is_empty() { String::new() } else { format!("{words:?}") };
+    let single = [
+        ("FROM --platform", image.platform.clone().unwrap_or_default()),
+        ("USER", user),
+        ("WORKDIR", working_directory),
+        ("ENTRYPOINT", words(entrypoint)),
+        ("CMD", words(command)),
+        ("EXPOSE", ports.join(" ")),
+    ];
+    let single =
+        single.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.to_owned(), value));
+    let variables = environment.iter().map(|line| line.split_once('=').unwrap_or((line, "")));
+    let variables = variables.map(|(name, value)| (format!("ENV {name}"), value.to_owned()));
+    Some(
+        single
+            .chain(variables)
+            .chain(labels.into_iter().map(|(name, value)| (format!("LABEL {name}"), value)))
+            .collect(),
+    )
+}
+
+impl Comparison {
+    pub fn of(from: &SelectedImage, to: &SelectedImage) -> Self {
+        let [mut known, kept] =
+            [from, to].map(|image| image.layers.iter().map(|layer| &layer.digest).collect::<BTreeSet<_>>());
+        let (mut layers, mut download_bytes) = (Vec::new(), 0_u64);
+        for layer in &from.layers {
+            let change = if kept.contains(&layer.digest) { LayerChange::Same } else { LayerChange::Removed };
+            layers.push(ComparedLayer { change, layer: layer.clone() });
+        }
+        for layer in to.layers.iter().filter(|layer| known.insert(&layer.digest)) {
+            download_bytes = download_bytes.saturating_add(layer.size);
+            layers.push(ComparedLayer { change: LayerChange::Added, layer: layer.clone() });
+        }
+        let configuration = settings(from).zip(settings(to)).map(|(from, to)| {
+            let names: BTreeSet<_> = from.keys().chain(to.keys()).collect();
+            let setting = |name: &String| ChangedSetting {
+                name: name.clone(),
+                from: from.get(name).cloned(),
+                to: to.get(name).cloned(),
+            };
+            names.into_iter().map(setting).filter(|setting| setting.from != setting.to).collect()
+        });
+        Self { platform: to.platform.clone(), download_bytes, layers, configuration }
+    }
+}

@@ -1,0 +1,151 @@
+//! The images of a repository, each with its tags, and the space that they take.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use strum::VariantArray;
+
+use crate::browse::SummaryBody;
+use crate::endpoint::endpoints;
+use crate::parameters::{Limit, Parameter, ParameterError, ParameterInfo, Parameters, Value, optional};
+use roadstead_protocol::image_list::{ImageFilter, ImageOrder, ListedImage, ListedTag};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time;
+
+endpoints! {
+    /// Lists the images of a repository, each with its tags. A page can be shorter than `n` and still have a `next`.
+    ListImages {
+        repository: RepositoryName,
+        filter: ImageFilter,
+        /// The highest value comes first. Default: `pushed`
+        sort: Option<ImageOrder>,
+        /// The `next` of the previous page
+        last: Option<String>,
+        limit: Limit,
+    } = GET "image-list" () -> ImagePage,
+        name "api_list_images", needs Index, about repository;
+
+    /// Says how many bytes only this repository needs, and how many it shares. For a large repository, add up all pages.
+    GetSpace {
+        repository: RepositoryName,
+        /// The `next` of the previous page
+        last: Option<Digest>,
+    } = GET "space" () -> SpaceBody,
+        name "api_get_space", needs Index, about repository;
+}
+
+impl Value for ImageOrder {
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        text.parse().map_err(|_| ParameterError::Invalid("sort must be pushed, version, pulled or size"))
+    }
+
+    fn text(&self) -> String {
+        self.into_str().to_owned()
+    }
+
+    fn choices() -> Vec<&'static str> {
+        Self::VARIANTS.iter().map(Self::into_str).collect()
+    }
+}
+
+impl Parameter for ImageFilter {
+    fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
+        match (from.all("untagged").next(), from.all("q").next().unwrap_or_default()) {
+            (None | Some("false"), text) => Ok(Self::typed(text)),
+            (Some("true"), "") => Ok(Self::Untagged),
+            _ => Err(ParameterError::Invalid(
+                "untagged must be true or false, and untagged images have no tags to match q",
+            )),
+        }
+    }
+
+    fn write(&self, _: &'static str, to: &mut Parameters) {
+        match self {
+            Self::Tags(text) | Self::Containing(text) => to.add("q", text),
+            Self::Untagged => to.add("untagged", &"true".to_owned()),
+        }
+    }
+
+    fn describe(_: &'static str, _: &'static str) -> Vec<ParameterInfo> {
+        [
+            optional::<String>(
+                "q",
+                "Only images with a tag that contains this text, or that matches it if it has a `*`",
+            ),
+            optional::<String>("untagged", "`true` lists the images without a tag"),
+        ]
+        .concat()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ImagePage {
+    pub images: Vec<ListedImageBody>,
+    pub next: Option<String>,
+    /// The number of images on all pages.
+    pub matching: u64,
+    /// The numbers of images in the repository. Null below feature level 11.
+    pub tagged: Option<u64>,
+    pub untagged: Option<u64>,
+    /// The size of the repository.
+    pub bytes: u64,
+    /// The repository is too large to be examined as a whole, so images may be missing.
+    pub partial: bool,
+}
+
+/// An image with its tags.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ListedImageBody {
+    #[serde(flatten)]
+    pub summary: SummaryBody,
+    /// At most 100: first those that match, then the highest version.
+    pub tags: Vec<ListedTagBody>,
+    pub more_tags: bool,
+    /// When it was first pushed to the repository.
+    pub pushed: String,
+    /// Null for anonymous callers, and in responses to them.
+    pub who: Option<String>,
+    /// The last pull of this manifest, to within a day.
+    pub pulled: Option<String>,
+    /// Whether a cluster reports a workload that uses it.
+    pub running: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ListedTagBody {
+    pub name: String,
+    pub write_once: bool,
+    /// When retention has announced to delete it.
+    pub expires: Option<String>,
+}
+
+impl From<ListedImage> for ListedImageBody {
+    fn from(image: ListedImage) -> Self {
+        let tag = |tag: ListedTag| ListedTagBody {
+            name: tag.tag.to_string(),
+            write_once: tag.is_write_once,
+            expires: tag.expires.map(time::rfc3339),
+        };
+        Self {
+            summary: image.summary.into(),
+            tags: image.tags.into_iter().map(tag).collect(),
+            more_tags: image.has_more_tags,
+            pushed: time::rfc3339(image.pushed),
+            who: image.who,
+            pulled: image.pulled.map(time::rfc3339),
+            running: image.is_running,
+        }
+    }
+}
+
+/// The bytes of the layers and configurations of a repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SpaceBody {
+    /// What the deletion of the repository would free.
+    pub own: u64,
+    /// What other repositories need too.
+    pub shared: u64,
+    pub next: Option<String>,
+}

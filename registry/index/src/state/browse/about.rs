@@ -1,0 +1,68 @@
+//! Says in a list what each repository is for, and who can pull it.
+
+use super::is_of_attachment;
+use crate::db::records::{Records, RecordsError, Table, go_on_if};
+use crate::state::access::guard::{self, ResolvedCaller};
+use crate::state::queries::parse_key_text;
+use crate::state::{latest, manifests, mirrors, notes, tags};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::browse::{About, RepositoryScope};
+use roadstead_protocol::mirror::split_mirror;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The tags of signatures that are skipped to find the latest image.
+const MAX_SKIPPED_TAGS: usize = 20;
+
+pub struct Describer<'d> {
+    records: &'d dyn Records,
+    caller: Option<&'d ResolvedCaller>,
+    anonymous: Option<ResolvedCaller>,
+    mirrors: Vec<String>,
+}
+
+impl<'d> Describer<'d> {
+    pub fn new(
+        records: &'d dyn Records,
+        scope: &RepositoryScope,
+        caller: Option<&'d ResolvedCaller>,
+    ) -> Result<Self, RecordsError> {
+        let anonymous = scope.about_for.as_ref().map(|caller| guard::resolve_caller(records, caller)).transpose()?;
+        Ok(Self {
+            records,
+            caller,
+            anonymous: anonymous.and_then(Result::ok),
+            mirrors: mirrors::definitions::names(records)?,
+        })
+    }
+
+    pub fn is_mirrored(&self, name: &RepositoryName) -> bool {
+        split_mirror(name).is_some_and(|(first, _)| self.mirrors.iter().any(|mirror| mirror == first))
+    }
+
+    /// `None` if it was not asked for, or if the caller's token allows only to list names.
+    pub fn about(&self, name: &RepositoryName) -> Result<Option<About>, RecordsError> {
+        let can_pull = |caller: &ResolvedCaller| caller.check(Verb::Pull, name).is_ok();
+        let Some(anonymous) = self.anonymous.as_ref().filter(|_| self.caller.is_none_or(can_pull)) else {
+            return Ok(None);
+        };
+        let (records, mut artifact_type, mut examined) = (self.records, None, 0);
+        latest::visit_tags(records, name, None, &mut |cursor| {
+            examined += 1;
+            let is_skipped = is_of_attachment(&cursor.name);
+            if !is_skipped
+                && let Some(tag) =
+                    tags::get(records, name, &parse_key_text(Table::TagsByPush, cursor.name.as_bytes())?)?
+            {
+                artifact_type = manifests::get(records, name, &tag.digest)?.and_then(|manifest| manifest.artifact_type);
+            }
+            Ok(go_on_if(is_skipped && examined < MAX_SKIPPED_TAGS))
+        })?;
+        let description = notes::description(records, name)?;
+        Ok(Some(About {
+            description,
+            artifact_type,
+            is_public: can_pull(anonymous),
+            is_mirrored: self.is_mirrored(name),
+        }))
+    }
+}

@@ -1,0 +1,189 @@
+//! Deletes many tags and images in one entry, so that one undo restores them. The plan makes the same changes in a trial.
+
+use super::{Matches, is_untagged, space};
+use crate::db::records::{Records, RecordsError, Transaction};
+use crate::state::access::policies::{self, PoliciesInForce};
+use crate::state::manifests::MAX_TAGS_PER_DELETION;
+use crate::state::query::Query;
+use crate::state::retention::usage::{self, UsageReader};
+use crate::state::{Entry, images, manifests, mirrors, repositories, tags, trial};
+use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, MAX_SELECTED, PlanDeletion, Selected, SpareReason};
+use roadstead_types::digest::Digest;
+use roadstead_types::repository_name::RepositoryName;
+
+/// After this many changed records, a plan takes nothing more. Its undo then stays well within the limit of an entry.
+const MAX_PLANNED_CHANGES: usize = 60_000;
+
+struct Deleter<'d> {
+    entry: &'d Entry<'d>,
+    name: &'d RepositoryName,
+    keeps_images: bool,
+    usage: UsageReader,
+    policies: PoliciesInForce,
+    changed: Changed,
+}
+
+impl<'d> Deleter<'d> {
+    fn new(
+        records: &dyn Records,
+        entry: &'d Entry<'d>,
+        name: &'d RepositoryName,
+        keeps_images: bool,
+    ) -> Result<Self, RecordsError> {
+        let (usage, policies) = (UsageReader::new(records, entry.time, entry.level)?, policies::in_force(records)?);
+        Ok(Self {
+            entry,
+            name,
+            keeps_images,
+            usage,
+            policies,
+            changed: Changed { position: entry.position, ..Changed::default() },
+        })
+    }
+
+    /// Whether a write-once tag, such as that of a signature, would go with an image.
+    fn has_write_once_tag(&self, records: &dyn Records, digest: &Digest) -> Result<bool, RecordsError> {
+        let rules = &self.policies.rules;
+        if !rules.has_write_once_tags() {
+            return Ok(false);
+        }
+        let tags = images::deleted_tags(records, self.name, digest, MAX_TAGS_PER_DELETION)?;
+        Ok(tags.len() >= MAX_TAGS_PER_DELETION
+            || tags.iter().any(|tag| rules.is_write_once(self.name.as_str(), tag.as_str())))
+    }
+
+    fn spare_reason(
+        &self,
+        records: &dyn Records,
+        Selected { digest, tag }: &Selected,
+    ) -> Result<Option<SpareReason>, RecordsError> {
+        let is_write_once = match tag {
+            Some((tag, _)) => self.policies.rules.is_write_once(self.name.as_str(), tag.as_str()),
+            None => self.has_write_once_tag(records, digest)?,
+        };
+        if is_write_once || !self.usage.has_uses {
+            return Ok(is_write_once.then_some(SpareReason::WriteOnce));
+        }
+        let usage = self.usage.read(records, self.name, digest, None)?;
+        Ok(usage.is_running.then_some(SpareReason::Running).or(usage.is_unknown.then_some(SpareReason::Unknown)))
+    }
+
+    fn is_unchanged(&self, records: &dyn Records, Selected { digest, tag }: &Selected) -> Result<bool, RecordsError> {
+        let Some((tag, position)) = tag else { return is_untagged(records, self.name, digest) };
+        Ok(tags::get(records, self.name, tag)?
+            .is_some_and(|record| record.digest == *digest && record.position == *position))
+    }
+
+    fn delete(
+        &mut self,
+        transaction: &mut Transaction<'_>,
+        Selected { digest, tag }: &Selected,
+    ) -> Result<Result<(), Refusal>, RecordsError> {
+        let (entry, name) = (self.entry, self.name);
+        if let Some((tag, _)) = tag {
+            tags::remove(transaction, entry, name, tag, digest)?;
+            self.changed.tags += 1;
+            if self.keeps_images
+                || !is_untagged(transaction, name, digest)?
+                || self.has_write_once_tag(transaction, digest)?
+            {
+                return manifests::schedule_untagged_expiry(transaction, entry, name, digest).map(Ok);
+            }
+        }
+        images::delete_image(transaction, |_| *entry, name, digest, &mut self.changed)
+    }
+}
+
+pub fn apply(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    delete: &DeleteSelected,
+) -> Result<Reply, RecordsError> {
+    if delete.selected.len() > MAX_SELECTED {
+        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_SELECTED as u64 }));
+    }
+    let mut deleter = Deleter::new(transaction, entry, &delete.repository, delete.keeps_images)?;
+    for selected in &delete.selected {
+        let reason = if deleter.is_unchanged(transaction, selected)? {
+            deleter.spare_reason(transaction, selected)?.map(SkipReason::Spared)
+        } else {
+            Some(SkipReason::ChangedSince)
+        };
+        if let Some(reason) = reason {
+            let tag = selected.tag.clone().map(|(tag, _)| tag);
+            deleter.changed.skip(Skipped {
+                repository: delete.repository.clone(),
+                tag,
+                digest: Some(selected.digest),
+                reason,
+            });
+        } else if let Err(refusal) = deleter.delete(transaction, selected)? {
+            return Ok(Err(refusal));
+        }
+    }
+    Ok(Ok(Outcome::Changed(deleter.changed)))
+}
+
+/// The matches that are old enough, the tags of one image together.
+fn candidates(records: &dyn Records, query: &PlanDeletion, matches: Matches) -> Result<Vec<Selected>, RecordsError> {
+    let (name, mut found) = (&query.repository, Vec::new());
+    let is_old = |time| query.before.is_none_or(|before| time < before);
+    for (digest, names) in matches.images {
+        if names.is_empty() && manifests::get(records, name, &digest)?.is_some_and(|record| is_old(record.time)) {
+            found.push(Selected { digest, tag: None });
+        }
+        for tag in names {
+            let record = tags::get(records, name, &tag)?.filter(|record| is_old(record.time));
+            found.extend(record.map(|record| Selected { digest, tag: Some((tag, record.position)) }));
+        }
+    }
+    Ok(found)
+}
+
+impl Query for PlanDeletion {
+    type Answer = Result<DeletionPlan, Refusal>;
+    const NAME: &'static str = "plan_deletion";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let name = &self.repository;
+        if !repositories::exists(records, name)? {
+            return Ok(Err(Refusal::RepositoryUnknown));
+        }
+        let matches = Matches::find(records, name, &self.filter, self.digests.as_ref())?;
+        let mut plan = DeletionPlan { is_partial: matches.is_partial, ..DeletionPlan::default() };
+        trial(records, |transaction, entry| {
+            let mut deleter = Deleter::new(records, entry, name, self.keeps_images)?;
+            for selected in candidates(records, self, matches)? {
+                if plan.selected.len() == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
+                    plan.remaining += 1;
+                } else if let Some(reason) = deleter.spare_reason(transaction, &selected)? {
+                    plan.spared_count += 1;
+                    plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));
+                } else if let Err(refusal) = deleter.delete(transaction, &selected)? {
+                    return Ok(Err(refusal));
+                } else {
+                    plan.selected.push(selected);
+                }
+            }
+            for image in plan.selected.chunk_by(|one, next| one.digest == next.digest) {
+                plan.images += u64::from(manifests::get(transaction, name, &image[0].digest)?.is_none());
+            }
+            plan.freed_bytes = space::freed(records, transaction)?;
+            // Only a mirror sets its own tags.
+            let is_mirror = mirrors::definitions::push_refusal(records, name)?.is_some();
+            plan.can_undo = !is_mirror && (entry.gc.undo > 0 || deleter.changed.manifests == 0);
+            for cluster in usage::silent_clusters(records, entry.time)? {
+                if usage::is_used_by(records, name, &cluster, entry.level)? {
+                    plan.silent_clusters.push(cluster);
+                }
+            }
+            Ok(Ok(plan))
+        })
+    }
+}

@@ -1,0 +1,231 @@
+//! The list of the images of a repository. A page of all images is read from [`ranks`]. A list with a pattern is sorted in memory, and so
+//! is any list until the ranks are complete.
+
+pub mod deletion;
+pub mod ranks;
+mod space;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use super::access::policies::{self, PoliciesInForce};
+use super::browse::MAX_PART_MANIFEST_BYTES;
+use super::image_summary::ManifestReader;
+use super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
+use super::query::Query;
+use super::retention::usage::UsageReader;
+use super::{manifests, repositories, tags};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, go_on_if, load, prefix_end, try_scan};
+use ranks::{List, Rank};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::image_list::{ImageFilter, ImageList, ImageOrder, ListImages, ListedImage, ListedTag};
+use roadstead_protocol::retention::{is_attachment, version_key};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The most tags that are compared with a pattern.
+const MAX_FILTERED_TAGS: usize = 10 * MAX_SCANNED_RECORDS;
+/// The most tags that are listed for one image. A page ends early after ten times as many.
+const MAX_IMAGE_TAGS: usize = 100;
+
+/// Images with those of their tags that match a filter.
+#[derive(Default)]
+struct Matches {
+    images: BTreeMap<Digest, Vec<Tag>>,
+    is_partial: bool,
+}
+
+impl Matches {
+    /// Among some images of a repository, or else among all.
+    fn find(
+        records: &dyn Records,
+        name: &RepositoryName,
+        filter: &ImageFilter,
+        among: Option<&BTreeSet<Digest>>,
+    ) -> Result<Self, RecordsError> {
+        let mut found = Self::default();
+        if *filter == ImageFilter::Untagged {
+            let digests = match among {
+                Some(digests) => digests.iter().copied().collect(),
+                None if ranks::is_complete(records)? => {
+                    let keys =
+                        ranked(records, &List::Untagged.prefix(name, ImageOrder::Pushed), None, MAX_SCANNED_RECORDS)?;
+                    keys.iter().map(|key| ranks::sorted_digest(key)).collect::<Result<_, _>>()?
+                }
+                None => manifests::digests(records, name, MAX_SCANNED_RECORDS)?,
+            };
+            found.is_partial = digests.len() == MAX_SCANNED_RECORDS;
+            for digest in digests {
+                if is_untagged(records, name, &digest)? {
+                    found.images.insert(digest, Vec::new());
+                }
+            }
+            return Ok(found);
+        }
+        let (all, mut examined) = (keys::repository(name), 0);
+        let prefixes = among.map(|digests| digests.iter().map(|digest| keys::in_repository(name, digest)).collect());
+        for prefix in prefixes.unwrap_or_else(|| vec![all.clone()]) {
+            try_scan(records, Table::TagsByDigest, (&prefix, &prefix_end(&prefix)), false, |key, _| {
+                examined += 1;
+                if examined > MAX_FILTERED_TAGS {
+                    found.is_partial = true;
+                    return Ok(ControlFlow::Break(()));
+                }
+                let (digest, tag) =
+                    keys::after_digest(&key[all.len()..]).ok_or_else(|| ranks::no_digest(Table::TagsByDigest))?;
+                if filter.matches(&String::from_utf8_lossy(tag)) {
+                    let tag = parse_key_text(Table::TagsByDigest, tag)?;
+                    if !is_attachment(&tag, &digest, DRAFT_LEVEL) {
+                        found.images.entry(digest).or_default().push(tag);
+                    }
+                }
+                Ok(ControlFlow::Continue(()))
+            })?;
+        }
+        Ok(found)
+    }
+}
+
+fn is_untagged(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+    let Some(record) = manifests::get(records, name, digest)? else { return Ok(false) };
+    Ok(List::of(records, name, digest, &record)? == Some(List::Untagged))
+}
+
+/// The highest sort keys of a list below `last`.
+fn ranked(
+    records: &dyn Records,
+    prefix: &[u8],
+    last: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<Vec<u8>>, RecordsError> {
+    let (to, mut found) = (last.map_or_else(|| prefix_end(prefix), |last| [prefix, last].concat()), Vec::new());
+    records.scan(Table::ImageRanks, prefix, &to, true, &mut |key, _| {
+        found.push(key[prefix.len()..].to_vec());
+        go_on_if(found.len() < limit)
+    })?;
+    Ok(found)
+}
+
+/// Reads one page.
+struct Lister<'q> {
+    records: &'q dyn Records,
+    query: &'q ListImages,
+    manifests: ManifestReader<'q>,
+    usage: UsageReader,
+    policies: PoliciesInForce,
+}
+
+impl Lister<'_> {
+    /// Like [`ranked`], for images that match. Only their matching tags count as their versions.
+    fn sort(&self, matches: &Matches, is_ranked: bool) -> Result<Vec<Vec<u8>>, RecordsError> {
+        let ListImages { repository: name, order, last, .. } = self.query;
+        let mut found = Vec::new();
+        for (digest, tags) in &matches.images {
+            let rank = if is_ranked { ranks::get(self.records, name, digest)? } else { self.unstored_rank(digest)? };
+            let version = tags.iter().max_by_key(|tag| version_key(tag.as_str())).cloned();
+            let key = rank.map(|rank| Rank { version, ..rank }.sort_key(*order, digest));
+            found.extend(key.filter(|key| last.as_ref().is_none_or(|last| key < last)));
+        }
+        found.sort_unstable_by(|one, other| other.cmp(one));
+        Ok(found)
+    }
+
+    fn unstored_rank(&self, digest: &Digest) -> Result<Option<Rank>, RecordsError> {
+        let (records, name) = (self.records, &self.query.repository);
+        let Some(record) = manifests::get(records, name, digest)? else { return Ok(None) };
+        let is_by_size = self.query.order == ImageOrder::Size;
+        let summary = if is_by_size { ManifestReader::new(records, name).summarize(digest)? } else { None };
+        let (pulled, size) =
+            (load(records, Table::Pulls, &keys::in_repository(name, digest))?, summary.map_or(0, |image| image.size));
+        Ok(Some(Rank { list: None, version: None, pushed: record.time, pulled, size }))
+    }
+
+    /// `names` are the tags that must not be left out if the image has too many.
+    fn image(&mut self, digest: &Digest, mut names: Vec<Tag>) -> Result<Option<ListedImage>, RecordsError> {
+        let (records, name) = (self.records, &self.query.repository);
+        let (Some(record), Some(summary)) = (manifests::get(records, name, digest)?, self.manifests.summarize(digest)?)
+        else {
+            return Ok(None);
+        };
+        names.extend(tags::tags_of(records, name, digest, MAX_IMAGE_TAGS + 1)?);
+        let has_more_tags = names.iter().collect::<BTreeSet<_>>().len() > MAX_IMAGE_TAGS;
+        if has_more_tags {
+            names.extend(ranks::get(records, name, digest)?.and_then(|rank| rank.version));
+        }
+        names.sort_by_cached_key(|tag| {
+            (!self.query.filter.matches(tag.as_str()), Reverse(version_key(tag.as_str())), tag.clone())
+        });
+        names.dedup();
+        let mut listed = Vec::new();
+        for tag in names.into_iter().take(MAX_IMAGE_TAGS) {
+            let expires = tags::get(records, name, &tag)?.and_then(|record| record.notice).map(|notice| notice.at);
+            listed.push(ListedTag {
+                is_write_once: self.policies.rules.is_write_once(name.as_str(), tag.as_str()),
+                expires,
+                tag,
+            });
+        }
+        Ok(Some(ListedImage {
+            summary,
+            tags: listed,
+            has_more_tags,
+            pushed: record.time,
+            who: record.who,
+            pulled: load(records, Table::Pulls, &keys::in_repository(name, digest))?,
+            is_running: self.usage.has_uses && self.usage.read(records, name, digest, None)?.is_running,
+        }))
+    }
+}
+
+impl Query for ListImages {
+    /// `None` if there is no such repository.
+    type Answer = Option<ImageList>;
+    const NAME: &'static str = "list_images";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let name = &self.repository;
+        let Some(repository) = repositories::get(records, name)? else { return Ok(None) };
+        let (usage, policies) =
+            (UsageReader::new(records, super::time(records)?, DRAFT_LEVEL)?, policies::in_force(records)?);
+        let mut lister =
+            Lister { records, query: self, manifests: ManifestReader::new(records, name), usage, policies };
+        let is_ranked = ranks::is_complete(records)?;
+        let mut counts = ranks::counts(records, name)?;
+        let (mut page, mut matches) = (
+            ImageList { counts: is_ranked.then_some(counts), bytes: repository.bytes, ..ImageList::default() },
+            Matches::default(),
+        );
+        let sorted = if is_ranked && !self.filter.is_pattern() {
+            let list = if self.filter == ImageFilter::Untagged { List::Untagged } else { List::Tagged };
+            page.matching = *list.count_in(&mut counts);
+            ranked(records, &list.prefix(name, self.order), self.last.as_deref(), self.limit.saturating_add(1))?
+        } else {
+            matches = Matches::find(records, name, &self.filter, None)?;
+            (page.matching, page.is_partial) = (matches.images.len() as u64, matches.is_partial);
+            lister.sort(&matches, is_ranked)?
+        };
+        let (mut tag_count, mut last) = (0, None);
+        for key in sorted {
+            if page.images.len() == self.limit
+                || tag_count >= 10 * MAX_IMAGE_TAGS
+                || lister.manifests.bytes > MAX_PART_MANIFEST_BYTES
+            {
+                page.next = last;
+                break;
+            }
+            let digest = ranks::sorted_digest(&key)?;
+            let image = lister.image(&digest, matches.images.remove(&digest).unwrap_or_default())?;
+            tag_count += image.as_ref().map_or(0, |image| image.tags.len());
+            page.images.extend(image);
+            last = Some(key);
+        }
+        Ok(Some(page))
+    }
+}

@@ -1,0 +1,112 @@
+//! The deletion of a selection: what it frees, what it spares, and its undo.
+
+use super::super::changes::{changed, has_manifest, target};
+use super::*;
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::changes::Changed;
+use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, GetSpace, PlanDeletion, SpareReason};
+use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
+
+fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPlan {
+    world.ask(PlanDeletion { repository: name("a"), filter, digests: None, before, keeps_images: false }).unwrap()
+}
+
+fn carry_out(world: &mut World, plan: &DeletionPlan) -> Changed {
+    changed(world.ok(Command::DeleteSelected(DeleteSelected {
+        repository: name("a"),
+        selected: plan.selected.clone(),
+        keeps_images: false,
+    })))
+}
+
+fn history(seed: u64) -> (World, DeletionPlan) {
+    let (mut world, mut dice) = (world(DRAFT_LEVEL), Dice(seed));
+    live(&mut world, &mut dice, 40);
+    let plan =
+        plan(&world, dice.pick(&[ImageFilter::typed("pr-*"), ImageFilter::typed("*"), ImageFilter::Untagged]), None);
+    (world, plan)
+}
+
+/// What is stored after the undo window and the grace period.
+fn bytes_in_the_end(mut world: World) -> u64 {
+    for _ in 0..3 {
+        world.later(100 * HOUR);
+        world.expire();
+    }
+    world.status().counts.blob_bytes
+}
+
+#[test]
+fn garbage_collection_frees_what_the_preview_and_the_own_bytes_have_said() {
+    let mut total = 0;
+    for seed in seeds(30) {
+        let without_deletion = bytes_in_the_end(history(seed).0);
+        let (mut world, plan) = history(seed);
+        assert_eq!(carry_out(&mut world, &plan).skipped, 0, "seed {seed}");
+        assert_eq!(without_deletion - bytes_in_the_end(world), plan.freed_bytes, "seed {seed}");
+        total += plan.freed_bytes;
+
+        let (mut world, _) = history(seed);
+        let page = |last| world.ask(GetSpace { repository: name("a"), last });
+        let own: u64 = std::iter::successors(page(None), |space| page(Some(space.next?))).map(|space| space.own).sum();
+        while world.run(delete("a", None)).is_ok() {}
+        assert_eq!(without_deletion - bytes_in_the_end(world), own, "seed {seed}");
+    }
+    assert!(total > 0);
+}
+
+#[test]
+fn one_undo_restores_everything() {
+    for seed in seeds(30) {
+        let (mut world, plan) = history(seed);
+        let state = |world: &World| (all_lists(world), world.status().counts.manifests, world.status().counts.tags);
+        let before = state(&world);
+        let position = carry_out(&mut world, &plan).position;
+        assert_eq!(state(&world) == before, plan.selected.is_empty(), "seed {seed}");
+        drop(world.run(undo(position)));
+        assert_eq!(state(&world), before, "seed {seed}");
+    }
+}
+
+#[test]
+fn what_is_run_protected_or_pushed_after_the_preview_stays() {
+    let mut world = world(DRAFT_LEVEL);
+    let [run, _, _, _, gone, shared, retagged] =
+        ["pr-run", "pr-named stable", "pr-kept", "pr-pushed", "pr-gone", "pr-shared v1", ""].map(|tags| {
+            world.push_image("a", format!("{tags}.").as_bytes(), &tags.split_whitespace().collect::<Vec<_>>())
+        });
+    let plans = [ImageFilter::typed("pr-*"), ImageFilter::Untagged].map(|filter| plan(&world, filter, None));
+    assert_eq!(plans.each_ref().map(|plan| (plan.selected.len(), plan.images)), [(6, 4), (1, 1)]);
+
+    let used = [UsedImage::Digest(run), UsedImage::Tag { repository: name("a"), tag: tag("stable") }];
+    let put = used.map(|image| ImageUse { image, workloads: Vec::new(), more: 1 }).into();
+    world.ok(Command::ReportImageUsage(ReportImageUsage {
+        cluster: "main".into(),
+        revision: 0,
+        put,
+        remove: Vec::new(),
+        is_complete: true,
+    }));
+    let policy =
+        serde_json::from_value(json!({ "writeOnce": [{ "repositories": ["a"], "tags": ["*-kept"] }] })).unwrap();
+    world.ok(Command::Access(Box::new(AccessChange::PutPolicy { name: "kept".into(), policy })));
+    world.later(HOUR);
+    world.push_image("a", b"pr-pushed.", &["pr-pushed"]);
+    world.ok(move_tags(vec![tag_move("a", "new", Some(retagged))]));
+
+    assert_eq!(plans.map(|plan| carry_out(&mut world, &plan)).map(|done| (done.tags, done.skipped)), [(2, 4), (0, 1)]);
+    assert!(
+        ["pr-run", "pr-named", "pr-kept", "pr-pushed", "v1", "new"]
+            .iter()
+            .all(|tag| target(&world, "a", tag).is_some())
+    );
+    assert!(has_manifest(&world, "a", shared) && !has_manifest(&world, "a", gone));
+
+    let again = plan(&world, ImageFilter::typed("pr-*"), Some(world.now));
+    assert!(again.selected.is_empty(), "pr-pushed is not old enough");
+    assert_eq!(
+        (again.spared_count, again.spared.iter().filter(|(_, why)| *why == SpareReason::Running).count()),
+        (3, 2)
+    );
+    assert_eq!(again.silent_clusters, ["main"]);
+}

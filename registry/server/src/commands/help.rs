@@ -1,0 +1,122 @@
+//! Arranges `--help`: commands in groups, examples, and the options of the server apart from those of a client.
+
+use clap::{Args, Command};
+
+use crate::cli::ConfigArgs;
+
+/// The headings of the commands, with their names.
+const GROUPS: [(&str, &str); 6] = [
+    ("Login commands", "login logout whoami"),
+    ("Image commands", "search repository tag image du uses events note promote release undo"),
+    ("Access commands", "user robot group token session person policy issuer audit"),
+    (OF_STORED_KINDS, "retention webhook mirror quota"),
+    ("Server commands", "serve status config backup restore scrub index certificates"),
+    ("Other commands", "completions man-pages credential-provider"),
+];
+/// Also has all commands that no group names.
+const OF_STORED_KINDS: &str = "Automation commands";
+
+/// Each is shown by the commands with which it begins. Arguments have no spaces.
+const EXAMPLES: &str = "\
+login registry.example.com --user alice
+login http://localhost:5000 --user alice
+login registry.example.com --device --docker
+search checkout
+repository list payments --sort pushed
+tag list team/app 'v2.*' --sort version
+tag delete 'team/app:pr-*' --older-than 30d --dry-run
+tag move team/app:stable team/app:1.4
+tag history team/app:stable
+image list team/app --sort size
+image show team/app:1.4 --platform linux/arm64
+image diff team/app:1.3 team/app:1.4
+image prune team/app --older-than 7d --dry-run
+image delete team/app:1.3
+du payments
+uses team/app:1.4
+events --repository 'team/**' --follow
+promote build/app:7f3c prod/app:stable
+undo 8123
+user create alice --administrator
+token create --expires 90d
+policy apply team policy.yaml
+policy explain user:bob push team/app
+audit --repository team/app --since 2h
+retention try retention.yaml
+retention apply builds retention.yaml
+webhook apply chat webhook.yaml
+webhook failures chat
+mirror apply docker.io
+serve --data /var/lib/roadstead";
+
+pub(super) fn arrange(root: Command) -> Command {
+    let is_named = |name: &str| GROUPS.iter().any(|(_, names)| names.split(' ').any(|known| known == name));
+    let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or_default();
+    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let mut lines = vec!["{about}\n\n{usage-heading} {usage}".to_owned()];
+    for (heading, names) in GROUPS {
+        lines.push(format!("\n{header}{heading}:{header:#}"));
+        let others =
+            root.get_subcommands().filter(|command| heading == OF_STORED_KINDS && !is_named(command.get_name()));
+        for command in names.split(' ').filter_map(|name| root.find_subcommand(name)).chain(others) {
+            lines.push(format!(
+                "  {literal}{:width$}{literal:#}  {}",
+                command.get_name(),
+                command.get_about().unwrap_or_default()
+            ));
+        }
+    }
+    lines.push(format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}"));
+    let server = ConfigArgs::augment_args(Command::new(""));
+    root.help_template(lines.join("\n")).mut_subcommands(|command| arrange_one(command, "", &server))
+}
+
+/// `server` has the options of the configuration.
+fn arrange_one(mut command: Command, parent: &str, server: &Command) -> Command {
+    let path = format!("{parent}{} ", command.get_name());
+    let examples: Vec<_> = EXAMPLES.lines().filter(|example| example.starts_with(&path)).collect();
+    if !examples.is_empty() {
+        let header = *command.get_styles().get_header();
+        command =
+            command.after_help(format!("{header}Examples:{header:#}\n  roadstead {}", examples.join("\n  roadstead ")));
+    }
+    if command.get_arguments().any(|argument| argument.get_id() == "url") {
+        for option in server.get_arguments() {
+            command = command.mut_arg(option.get_id(), |option| {
+                option.hide_short_help(true).help_heading("On a host of the registry")
+            });
+        }
+    }
+    command.mut_subcommands(|command| arrange_one(command, &path, server))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::commands::command;
+
+    #[test]
+    fn each_example_is_a_valid_command() {
+        for example in EXAMPLES.lines() {
+            let words = std::iter::once("roadstead").chain(example.split(' ').map(|word| word.trim_matches('\'')));
+            command().try_get_matches_from(words).unwrap_or_else(|error| panic!("{example}: {error}"));
+        }
+    }
+
+    #[test]
+    fn the_help_lists_each_command_once() {
+        let help = command().render_help().to_string();
+        for name in command().get_subcommands().map(Command::get_name) {
+            assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}");
+        }
+    }
+
+    #[test]
+    fn only_the_long_help_of_a_client_has_the_options_of_the_server_and_lists_them_last() {
+        let help = |words: &str| command().try_get_matches_from(words.split(' ')).unwrap_err().to_string();
+        assert!(!help("roadstead tag list -h").contains("--listen") && help("roadstead serve -h").contains("--listen"));
+        let long = help("roadstead tag list --help");
+        assert!(long.find("--config") > long.find("--help"), "{long}");
+    }
+}

@@ -1,0 +1,127 @@
+//! The start page and the page of a team: repositories, grouped by the first part of their names.
+
+use askama::Template;
+use axum::Extension;
+use axum::extract::{Path, Query};
+
+use super::team::{Panel, panels};
+use super::{ListParameters, kind_name};
+use crate::api_error::ApiError;
+use crate::display_size::display_size;
+use crate::features::browse::image_kind::Kind;
+use crate::web::frame::{Frame, Moment, repository_address};
+use crate::web::texts::Texts;
+use crate::web::{PageContext, PageExtension, PageResult, markdown, not_found, page};
+use roadstead_api::browse::{ListQuery, RepositoryBody};
+use roadstead_api::parameters::Limit;
+use roadstead_config::AnonymousAccess;
+use roadstead_protocol::browse::{ListOrder, RepositoryScope};
+use roadstead_protocol::mirror::GetMirrors;
+use roadstead_types::repository_name::RepositoryName;
+
+#[derive(Template)]
+#[template(path = "browse/repositories.html")]
+struct RepositoriesPage<'p> {
+    frame: Frame,
+    t: &'static Texts,
+    team: Option<&'p str>,
+    filter: &'p str,
+    by_name: bool,
+    /// The address of the list in the other order.
+    other_order: String,
+    /// Whether these are the repositories of mirrors. `None` if they are not listed apart.
+    is_mirrored: Option<bool>,
+    /// Whether the reader can see no repository here at all.
+    is_empty: bool,
+    /// Whether the reader cannot push without logging in.
+    needs_login: bool,
+    first_push: [String; 3],
+    /// Each team with its rows, in the order of the first ones.
+    groups: Vec<(String, Vec<Row>)>,
+    next: Option<String>,
+    panels: Vec<Panel>,
+}
+
+struct Row {
+    name: String,
+    address: String,
+    kind: &'static str,
+    description: String,
+    is_public: Option<bool>,
+    tags: u64,
+    size: String,
+    /// The last push, or else when the repository was created.
+    pushed: Moment,
+}
+
+fn row(t: &Texts, repository: RepositoryBody) -> Row {
+    let about = repository.about.as_ref();
+    Row {
+        address: repository.name.parse().as_ref().map(repository_address).unwrap_or_default(),
+        kind: about.map_or("", |about| kind_name(t, Kind::of(about.artifact_type.as_deref()))),
+        description: about.map(|about| markdown::summary(&about.description)).unwrap_or_default(),
+        is_public: about.map(|about| about.public),
+        name: repository.name,
+        tags: repository.tags,
+        size: display_size(repository.bytes),
+        pushed: repository.pushed.unwrap_or(repository.created).into(),
+    }
+}
+
+pub async fn start(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
+    show(&context, None, &query).await
+}
+
+/// Also reaches a team that has the name of a repository, or no repositories yet.
+pub async fn team(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Query(query): Query<ListParameters>,
+) -> PageResult {
+    show(&context, Some(&name.parse().map_err(|_| not_found())?), &query).await
+}
+
+/// Whether the reader can see a repository below a path.
+pub async fn is_team(context: &PageContext, path: &RepositoryName) -> bool {
+    let (api, first) = (context.api(), ListQuery { limit: Limit(1), ..ListQuery::default() });
+    api.repositories(first, api.described(Some(path))).await.is_ok_and(|found| !found.items.is_empty())
+}
+
+pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &ListParameters) -> PageResult {
+    let (api, frame) = (context.api(), Frame::new(context));
+    let (t, mut is_mirrored) = (frame.language.texts(), None);
+    if team.is_none() && query.q.is_empty() {
+        let defined = api.index.query(GetMirrors { known: 0 }).await.map_err(ApiError::from)?;
+        is_mirrored = defined.is_some_and(|defined| !defined.mirrors.is_empty()).then_some(!query.mirrors.is_empty());
+    }
+    let found = api.repositories(query.list(), RepositoryScope { is_mirrored, ..api.described(team) }).await?;
+    let mut groups: Vec<(String, Vec<Row>)> = Vec::new();
+    for repository in found.items {
+        let first = repository.name.split_once('/').map_or("", |(first, _)| first).to_owned();
+        match groups.iter_mut().find(|(known, _)| *known == first) {
+            Some((_, rows)) => rows.push(row(t, repository)),
+            None => groups.push((first, vec![row(t, repository)])),
+        }
+    }
+    let image = format!("{}/{}alpine", frame.host, team.map(|team| format!("{team}/")).unwrap_or_default());
+    let panels = if let Some(team) = team { panels(context, t, team).await? } else { Vec::new() };
+    page(&RepositoriesPage {
+        t,
+        team: team.map(RepositoryName::as_str),
+        first_push: [
+            "docker pull alpine".to_owned(),
+            format!("docker tag alpine {image}"),
+            format!("docker push {image}"),
+        ],
+        needs_login: frame.person.is_none() && api.everyone < AnonymousAccess::Push,
+        is_empty: groups.is_empty() && query.q.is_empty() && query.last.is_none(),
+        next: query.next(found.next),
+        by_name: query.order() == ListOrder::Name,
+        other_order: query.other_order(),
+        filter: &query.q,
+        is_mirrored,
+        groups,
+        panels,
+        frame,
+    })
+}

@@ -1,0 +1,125 @@
+//! The page of a repository: a table with a row for each image.
+
+use askama::Template;
+use axum::response::{IntoResponse, Redirect};
+use http::StatusCode;
+
+use super::pull_command::pull_command;
+use super::{ListParameters, kind, may_delete, repositories};
+use crate::display_size::display_size;
+use crate::features::images::web::deleted;
+use crate::features::notes::web::ShownNotes;
+use crate::web::frame::{Frame, Moment, query, repository_address, short};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
+use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};
+use roadstead_api::parameters::Limit;
+use roadstead_protocol::image_list::{ImageFilter, ImageOrder};
+use roadstead_types::image_name::ImageName;
+
+#[derive(Template)]
+#[template(path = "browse/repository.html")]
+struct RepositoryPage<'p> {
+    frame: Frame,
+    t: &'static Texts,
+    name: String,
+    address: String,
+    filter: &'p str,
+    untagged: bool,
+    /// The name of the order.
+    sort: &'static str,
+    /// The command that pulls `latest`, or else the first image of the list.
+    command: Option<String>,
+    found: &'p ImagePage,
+    size: String,
+    rows: Vec<Row<'p>>,
+    may_delete: bool,
+    /// Says that the repository belongs to a mirror.
+    mirror_note: Option<String>,
+    notes: ShownNotes,
+}
+
+impl RepositoryPage<'_> {
+    /// The address of this list in an order, after a position.
+    fn link(&self, sort: &str, last: &str) -> String {
+        query([
+            ("q", self.filter),
+            ("untagged", if self.untagged { "true" } else { "" }),
+            ("sort", sort),
+            ("last", last),
+        ])
+    }
+}
+
+struct Row<'p> {
+    image: &'p ListedImageBody,
+    /// Its first tag, or else its short digest.
+    title: String,
+    command: String,
+    copy_command: String,
+    short: String,
+    kind: String,
+    size: String,
+    pushed: Moment,
+    pulled: Option<Moment>,
+}
+
+pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListParameters) -> PageResult {
+    let (name, order) = (&image.repository, parameters.sort.parse::<ImageOrder>().unwrap_or_default());
+    let filter = if parameters.untagged { ImageFilter::Untagged } else { ImageFilter::typed(&parameters.q) };
+    let last = parameters.last.clone();
+    let found = context
+        .call(ListImages { repository: name.clone(), filter, sort: Some(order), last, limit: Limit(PAGE_ROWS) })
+        .await;
+    // Whether a hidden repository has this name makes no difference.
+    if found.as_ref().is_err_and(|error| error.0.status.is_client_error()) && repositories::is_team(context, name).await
+    {
+        return repositories::show(context, Some(name), parameters).await;
+    }
+    // A deleted repository leads to where it can be restored.
+    if found.as_ref().is_err_and(|error| error.0.status == StatusCode::NOT_FOUND)
+        && deleted::manifests(context, name, 1).await.is_ok_and(|found| !found.is_empty())
+    {
+        return Ok(Redirect::to(&format!("/-/deleted/{name}")).into_response());
+    }
+    let found = found?;
+    let frame = Frame::in_repository(context, name).await?;
+    let t = frame.language.texts();
+    let command = |image: &ListedImageBody, tag: Option<&str>| {
+        let reference = tag.map_or_else(|| format!("{name}@{}", image.summary.digest), |tag| format!("{name}:{tag}"));
+        pull_command(&frame.host, &reference, &image.summary, None)
+    };
+    let rows = found.images.iter().map(|image| {
+        let (tag, short) = (image.tags.first().map(|tag| tag.name.as_str()), short(&image.summary.digest));
+        let title = tag.unwrap_or(&short).to_owned();
+        Row {
+            command: command(image, tag),
+            copy_command: fill(t.copy_command_of, &title),
+            kind: kind(t, &image.summary),
+            size: display_size(image.summary.size),
+            pushed: image.pushed.clone().into(),
+            pulled: image.pulled.clone().map(Moment::from),
+            image,
+            title,
+            short,
+        }
+    });
+    let rows: Vec<_> = rows.collect();
+    let latest = found.images.iter().find(|image| image.tags.iter().any(|tag| tag.name == "latest"));
+    page(&RepositoryPage {
+        t,
+        name: name.to_string(),
+        address: repository_address(name),
+        filter: parameters.q.trim(),
+        untagged: parameters.untagged,
+        sort: order.into_str(),
+        command: latest.map(|image| command(image, Some("latest"))).or_else(|| Some(rows.first()?.command.clone())),
+        found: &found,
+        size: display_size(found.bytes),
+        may_delete: may_delete(context, image).await?,
+        mirror_note: context.api().mirror_of(name).await.map(|mirror| fill(t.mirror_note, &mirror)),
+        notes: ShownNotes::of(context, image).await,
+        rows,
+        frame,
+    })
+}

@@ -1,0 +1,55 @@
+//! `roadstead image diff`.
+
+use clap::Args;
+
+use crate::cli::Failure;
+use crate::cli::api::ApiArgs;
+use crate::cli::names::Hosted;
+use crate::cli::table::{Align, print_rows, print_table};
+use crate::cli::terminal::print_line;
+use crate::display_size::display_size;
+use crate::features::browse::cli::image_argument::ImageArgument;
+use crate::features::browse::cli::short;
+use roadstead_api::comparison::{ChangedSetting, CompareImages, ComparedLayer, Comparison};
+
+#[derive(Debug, Args)]
+pub(crate) struct DiffArgs {
+    /// The older image, such as team/app:1.3.
+    from: Hosted<ImageArgument>,
+    /// The newer image.
+    to: Hosted<ImageArgument>,
+    /// Compare this platform, such as linux/arm64. Default: linux/amd64, or else the first one.
+    #[arg(long)]
+    platform: Option<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+pub(crate) fn run(DiffArgs { from, to, platform, api }: &DiffArgs) -> Result<(), Failure> {
+    api.run(|client| async move {
+        let (from, to) = (from.complete(&client).await?.to_string(), to.complete(&client).await?.to_string());
+        let found = client.call(CompareImages { from: from.clone(), to, platform: platform.clone() }).await?;
+        api.print(&found, |found| print(&from, found))
+    })
+}
+
+fn print(from: &str, found: &Comparison) {
+    let platform = found.platform.as_ref().map(|platform| format!(" for {platform}")).unwrap_or_default();
+    print_line(&format!("a node that has {from} downloads {}{platform}", display_size(found.download_bytes)));
+    println!();
+    let row = |ComparedLayer { change, layer }: &ComparedLayer| {
+        [change.into_str().to_owned(), display_size(layer.size), short(&layer.digest), layer.title.clone()]
+    };
+    let columns = [("LAYER", Align::Left), ("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
+    print_table(columns, &found.layers.iter().map(row).collect::<Vec<_>>());
+    println!();
+    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
+    match found.configuration.as_deref() {
+        None => println!("the configurations were not compared: one is missing, or can be read only with --url"),
+        Some([]) => println!("user, directory, command, ports, environment and labels are the same"),
+        Some(all) => print_rows(
+            ["SETTING", "FROM", "TO"],
+            all.iter().map(|ChangedSetting { name, from, to }| [name.clone(), value(from), value(to)]),
+        ),
+    }
+}

@@ -1,0 +1,5 @@
+//! Deletes many tags or images of a repository in one step, after a preview.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

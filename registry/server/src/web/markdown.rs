@@ -1,0 +1,92 @@
+//! Renders the Markdown of strangers. Raw HTML is shown as text, and pictures become links, so a page loads nothing from elsewhere.
+
+use pulldown_cmark::{Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd, html};
+
+const MAX_SUMMARY_CHARS: usize = 160;
+
+fn parse(text: &str) -> Parser<'_> {
+    Parser::new_ext(text.trim_start_matches('\u{feff}'), Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH)
+}
+
+pub fn to_html(text: &str) -> String {
+    // For each open link or picture, whether it has become a link.
+    let mut open: Vec<bool> = Vec::new();
+    // The page has the first level.
+    let lower = |level| HeadingLevel::try_from(level as usize + 1).unwrap_or(HeadingLevel::H6);
+    let events = parse(text).filter_map(|event| match event {
+        Event::Html(text) | Event::InlineHtml(text) => Some(Event::Text(text)),
+        Event::Start(Tag::HtmlBlock) => Some(Event::Start(Tag::Paragraph)),
+        Event::End(TagEnd::HtmlBlock) => Some(Event::End(TagEnd::Paragraph)),
+        // As in comments on GitHub. Descriptions that were written as plain text keep their lines.
+        Event::SoftBreak => Some(Event::HardBreak),
+        Event::Start(Tag::Heading { level, id, classes, attrs }) => {
+            Some(Event::Start(Tag::Heading { level: lower(level), id, classes, attrs }))
+        }
+        Event::End(TagEnd::Heading(level)) => Some(Event::End(TagEnd::Heading(lower(level)))),
+        // An alignment would be a style attribute, which the content security policy forbids.
+        Event::Start(Tag::Table(_)) => Some(Event::Start(Tag::Table(Vec::new()))),
+        Event::Start(Tag::Link { link_type, dest_url, title, id } | Tag::Image { link_type, dest_url, title, id }) => {
+            let is_known = ["https://", "http://", "mailto:"].iter().any(|scheme| dest_url.starts_with(scheme));
+            let is_link = (is_known || link_type == LinkType::Email) && !open.contains(&true);
+            open.push(is_link);
+            is_link.then_some(Event::Start(Tag::Link { link_type, dest_url, title, id }))
+        }
+        Event::End(TagEnd::Link | TagEnd::Image) => open.pop()?.then_some(Event::End(TagEnd::Link)),
+        other => Some(other),
+    });
+    let mut rendered = String::new();
+    html::push_html(&mut rendered, events);
+    rendered
+}
+
+/// The beginning of the first paragraph, as plain text.
+pub fn summary(text: &str) -> String {
+    let paragraph = parse(text).skip_while(|event| *event != Event::Start(Tag::Paragraph));
+    let mut plain = String::new();
+    for event in paragraph.take_while(|event| *event != Event::End(TagEnd::Paragraph)) {
+        match event {
+            Event::Text(text) | Event::Code(text) | Event::InlineHtml(text) => plain.push_str(&text),
+            Event::SoftBreak | Event::HardBreak => plain.push(' '),
+            _ => {}
+        }
+    }
+    if let Some((end, _)) = plain.char_indices().nth(MAX_SUMMARY_CHARS) {
+        plain.replace_range(end.., "…");
+    }
+    plain
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn markdown_is_rendered_with_any_line_ends() {
+        let text = "# App\nTakes **money**.\n\n[![build](https://b.example/b.svg)](https://ci.example)\n";
+        for text in [text.to_owned(), format!("\u{feff}{}", text.replace('\n', "\r\n"))] {
+            assert_eq!(
+                to_html(&text),
+                "<h2>App</h2>\n<p>Takes <strong>money</strong>.</p>\n<p><a href=\"https://ci.example\">build</a></p>\n"
+            );
+            assert_eq!(summary(&text), "Takes money.");
+        }
+    }
+
+    #[test]
+    fn nothing_runs_loads_or_styles() {
+        for text in [
+            "<script>a</script>",
+            "a <img src=x onerror=a>",
+            "![a](https://other.example/a.png)",
+            "[a](javascript:a) [a](JavaScript:a) [a](java&#115;cript:a) <javascript:a>",
+            "[a][b]\n\n[b]: data:text/html,a",
+            "[a](//other.example) [a](/-/logout)",
+            "[a](https://a 'b\" style=\"c')",
+            "```\"><script>\na\n```",
+            "|a|\n|:-:|\n|b|",
+        ] {
+            let html = to_html(text).replace("href=\"https://", "");
+            assert!(["<script", "<img", "href=", "style=\""].iter().all(|markup| !html.contains(markup)), "{html}");
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Everyday tasks on many images: sort, compare, measure, delete and undo.
+
+use serde_json::json;
+
+use super::{assert_has, cli, json, push, start};
+use crate::access::{Team, api};
+use crate::support::cli::admin_in_terminal;
+use crate::support::server::Server;
+use crate::support::{OCI_IMAGE, descriptor};
+use crate::web::{Browser, text};
+
+fn tags(server: &Server, arguments: &str) -> String {
+    let all = json(server, &format!("tag list {arguments}"));
+    all.as_array().unwrap().iter().map(|tag| tag["tag"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test]
+async fn the_highest_version_comes_first() {
+    let server = start(&[]).await;
+    push(&server, "app:v2.9.1 app:v2.10.1 app:v2.10.1-rc.1 app:v1.12.2 app:main").await;
+    assert_eq!(tags(&server, "app --sort version"), "v2.10.1 v2.10.1-rc.1 v2.9.1 v1.12.2 main");
+    assert_eq!(tags(&server, "registry.test/app v2.*.1 --sort version"), "v2.10.1 v2.10.1-rc.1 v2.9.1");
+    assert_eq!(json(&server, "image list app --sort version")[0]["tags"][0]["name"], "v2.10.1");
+}
+
+#[tokio::test]
+async fn a_pattern_deletes_only_after_a_yes_and_one_undo_restores_all() {
+    let server = start(&[]).await;
+    push(&server, "app:pr-1 app:pr-2 app:PR-3 app:v1").await;
+    assert_has(
+        &cli(&server, "tag delete app:pr-* --dry-run", "").unwrap(),
+        &["delete  pr-2", "would delete 2 tags and 2 images"],
+    );
+    assert_has(&cli(&server, "tag delete app:v1 --dry-run", "").unwrap(), &["would delete app:v1"]);
+    assert_has(&cli(&server, "tag delete app:v1 --older-than 1d", "").unwrap_err(), &["needs a pattern"]);
+    assert_has(&admin_in_terminal(&server, &["tag", "delete", "app:pr-*"], "n\n").text, &["nothing was deleted"]);
+    assert_eq!(json(&server, "tag delete app:pr-* --older-than 30d")["tags"], 0);
+    assert_eq!(tags(&server, "app"), "PR-3 pr-1 pr-2 v1");
+
+    let deleted = json(&server, "tag delete app:pr-* --keep-images");
+    assert_eq!(tags(&server, "app"), "PR-3 v1");
+    assert_eq!(json(&server, "image list app --untagged").as_array().unwrap().len(), 2);
+    cli(&server, &format!("undo {}", deleted["positions"][0]), "").unwrap();
+    assert_eq!(tags(&server, "app"), "PR-3 pr-1 pr-2 v1");
+    cli(&server, "tag delete app:v1", "").unwrap();
+    assert_eq!(json(&server, "image prune app")["manifests"], 1);
+}
+
+#[tokio::test]
+async fn more_tags_than_one_step_takes_are_deleted_in_several() {
+    let server = start(&[]).await;
+    push(&server, "app:v1").await;
+    for numbers in [0..1000, 1000..1001] {
+        let moves: Vec<_> =
+            numbers.map(|number| json!({ "tag": format!("app:pr-{number}"), "to": "app:v1" })).collect();
+        api(server.client(), "POST", "moves", &json!({ "moves": moves })).await.expect(200);
+    }
+    let listed = &json(&server, "image list app")[0];
+    assert_eq!((&listed["tags"][0]["name"], &listed["moreTags"]), (&json!("v1"), &json!(true)));
+    assert_eq!(json(&server, "tag delete app:pr-*")["positions"].as_array().unwrap().len(), 2);
+    assert_eq!(tags(&server, "app"), "v1");
+}
+
+#[tokio::test]
+async fn the_web_ui_deletes_only_what_its_preview_has_shown() {
+    let server = start(&[]).await;
+    push(&server, "app:pr-1 app:v1").await;
+    let browser = Browser::new(server.client());
+    let send = async |more: &[(&str, &str)]| browser.post("/-/selection/app", &[&[("q", "pr-*")], more].concat()).await;
+    let agreed =
+        |page: &str| page.split("name=\"expect\" value=\"").nth(1).unwrap().split('"').next().unwrap().to_owned();
+    assert_has(&text(&send(&[]).await), &["Nothing is selected"]);
+    let first = text(&send(&[("all", "true")]).await);
+    push(&server, "app:pr-2").await;
+    let second = text(&send(&[("all", "true"), ("expect", &agreed(&first))]).await.expect(200));
+    assert_has(&second, &["the selection has changed", "pr-1", "pr-2"]);
+    send(&[("all", "true"), ("expect", &agreed(&second))]).await.expect(303);
+    assert_eq!(tags(&server, "app"), "v1");
+}
+
+#[tokio::test]
+async fn a_selection_without_a_value_or_a_permission_deletes_and_shows_nothing() {
+    let team = Team::start().await;
+    for repository in ["team/app", "team/secret/app"] {
+        team.root.push_image(repository, "v1", "one").await;
+    }
+    for step in ["preview", "delete"] {
+        let path = format!("selection/{step}?repository=team/app");
+        api(&team.bob, "POST", &path, &json!({ "tags": "*" })).await.expect(403);
+        for unclear in [
+            json!({}),
+            json!({ "containing": "" }),
+            json!({ "tags": "*", "untagged": true }),
+            json!({ "tags": "*", "before": null }),
+            json!({ "tags": "*", "before": "" }),
+            json!({ "tags": "*", "digests": null }),
+            json!({ "tags": "*", "dryRun": true }),
+        ] {
+            api(&team.root, "POST", &path, &unclear).await.expect(400);
+        }
+        api(&team.root, "POST", &path, &json!({ "tags": "*", "digests": [] })).await.expect(200);
+    }
+    for path in ["image-list?repository=NAME", "space?repository=NAME", "comparison?from=team/app:v1&to=NAME:v1"] {
+        for (name, status) in [("team/app", 200), ("team/secret/app", 404)] {
+            team.bob.get(&format!("/api/v1/{}", path.replace("NAME", name))).await.expect(status);
+        }
+    }
+}
+
+#[tokio::test]
+async fn shared_layers_are_neither_downloaded_for_an_update_nor_freed() {
+    let server = start(&[]).await;
+    for (repository, own, variable) in [("team/a", "old", "A=1"), ("team/b", "newer", "A=<b>")] {
+        let config =
+            json!({ "os": "linux", "architecture": "amd64", "config": { "Env": [variable, "B=1"] } }).to_string();
+        for blob in [config.as_str(), "the base", own] {
+            server.client().push_blob(repository, blob.as_bytes()).await;
+        }
+        let layers = ["the base", own].map(|layer| descriptor("application/x", layer.as_bytes()));
+        let config = descriptor("application/vnd.oci.image.config.v1+json", config.as_bytes());
+        let manifest = json!({ "schemaVersion": 2, "mediaType": OCI_IMAGE, "config": config, "layers": layers });
+        server.client().put_manifest(repository, "1", &manifest).await.expect(201);
+    }
+    push(&server, "teams/other:1").await;
+    let found = json(&server, "image diff team/a:1 team/b:1");
+    assert_eq!(
+        [0, 1, 2].map(|number| found["layers"][number]["change"].as_str().unwrap()),
+        ["same", "removed", "added"]
+    );
+    assert_eq!(found["downloadBytes"], "newer".len());
+    assert_eq!(found["configuration"], json!([{ "name": "ENV A", "from": "1", "to": "<b>" }]));
+    let page = Browser::new(server.client()).read("/-/compare?from=team/a:1&to=team/b:1").await;
+    assert!(page.contains("ENV A") && !page.contains("<b>"));
+
+    let (space, freed) = (json(&server, "du team"), &json(&server, "tag delete team/b:* --dry-run")["freedBytes"]);
+    assert_eq!(space.as_array().unwrap().len(), 2);
+    assert_eq!(space[0], json!({ "repository": "team/b", "own": freed, "shared": "the base".len() }));
+}
