@@ -159,6 +159,29 @@ impl<T: Value + Ord> Parameter for BTreeSet<T> {
     }
 }
 
+/// A required parameter beside which any other is refused. A deletion must not ignore what a client sends to limit it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Only<T>(pub T);
+
+impl<T: Value> Parameter for Only<T> {
+    fn read(name: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
+        let value = from.get(name)?;
+        if from.query.len() > 1 {
+            Err(ParameterError::Invalid("this request takes only one parameter; its options belong in the body"))
+        } else {
+            Ok(Self(value))
+        }
+    }
+
+    fn write(&self, name: &'static str, to: &mut Parameters) {
+        to.add(name, &self.0);
+    }
+
+    fn describe(name: &'static str, description: &'static str) -> Vec<ParameterInfo> {
+        T::describe(name, description)
+    }
+}
+
 /// Implements [`Value`] by `FromStr` and `Display`.
 macro_rules! values {
     ($($type:ty),+) => {$(

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::images::Changes;
+use crate::parameters::Only;
 use roadstead_config::input::document::not_null;
 use roadstead_protocol::image_list::SpareReason;
 use roadstead_types::repository_name::RepositoryName;
@@ -15,8 +16,8 @@ endpoints! {
         name "api_preview_selection", needs Index, about repository;
 
     /// Deletes up to 1,000 tags or untagged images in one step, which one undo reverts. Spares write-once tags and what runs.
-    DeleteSelection { repository: RepositoryName } = POST "selection/delete" (Selection) -> Changes,
-        name "api_delete_selection", needs Index, about repository, 409 "The selection is no longer that of `expect`";
+    DeleteSelection { repository: Only<RepositoryName> } = POST "selection/delete" (Selection) -> Changes,
+        name "api_delete_selection", needs Index, about repository.0, 409 "The selection is no longer that of `expect`";
 }
 
 /// Tags or untagged images. It has exactly one of `tags`, `containing` and `untagged`.

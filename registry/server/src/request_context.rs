@@ -18,10 +18,10 @@ use roadstead_protocol::access::messages::{
     Authorize, Authorized, AuthorizedAnswer, AuthorizedQuery, OnBehalf, ReadableSources, RequestedPermission,
     VisibleRepositories,
 };
-use roadstead_protocol::access::policy::{Verb, anonymous_verbs};
+use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level;
-use roadstead_protocol::query::{BlobRepositories, ListRepositories, Page};
+use roadstead_protocol::query::Page;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -70,53 +70,27 @@ impl RequestContext {
     }
 
     /// Queries a repository. The index denies the query if the caller lacks the permission.
-    pub async fn query<Q: RepositoryQuery + Clone>(&self, query: Q) -> Result<Q::Answer, IndexError> {
-        let authorized_query =
-            AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query: query.clone() };
-        match self.app.index.query(authorized_query).await {
-            Err(IndexError::Unsupported { .. }) => {
-                self.authorize_without_index(query.required_permission().0)?;
-                self.app.index.query(query).await
-            }
-            answer => answer?.map_err(denied),
-        }
+    pub async fn query<Q: RepositoryQuery>(&self, query: Q) -> Result<Q::Answer, IndexError> {
+        self.query_authorized(AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query }).await
     }
 
     /// Like [`Self::query`]. Without a quorum, content that was found by its digest is returned as well, marked as
     /// stale.
-    pub async fn query_allow_stale<Q: RepositoryQuery + Clone>(
-        &self,
-        query: Q,
-    ) -> Result<QueryAnswer<Q::Answer>, IndexError> {
-        let authorized_query =
-            AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query: query.clone() };
-        match self.app.index.query_allow_stale(authorized_query).await {
-            Err(IndexError::Unsupported { .. }) => {
-                self.authorize_without_index(query.required_permission().0)?;
-                self.app.index.query_allow_stale(query).await
-            }
-            answer => {
-                let QueryAnswer { answer, stale } = answer?;
-                Ok(QueryAnswer { answer: answer.map_err(denied)?, stale })
-            }
-        }
+    pub async fn query_allow_stale<Q: RepositoryQuery>(&self, query: Q) -> Result<QueryAnswer<Q::Answer>, IndexError> {
+        let query = AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query };
+        let QueryAnswer { answer, stale } = self.app.index.query_allow_stale(query).await?;
+        Ok(QueryAnswer { answer: answer.map_err(denied)?, stale })
     }
 
     /// The repositories after `last` that the caller can pull.
     pub async fn repositories(&self, last: Option<String>, limit: usize) -> Result<Page<RepositoryName>, IndexError> {
-        let (mut page, mut after) = (Page { items: Vec::new(), more: false }, last.clone());
+        let (mut page, mut after) = (Page { items: Vec::new(), more: false }, last);
         // In steps, so that a list in which the caller can see little ends soon after the caller has left.
         loop {
             let caller = self.caller.clone();
             let rest = limit - page.items.len();
             let query = VisibleRepositories { caller, last: after, limit: rest, in_steps: true };
-            let step = match self.query_authorized(query).await {
-                Err(IndexError::Unsupported { .. }) => {
-                    self.authorize_without_index(Verb::Pull)?;
-                    return self.app.index.query(ListRepositories { last, limit }).await;
-                }
-                answer => answer?,
-            };
+            let step = self.query_authorized(query).await?;
             page.items.extend(step.items);
             page.more = step.more;
             after = step.examined;
@@ -128,13 +102,7 @@ impl RequestContext {
 
     /// Repositories that contain a blob and that the caller can pull.
     pub async fn sources(&self, digest: Digest, limit: usize) -> Result<Vec<RepositoryName>, IndexError> {
-        match self.query_authorized(ReadableSources { caller: self.caller.clone(), digest, limit }).await {
-            Err(IndexError::Unsupported { .. }) => {
-                self.authorize_without_index(Verb::Pull)?;
-                self.app.index.query(BlobRepositories { digest, limit }).await
-            }
-            answer => answer,
-        }
+        self.query_authorized(ReadableSources { caller: self.caller.clone(), digest, limit }).await
     }
 
     /// Runs a query that authorizes the caller itself.
@@ -142,26 +110,9 @@ impl RequestContext {
         self.app.index.query(query).await?.map_err(denied)
     }
 
-    /// Authorizes a request without the index, for index nodes of an older version without accounts and policies. Only
-    /// `access.anonymous` counts there.
-    fn authorize_without_index(&self, verb: Verb) -> Result<(), IndexError> {
-        let is_allowed = self.caller.proof.is_none() && anonymous_verbs(self.caller.everyone).has(verb);
-        if is_allowed { Ok(()) } else { Err(denied(Denial::Unauthenticated)) }
-    }
-
     /// Whether the caller has a permission. If `is_strict`, the view of the index must be as new as the query.
     pub async fn authorize(&self, asks: RequestedPermission, is_strict: bool) -> Result<Authorized, IndexError> {
-        let query = Authorize { caller: self.caller.clone(), asks: asks.clone(), is_strict };
-        let authorized = match (self.query_authorized(query).await, asks) {
-            (Err(IndexError::Unsupported { .. }), RequestedPermission::Nothing) => {
-                Authorized { level: feature_level::FIRST_LEVEL }
-            }
-            (Err(IndexError::Unsupported { .. }), RequestedPermission::On(verb, _)) => {
-                self.authorize_without_index(verb)?;
-                Authorized { level: feature_level::FIRST_LEVEL }
-            }
-            (answer, _) => answer?,
-        };
+        let authorized = self.query_authorized(Authorize { caller: self.caller.clone(), asks, is_strict }).await?;
         self.level.store(authorized.level, Ordering::Relaxed);
         Ok(authorized)
     }
@@ -170,10 +121,7 @@ impl RequestContext {
     pub async fn check_credentials(&self) -> Result<(), IndexError> {
         let query =
             Authorize { caller: self.caller.clone(), asks: RequestedPermission::Nothing, is_strict: self.is_strict };
-        match self.app.index.query_allow_stale(query).await {
-            Err(IndexError::Unsupported { .. }) => Ok(()),
-            answer => answer?.answer.map(drop).map_err(denied),
-        }
+        self.app.index.query_allow_stale(query).await?.answer.map(drop).map_err(denied)
     }
 
     /// Checks a permission before a change is submitted, so that callers without it, even anonymous ones, cannot fill

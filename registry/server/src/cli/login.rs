@@ -48,6 +48,7 @@ pub(crate) struct LoginArgs {
 #[derive(Debug, Args)]
 pub(crate) struct LogoutArgs {
     /// The host of the registry, such as `registry.example.com` or `registry.example.com:5000`. Default: that of the last login.
+    #[arg(env = "ROADSTEAD_URL")]
     registry: Option<String>,
 }
 
@@ -62,6 +63,7 @@ pub(crate) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
 pub(crate) fn logout(arguments: &LogoutArgs) -> Result<(), Failure> {
     let default = Registries::read()?.default_url().map(str::to_owned);
     let host = host_of(&arguments.registry.clone().or(default).context("there is no default registry; name its host")?);
+    eprintln!("roadstead: using the registry {host}");
     println!("{}", if block_on(forget(&host))? { "logged out" } else { "not logged in" });
     Ok(store::remove_docker_helper(&host)?)
 }
@@ -108,7 +110,8 @@ pub(crate) fn who_am_i(api: &ApiArgs) -> Result<(), Failure> {
 async fn login(arguments: &LoginArgs) -> anyhow::Result<()> {
     let (registries, host) = (Registries::read()?, host_of(&arguments.registry));
     let address = if arguments.registry.contains("://") { redact_url(&arguments.registry) } else { host.clone() };
-    let (url, before) = registries.find(&address)?;
+    let address = address.trim().trim_end_matches('/').trim_end_matches("/v2");
+    let (url, before) = registries.find(address)?;
     let ca = read_ca_certificates(arguments.ca.as_ref())?.or_else(|| before?.ca.clone());
     warn_about_plain_http(&url);
     let (token, how) = if let Some(user) = &arguments.user {

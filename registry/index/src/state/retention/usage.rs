@@ -244,6 +244,9 @@ impl UsageReader {
         let mut left: Vec<Digest> = if tag.is_none() { parts.iter().copied().collect() } else { Vec::new() };
         while let Some(next) = left.pop() {
             let mut below = images::attached(records, Table::Referrers, name, &next)?;
+            if is_draft {
+                below.extend(images::attached_tags(records, name, &next)?.into_iter().map(|(_, attached)| attached));
+            }
             below.extend(manifests::get(records, name, &next)?.into_iter().flat_map(|manifest| manifest.children));
             left.extend(below.into_iter().filter(|part| parts.insert(*part)));
         }

@@ -101,14 +101,13 @@ impl Remote {
                 anyhow::Error::from(error).context(format!("could not reach {}{hint}", self.shown_url()))
             })?;
             let status = response.status().as_u16();
+            let body = response.bytes().await.context("could not read the response")?;
             if status != 401 || !matches!(credentials, Credentials::Docker { .. }) {
-                return Ok((status, response.bytes().await.context("could not read the response")?));
+                return Ok((status, body));
             }
-            self.refused_docker.call_once(|| {
-                print_warnings([
-                    &"the registry refused the credentials of docker login; going on without them".to_owned()
-                ]);
-            });
+            let reason = call::error_message(&body).unwrap_or_else(|| status.to_string());
+            let warning = format!("going on without the credentials of docker login, which were refused: {reason}");
+            self.refused_docker.call_once(|| print_warnings([&warning]));
         }
     }
 
@@ -122,7 +121,10 @@ impl Remote {
                 format!(" (the password in ROADSTEAD_PASSWORD was used: is it that of {user}?)")
             }
             (Credentials::Stored(_), 401) => {
-                format!(" (the login to {} has expired or was revoked; run `roadstead login` again)", self.shown_url())
+                format!(
+                    " (if the login to {} has expired or was revoked, run `roadstead login` again)",
+                    self.shown_url()
+                )
             }
             (Credentials::Stored(_), 403) => {
                 " (the token of `roadstead login` was used; --user NAME uses a password)".to_owned()

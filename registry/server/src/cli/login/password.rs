@@ -1,6 +1,6 @@
 //! A login with a password. It is exchanged for a token of the account, and is not stored.
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 
 use super::registries::{AccountToken, Registry};
 use crate::cli::api::remote::{Credentials, Remote};
@@ -27,7 +27,12 @@ pub(super) async fn log_in(url: &str, ca: Option<&str>, user: &str) -> anyhow::R
     let user = name.with_context(|| format!("could not create a token: {user} has no account in the registry itself; use docker login, and set ROADSTEAD_URL={url}"))?;
     let expires = Some(time::rfc3339(now().after(LOGIN_LIFETIME_MS)));
     let new = NewToken { description: "roadstead login".into(), expires, ..NewToken::default() };
-    let issued = client.send(CreateToken { kind: AccountKind::User, name: user.clone() }, &new).await?;
+    let issued = client.send(CreateToken { kind: AccountKind::User, name: user.clone() }, &new).await;
+    let issued = issued.map_err(|error| {
+        anyhow!(
+            "could not create a token: {error:#}; commands also work without a login, with --url {url} --user {user}"
+        )
+    })?;
     Ok(AccountToken { user, secret: issued.token, is_own: true })
 }
 

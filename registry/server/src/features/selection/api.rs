@@ -71,7 +71,7 @@ impl Handler for PreviewSelection {
 
 impl Handler for DeleteSelection {
     async fn handle(self, context: ApiContext<'_>, selection: Selection) -> ApiResult<Changes> {
-        let plan = plan(context, self.repository.clone(), selection.clone()).await?;
+        let plan = plan(context, self.repository.0.clone(), selection.clone()).await?;
         if selection.expect.is_some_and(|expected| expected != fingerprint_of(&plan)) {
             let text = "nothing was deleted, because the selection has changed since its preview; try again";
             return Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text));
@@ -79,7 +79,7 @@ impl Handler for DeleteSelection {
         let mut changes = Changes::default();
         if !plan.selected.is_empty() {
             let delete = DeleteSelected {
-                repository: self.repository,
+                repository: self.repository.0,
                 selected: plan.selected,
                 keeps_images: selection.keep_images,
             };

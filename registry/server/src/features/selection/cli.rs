@@ -5,10 +5,12 @@ use clap::Args;
 
 use crate::cli::api::{ApiClient, print_json, print_warnings};
 use crate::cli::terminal::{confirm, count, print_line};
+use crate::cli::times::now;
 use crate::display_size::display_size;
 use crate::features::audit::cli::time_or_age;
 use crate::features::images::cli::delete_in_steps;
 use crate::features::images::cli::questions::Confirmation;
+use roadstead_api::parameters::Only;
 use roadstead_api::selection::{DeleteSelection, PreviewSelection, Selection, SelectionPreview, Spared};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{self, Time};
@@ -59,6 +61,10 @@ impl SelectionArgs {
         mut selection: Selection,
         json: bool,
     ) -> anyhow::Result<()> {
+        ensure!(
+            self.older_than <= Some(now()),
+            "--older-than is in the future; give a past time, or an age such as 30d"
+        );
         selection.before = self.older_than.map(time::rfc3339);
         let preview = client.send(PreviewSelection { repository: repository.clone() }, &selection).await?;
         let asks = self.sure.asks() && !preview.deletes.is_empty();
@@ -88,7 +94,7 @@ impl SelectionArgs {
         let step = async || {
             client
                 .send(
-                    DeleteSelection { repository: repository.clone() },
+                    DeleteSelection { repository: Only(repository.clone()) },
                     &Selection { expect: expect.take(), ..selection.clone() },
                 )
                 .await

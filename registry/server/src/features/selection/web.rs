@@ -12,6 +12,7 @@ use crate::web::forms::{Fields, go_to};
 use crate::web::frame::{Done, Frame, query, repository_address};
 use crate::web::texts::Texts;
 use crate::web::{PageExtension, PageResult, not_found, page};
+use roadstead_api::parameters::Only;
 use roadstead_api::selection::{DeleteSelection, PreviewSelection, Selection, SelectionPreview, Spared};
 use roadstead_protocol::image_list::{ImageFilter, SpareReason};
 use roadstead_types::repository_name::RepositoryName;
@@ -63,7 +64,7 @@ async fn delete(Extension(context): PageExtension, Path(name): Path<String>, For
     let back = repository_address(&repository)
         + &query([("q", form.one("q")), ("untagged", if untagged { "true" } else { "" })]);
     if selection.expect.is_some() {
-        match context.send(DeleteSelection { repository: repository.clone() }, selection.clone()).await {
+        match context.send(DeleteSelection { repository: Only(repository.clone()) }, selection.clone()).await {
             Err(error) if error.0.status == StatusCode::CONFLICT => {}
             done => return go_to(&back, Done::DeletedMany.cookie(&name, changes(Ok(done?))?)),
         }

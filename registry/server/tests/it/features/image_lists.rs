@@ -33,6 +33,7 @@ async fn a_pattern_deletes_only_after_a_yes_and_one_undo_restores_all() {
     );
     assert_has(&cli(&server, "tag delete app:v1 --dry-run", "").unwrap(), &["would delete app:v1"]);
     assert_has(&cli(&server, "tag delete app:v1 --older-than 1d", "").unwrap_err(), &["needs a pattern"]);
+    assert_has(&cli(&server, "tag delete app:* --older-than 2999-01-01T00:00:00Z", "").unwrap_err(), &["future"]);
     assert_has(&admin_in_terminal(&server, &["tag", "delete", "app:pr-*"], "n\n").text, &["nothing was deleted"]);
     assert_eq!(json(&server, "tag delete app:pr-* --older-than 30d")["tags"], 0);
     assert_eq!(tags(&server, "app"), "PR-3 pr-1 pr-2 v1");
@@ -100,6 +101,9 @@ async fn a_selection_without_a_value_or_a_permission_deletes_and_shows_nothing()
         }
         api(&team.root, "POST", &path, &json!({ "tags": "*", "digests": [] })).await.expect(200);
     }
+    api(&team.root, "POST", "selection/delete?repository=team/app&dryRun=true", &json!({ "tags": "*" }))
+        .await
+        .expect(400);
     for path in ["image-list?repository=NAME", "space?repository=NAME", "comparison?from=team/app:v1&to=NAME:v1"] {
         for (name, status) in [("team/app", 200), ("team/secret/app", 404)] {
             team.bob.get(&format!("/api/v1/{}", path.replace("NAME", name))).await.expect(status);

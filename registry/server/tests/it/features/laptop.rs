@@ -58,12 +58,13 @@ async fn a_login_stores_one_token_and_no_password_and_the_logout_revokes_it() {
     for typed in [PASSWORD.to_owned(), format!("\u{feff}{PASSWORD}\r\n")] {
         laptop.log_in(&server, &typed).unwrap();
     }
+    laptop.run_with(&format!("login {}/v2/ --user bob", server.url()), PASSWORD, &[]).unwrap();
     assert_eq!(token_count(&server), 1);
     let file = laptop.0.path().join("roadstead/registries.json");
     assert!(!fs::read_to_string(&file).unwrap().contains(PASSWORD));
     assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
     assert_has(&laptop.run("whoami").unwrap(), &["user:bob", server.url()]);
-    assert_eq!(laptop.run("logout").unwrap(), "logged out\n");
+    assert_has(&laptop.run("logout").unwrap(), &["logged out", server.address()]);
     assert_eq!(token_count(&server), 0);
 }
 

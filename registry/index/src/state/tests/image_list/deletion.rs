@@ -19,6 +19,17 @@ fn carry_out(world: &mut World, plan: &DeletionPlan) -> Changed {
     })))
 }
 
+fn run_images<const N: usize>(world: &mut World, used: [UsedImage; N]) {
+    let put = used.map(|image| ImageUse { image, workloads: Vec::new(), more: 1 }).into();
+    world.ok(Command::ReportImageUsage(ReportImageUsage {
+        cluster: "main".into(),
+        revision: 0,
+        put,
+        remove: Vec::new(),
+        is_complete: true,
+    }));
+}
+
 fn history(seed: u64) -> (World, DeletionPlan) {
     let (mut world, mut dice) = (world(DRAFT_LEVEL), Dice(seed));
     live(&mut world, &mut dice, 40);
@@ -79,14 +90,7 @@ fn what_is_run_protected_or_pushed_after_the_preview_stays() {
     assert_eq!(plans.each_ref().map(|plan| (plan.selected.len(), plan.images)), [(6, 4), (1, 1)]);
 
     let used = [UsedImage::Digest(run), UsedImage::Tag { repository: name("a"), tag: tag("stable") }];
-    let put = used.map(|image| ImageUse { image, workloads: Vec::new(), more: 1 }).into();
-    world.ok(Command::ReportImageUsage(ReportImageUsage {
-        cluster: "main".into(),
-        revision: 0,
-        put,
-        remove: Vec::new(),
-        is_complete: true,
-    }));
+    run_images(&mut world, used);
     let policy =
         serde_json::from_value(json!({ "writeOnce": [{ "repositories": ["a"], "tags": ["*-kept"] }] })).unwrap();
     world.ok(Command::Access(Box::new(AccessChange::PutPolicy { name: "kept".into(), policy })));
@@ -109,4 +113,14 @@ fn what_is_run_protected_or_pushed_after_the_preview_stays() {
         (3, 2)
     );
     assert_eq!(again.silent_clusters, ["main"]);
+}
+
+#[test]
+fn an_image_stays_while_an_image_runs_that_a_tag_attaches_to_it() {
+    let mut world = world(DRAFT_LEVEL);
+    let subject = world.push_image("a", b"subject", &["pr-1"]);
+    let converted = world.push_image("a", b"converted", &[&format!("{subject}.nydus").replace(':', "-")]);
+    run_images(&mut world, [UsedImage::Digest(converted)]);
+    let plan = plan(&world, ImageFilter::typed("pr-*"), None);
+    assert_eq!((plan.selected.len(), plan.spared_count), (0, 1));
 }

@@ -78,7 +78,7 @@ pub async fn team(
     Path(name): Path<String>,
     Query(query): Query<ListParameters>,
 ) -> PageResult {
-    show(&context, Some(&name.parse().map_err(|_| not_found())?), &query).await
+    show(&context, Some(&name.trim_end_matches('/').parse().map_err(|_| not_found())?), &query).await
 }
 
 /// Whether the reader can see a repository below a path.
@@ -91,7 +91,7 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
     let (api, frame) = (context.api(), Frame::new(context));
     let (t, mut is_mirrored) = (frame.language.texts(), None);
     if team.is_none() && query.q.is_empty() {
-        let defined = api.index.query(GetMirrors { known: 0 }).await.map_err(ApiError::from)?;
+        let defined = api.index.query_allow_stale(GetMirrors { known: 0 }).await.map_err(ApiError::from)?.answer;
         is_mirrored = defined.is_some_and(|defined| !defined.mirrors.is_empty()).then_some(!query.mirrors.is_empty());
     }
     let found = api.repositories(query.list(), RepositoryScope { is_mirrored, ..api.described(team) }).await?;
