@@ -136,6 +136,12 @@ pub struct Image {
     /// What is attached to the image, such as signatures.
     pub attachments: Vec<Referrer>,
     pub has_more_attachments: bool,
+    /// What a client downloads for each of the first attachments.
+    #[serde(default)]
+    pub attachment_sizes: Vec<u64>,
+    /// The image to which this one is attached.
+    #[serde(default)]
+    pub subject: Option<Digest>,
     /// The annotations of the manifest or the image index itself.
     #[serde(default)]
     pub annotations: std::collections::BTreeMap<String, String>,

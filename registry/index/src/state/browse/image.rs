@@ -53,6 +53,14 @@ impl Query for GetImage {
         let has_more_tags = tags.len() > MAX_SHOWN_TAGS;
         tags.truncate(MAX_SHOWN_TAGS);
         let (attachments, has_more_attachments) = attachments(records, name, &digest)?;
+        let mut attachment_sizes = Vec::new();
+        for attachment in &attachments {
+            if reader.bytes <= super::MAX_PART_MANIFEST_BYTES {
+                attachment_sizes.push(reader.summarize(&attachment.digest)?.map_or(0, |summary| summary.size));
+            }
+        }
+        let subject =
+            record.subject.or_else(|| tags.iter().filter_map(images::subject_of).find(|subject| *subject != digest));
         let (time, who) = (record.time, record.who);
         Ok(Lookup::Here(Image {
             summary,
@@ -64,6 +72,8 @@ impl Query for GetImage {
             selected: selected.transpose()?,
             attachments,
             has_more_attachments,
+            attachment_sizes,
+            subject,
             annotations: document.annotations,
         }))
     }
