@@ -2,33 +2,12 @@
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { browser, check, keyboard, look, mouse, open, url } from "./browser.mjs";
+import { check, keyboard, look, mouse, open, url } from "./browser.mjs";
+import { finish, logIn, test } from "./runner.mjs";
 
 const host = new URL(url).host;
 const password = process.env.PASSWORD;
 const isWhole = process.env.WHOLE === "1";
-let passed = 0;
-let failed = 0;
-
-async function test(name, run) {
-  const began = Date.now();
-  try {
-    await run();
-    passed += 1;
-    console.log(`ok ${name} (${Date.now() - began} ms)`);
-  } catch (error) {
-    failed += 1;
-    console.log(`FAILED ${name}: ${error instanceof Error ? error.message : error}`);
-  }
-}
-
-async function logIn(page, next = "/") {
-  await page.goto(`${url}/-/login?next=${encodeURIComponent(next)}`);
-  await page.fill("input[name=name]", "root");
-  await page.fill("main input[name=password]", password);
-  await page.click("button.main");
-  await page.waitForURL(`${url}${next}`);
-}
 
 /** Copies a command from the page, and runs it with crane in place of docker. */
 function runCopied(command) {
@@ -92,6 +71,7 @@ await test("a write-once tag is deleted only after a question", async () => {
   const page = await open();
   await logIn(page, "/-/policies");
   await page.fill("main input[name=name]", "releases");
+  await mouse(page).press("text=Edit as YAML");
   await page.fill("main textarea", "writeOnce: [{repositories: [kept/**], tags: ['*']}]");
   await page.click("main button.main");
   await page.waitForURL(`${url}/-/policies/releases`);
@@ -283,10 +263,16 @@ const pages = [
   "/-/webhooks",
   "/-/notes/team/app",
   "/-/audit",
+  "/-/overview",
   "/-/registry",
   "/nothing/here",
   "/-/login",
 ];
+if (process.env.IS_LOCAL) {
+  for (const file of ["./artifacts.mjs", "./editors.mjs"]) pages.push(...(await import(file)).pages);
+} else {
+  console.log("skipped: artifacts and editors need a registry on this machine");
+}
 const looks = [
   { width: 1280, colorScheme: "light", locale: "en-US" },
   { width: 360, colorScheme: "dark", locale: "zh-TW" },
@@ -308,6 +294,4 @@ for (const { width, colorScheme, locale } of isWhole ? looks : looks.slice(0, 2)
   });
 }
 
-await browser.close();
-console.log(`web: ${passed} passed, ${failed} failed`);
-process.exit(failed === 0 ? 0 : 1);
+await finish();

@@ -228,6 +228,9 @@ pub struct ImageBody {
     pub selected: Option<SelectedImage>,
     /// Signatures, SBOMs and other artifacts with this image as their subject. At most 100.
     pub attachments: Vec<AttachmentBody>,
+    /// The digest of the image to which this one is attached.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// Whether there are more tags or attachments.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
@@ -295,15 +298,19 @@ pub struct AttachmentBody {
     pub digest: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
+    /// That of its manifest.
     pub size: u64,
+    /// That of its files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub download_size: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
-impl From<Referrer> for AttachmentBody {
-    fn from(referrer: Referrer) -> Self {
+impl AttachmentBody {
+    pub fn of(referrer: Referrer, download_size: Option<u64>) -> Self {
         let Referrer { digest, size, artifact_type, annotations, .. } = referrer;
-        Self { digest: digest.to_string(), artifact_type, size, annotations }
+        Self { digest: digest.to_string(), artifact_type, size, download_size, annotations }
     }
 }
 

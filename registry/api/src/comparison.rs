@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::artifacts::Package;
 use crate::browse::{ConfigBody, LayerBody, SelectedImage};
 use crate::endpoint::endpoints;
 
 endpoints! {
-    /// Compares the layers and the configuration of two images.
+    /// Compares the layers, the configuration and the packages of two images.
     CompareImages {
         /// The older image, such as `team/app:1.3` or `team/app@sha256:…`
         from: String,
@@ -32,6 +33,8 @@ pub struct Comparison {
     pub layers: Vec<ComparedLayer>,
     /// Null if one of the images has no configuration that could be read.
     pub configuration: Option<Vec<ChangedSetting>>,
+    /// The packages whose versions differ. Null unless both images have SBOMs, and all of those could be read.
+    pub packages: Option<Vec<ChangedSetting>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -52,7 +55,7 @@ pub enum LayerChange {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedSetting {
-    /// As in a Dockerfile: `USER`, `ENV PATH`.
+    /// A setting as in a Dockerfile, such as `ENV PATH`, or a package, such as `curl (deb)`.
     pub name: String,
     pub from: Option<String>,
     pub to: Option<String>,
@@ -82,8 +85,25 @@ fn settings(image: &SelectedImage) -> Option<BTreeMap<String, String>> {
     )
 }
 
+/// An image can have a package in several versions.
+fn versions(packages: &BTreeSet<Package>) -> BTreeMap<String, String> {
+    let mut all: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    for package in packages {
+        let kind = if package.kind().is_empty() { String::new() } else { format!(" ({})", package.kind()) };
+        all.entry(format!("{}{kind}", package.name)).or_default().insert(&package.version);
+    }
+    all.into_iter().map(|(name, versions)| (name, Vec::from_iter(versions).join(", "))).collect()
+}
+
+fn differences(from: &BTreeMap<String, String>, to: &BTreeMap<String, String>) -> Vec<ChangedSetting> {
+    let names: BTreeSet<_> = from.keys().chain(to.keys()).collect();
+    let setting =
+        |name: &String| ChangedSetting { name: name.clone(), from: from.get(name).cloned(), to: to.get(name).cloned() };
+    names.into_iter().map(setting).filter(|setting| setting.from != setting.to).collect()
+}
+
 impl Comparison {
-    pub fn of(from: &SelectedImage, to: &SelectedImage) -> Self {
+    pub fn of(from: &SelectedImage, to: &SelectedImage, packages: [Option<&BTreeSet<Package>>; 2]) -> Self {
         let [mut known, kept] =
             [from, to].map(|image| image.layers.iter().map(|layer| &layer.digest).collect::<BTreeSet<_>>());
         let (mut layers, mut download_bytes) = (Vec::new(), 0_u64);
@@ -95,15 +115,9 @@ impl Comparison {
             download_bytes = download_bytes.saturating_add(layer.size);
             layers.push(ComparedLayer { change: LayerChange::Added, layer: layer.clone() });
         }
-        let configuration = settings(from).zip(settings(to)).map(|(from, to)| {
-            let names: BTreeSet<_> = from.keys().chain(to.keys()).collect();
-            let setting = |name: &String| ChangedSetting {
-                name: name.clone(),
-                from: from.get(name).cloned(),
-                to: to.get(name).cloned(),
-            };
-            names.into_iter().map(setting).filter(|setting| setting.from != setting.to).collect()
-        });
-        Self { platform: to.platform.clone(), download_bytes, layers, configuration }
+        let configuration = settings(from).zip(settings(to)).map(|(from, to)| differences(&from, &to));
+        let [old, new] = packages.map(|packages| packages.map(versions));
+        let packages = old.zip(new).map(|(old, new)| differences(&old, &new));
+        Self { platform: to.platform.clone(), download_bytes, layers, configuration, packages }
     }
 }

@@ -2,6 +2,7 @@
 //! line, the web UI and the operator all use that declaration. Comments on endpoints, types and fields are also in the description.
 
 pub mod accounts;
+pub mod artifacts;
 pub mod audit;
 pub mod browse;
 pub mod call;
@@ -18,6 +19,7 @@ pub mod managed_by;
 pub mod mirrors;
 pub mod notes;
 pub mod openapi;
+pub mod overview;
 pub mod parameters;
 pub mod people;
 pub mod policies;
@@ -40,6 +42,7 @@ pub type StoredKinds = endpoint::list![];
 /// All endpoints. The server does not compile without a handler for each.
 pub type AllEndpoints = endpoint::list![
     accounts::Endpoints,
+    artifacts::Endpoints,
     audit::Endpoints,
     browse::Endpoints,
     comparison::Endpoints,
@@ -49,8 +52,10 @@ pub type AllEndpoints = endpoint::list![
     images::Endpoints,
     issuers::Endpoints,
     managed_by::Endpoints,
+    mirrors::Endpoints,
     notes::Endpoints,
     openapi::Endpoints,
+    overview::Endpoints,
     people::Endpoints,
     policies::Endpoints,
     preview::Endpoints,

@@ -11,7 +11,8 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::resource::{RepositoryAdminAccess, Resource};
+use crate::endpoint::endpoints;
+use crate::resource::{ConnectionTest, RepositoryAdminAccess, Resource};
 pub use address::check_name;
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::{pem, quantities};
@@ -43,6 +44,17 @@ impl Resource for Mirrors {
     fn spec(object: NamedMirror) -> MirrorBody {
         object.definition
     }
+}
+
+endpoints! {
+    /// Checks that a registry answers at each upstream of a definition. Sends no credentials, and changes nothing.
+    CheckMirror { name: String } = POST "mirrors/{name}/check" (MirrorBody) -> MirrorCheck,
+        name "api_check_mirror", needs Administrator, about name;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MirrorCheck {
+    pub upstreams: Vec<ConnectionTest>,
 }
 
 const DEFAULT_FRESH: &str = "5m";

@@ -55,6 +55,14 @@ pub enum RepositoryAdminAccess {
     Write,
 }
 
+/// The result of a test request to a receiver or an upstream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ConnectionTest {
+    pub address: String,
+    /// Null if it has answered as it should.
+    pub error: Option<String>,
+}
+
 pub type Endpoints<R> = list![One<List<R>>, One<Get<R>>, One<Put<R>>, One<Delete<R>>];
 
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::events::EventBody;
-use crate::resource::{RepositoryAdminAccess, Resource};
+use crate::resource::{ConnectionTest, RepositoryAdminAccess, Resource};
 use crate::retention::{repository_patterns, tag_patterns};
 use crate::stored::FollowerStatus;
 use roadstead_config::input::document::{Definition, Kind};
@@ -48,6 +48,10 @@ endpoints! {
         last: Option<EventCursor>,
     } = GET "webhooks/{name}/failures" () -> FailurePage,
         name "api_list_webhook_failures", needs Administrator, repository_admins true, about name;
+
+    /// Sends an invented push of `roadstead/test:test`, as if the definition was applied under this name. Changes nothing.
+    TestWebhook { name: String } = POST "webhooks/{name}/test" (WebhookBody) -> ConnectionTest,
+        name "api_test_webhook", needs Administrator, repository_admins true, about name;
 
     /// Enables a webhook, sends its failures again, and attempts its pending events at once.
     ResendWebhook {

@@ -15,12 +15,11 @@ use crate::cli::api::ApiArgs;
 use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
-    accounts, audit, backups, browse, cluster, events, images, notes, policies, quotas, retention, space, status,
-    stored, uses, webhooks,
+    accounts, audit, backups, browse, cluster, events, images, mirrors, notes, overview, policies, quotas, retention,
+    space, status, stored, uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
-use roadstead_api::mirrors::Mirrors;
 use roadstead_config::input::text::is_secret_content;
 use roadstead_config::secrets::{HIDDEN_SECRET, SECRET_KEYS};
 use roadstead_protocol::version::version_line;
@@ -88,7 +87,7 @@ enum CliCommand {
     Quota(quotas::cli::QuotaCommand),
     /// Manage mirrors: pull-through caches of Docker Hub and other registries.
     #[command(subcommand)]
-    Mirror(ResourceCommand<Mirrors>),
+    Mirror(mirrors::cli::MirrorCommand),
     /// Delete old tags and untagged images by rules, and report what the rules would delete.
     #[command(subcommand)]
     Retention(retention::cli::RetentionCommand),
@@ -124,6 +123,8 @@ enum CliCommand {
     Uses(uses::cli::UsesArgs),
     /// Show the state of a registry: what is stored, its index nodes, and its backups.
     Status(status::cli::StatusArgs),
+    /// Show what needs attention, such as open access, failing webhooks and expiring robots.
+    Overview(ApiArgs),
     /// Show the audit log: changes and refused requests, oldest first.
     Audit(audit::cli::AuditArgs),
     /// Check or print the configuration that `serve` would use with the same options.
@@ -193,7 +194,7 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Du(arguments) => space::cli::run(&arguments),
         CliCommand::CredentialProvider => login::credential_helpers::run_kubelet_plugin(),
         CliCommand::Quota(verb) => quotas::cli::run(verb),
-        CliCommand::Mirror(verb) => verb.run(),
+        CliCommand::Mirror(verb) => mirrors::cli::run(verb),
         CliCommand::Repository(verb) => browse::cli::run_repository(verb),
         CliCommand::Search(arguments) => browse::cli::run_search(arguments),
         CliCommand::Tag(verb) => images::cli::run_tag(verb),
@@ -207,6 +208,7 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Events(arguments) => events::cli::run(arguments),
         CliCommand::Uses(arguments) => uses::cli::run(arguments),
         CliCommand::Status(arguments) => status::cli::run(arguments),
+        CliCommand::Overview(api) => overview::cli::run(&api),
         CliCommand::Audit(arguments) => audit::cli::run(arguments),
         CliCommand::Config(verb) => config::run(verb),
         CliCommand::Completions(arguments) => {

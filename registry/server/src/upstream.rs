@@ -40,6 +40,7 @@ const MAX_REDIRECTS: usize = 10;
 const RETRIES_BEFORE_ACCOUNT: usize = 3;
 /// How long an upstream counts as busy after a 429.
 const BUSY_TIME: Duration = Duration::from_secs(5);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// As whom a request is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -134,6 +135,29 @@ impl Upstream {
     /// Requests `/v2/` without a login.
     async fn ping(&self) -> Result<Response, UpstreamError> {
         self.transport.send(Method::GET, self.root.clone(), HeaderMap::new(), None).await
+    }
+
+    /// Whether a registry answers, with or without asking for a login (distribution specification, "Determining Support").
+    pub async fn check(&self) -> Result<(), UpstreamError> {
+        let answer = async {
+            let mut response = self.ping().await?;
+            for _ in 0..MAX_REDIRECTS {
+                let Some(target) = redirect_target(&response) else { break };
+                response = self.transport.send(Method::GET, target?, HeaderMap::new(), None).await?;
+            }
+            let (status, headers) = (response.status(), response.headers());
+            let is_page = error::has_type(headers, "text/html") && !error::has_registry_headers(headers);
+            if status == StatusCode::UNAUTHORIZED || (status.is_success() && !is_page) {
+                return Ok(());
+            }
+            Err(UpstreamError::Invalid(format!(
+                "it has answered {status} at /v2/{}",
+                if is_page { " with a web page" } else { "" }
+            )))
+        };
+        tokio::time::timeout(CHECK_TIMEOUT, answer)
+            .await
+            .unwrap_or_else(|_| Err(UpstreamError::unavailable("timed out")))
     }
 
     async fn send_logged_in(&self, request: &Request<'_>, url: &Url) -> Result<Response, UpstreamError> {

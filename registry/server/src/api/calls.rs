@@ -1,6 +1,8 @@
 //! Serves the administrators' API over the RPC connection between processes, for commands that run on the host or have
 //! an administrator certificate. The leader of the index answers.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::StatusCode;
@@ -18,11 +20,13 @@ use roadstead_protocol::rpc::Caller;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply, Fault, decode, encode};
 use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
 use roadstead_protocol::rpc::server::{CallHandler, read_message};
+use roadstead_store::Store;
 
 /// Answers the RPCs of administrators: API requests and backups.
 #[derive(Debug)]
 pub struct AdminRpcServer {
     pub index: Index,
+    pub store: Arc<dyn Store>,
     pub everyone: AnonymousAccess,
     pub config: roadstead_config::Config,
     pub backups: BackupRpcHandler,
@@ -60,6 +64,7 @@ impl AdminRpcServer {
         let operation = Operation::parse(&method, &call.path, call.query.as_deref()).map_err(ApiError::from)?;
         let context = ApiContext {
             index: &self.index,
+            store: &self.store,
             by: RequestOrigin::HostAdministrator,
             everyone: self.everyone,
             config: &self.config,

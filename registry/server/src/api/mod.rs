@@ -10,6 +10,8 @@ pub(crate) mod handler;
 pub(crate) mod open_registry;
 pub mod operation;
 
+use std::sync::Arc;
+
 use http::StatusCode;
 
 use crate::api_error::{ApiError, Code, bad_request};
@@ -31,6 +33,7 @@ use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_accou
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::resource::ResourceChange;
+use roadstead_store::Store;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The origin of a request.
@@ -45,6 +48,7 @@ pub enum RequestOrigin<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct ApiContext<'a> {
     pub index: &'a Index,
+    pub store: &'a Arc<dyn Store>,
     pub by: RequestOrigin<'a>,
     /// The permissions that the configuration grants to everyone, for explanations and warnings.
     pub everyone: AnonymousAccess,
@@ -60,6 +64,7 @@ impl<'d> ApiContext<'d> {
     pub fn of(request: &'d RequestContext) -> Self {
         Self {
             index: &request.app.index,
+            store: &request.app.store,
             by: RequestOrigin::Client(request),
             everyone: request.app.config.access.anonymous_access(),
             config: &request.app.config,

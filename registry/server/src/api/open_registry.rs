@@ -9,11 +9,14 @@ use roadstead_protocol::access::messages::{AccountView, ListAccounts, is_usable}
 pub const CLOSING_SETTING: &str = "--set access.anonymous=nothing";
 
 impl ApiContext<'_> {
+    /// The configuration of an index node says nothing about the processes that serve clients.
+    pub fn serves_clients(&self) -> bool {
+        matches!(self.by, RequestOrigin::Client(_)) || self.config.server.role == Role::All
+    }
+
     /// Whether there is an administrator, although anonymous clients may do everything and nobody has configured that.
     pub async fn looks_private(&self) -> bool {
-        // The configuration of an index node says nothing about the processes that serve clients.
-        let serves_clients = matches!(self.by, RequestOrigin::Client(_)) || self.config.server.role == Role::All;
-        if self.config.access.anonymous.is_some() || !serves_clients {
+        if self.config.access.anonymous.is_some() || !self.serves_clients() {
             return false;
         }
         // The counter is cheap, but lacks administrators whose accounts expire.

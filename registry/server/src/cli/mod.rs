@@ -4,6 +4,7 @@ pub(crate) mod admin;
 pub(crate) mod admin_socket;
 pub(crate) mod api;
 pub(crate) mod authors;
+pub(crate) mod connection_test;
 pub(crate) mod data_dir;
 pub(crate) mod login;
 pub(crate) mod names;

@@ -10,7 +10,7 @@ pub(crate) fn print_line(line: &str) {
 }
 
 /// Prints a text that a command can read again. It is escaped only on a terminal.
-pub(super) fn print_text(text: &str) {
+pub(crate) fn print_text(text: &str) {
     if std::io::stdout().is_terminal() {
         for line in text.lines() {
             print_line(line);

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 6] = [
     ("Image commands", "search repository tag image du uses events note promote release undo"),
     ("Access commands", "user robot group token session person policy issuer audit"),
     (OF_STORED_KINDS, "retention webhook mirror quota"),
-    ("Server commands", "serve status config backup restore scrub index certificates"),
+    ("Server commands", "serve overview status config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
 ];
 /// Also has all commands that no group names.
@@ -46,7 +46,11 @@ retention try retention.yaml
 retention apply builds retention.yaml
 webhook apply chat webhook.yaml
 webhook failures chat
+webhook test chat webhook.yaml
 mirror apply docker.io
+mirror check docker.io
+image packages team/app:1.4 openssl
+image values charts/app:1.0.0
 serve --data /var/lib/roadstead";
 
 pub(super) fn arrange(root: Command) -> Command {

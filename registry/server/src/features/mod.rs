@@ -2,6 +2,7 @@
 //! background work. A feature may use others. This file lists their pages and workers, and [`crate::commands`] their commands.
 
 pub(crate) mod accounts;
+mod artifacts;
 pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod browse;
@@ -15,6 +16,7 @@ mod issuers;
 mod managed_by;
 pub mod mirrors;
 pub(crate) mod notes;
+pub(crate) mod overview;
 pub(crate) mod policies;
 pub(crate) mod quotas;
 pub(crate) mod retention;
@@ -47,6 +49,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         issuers::web::routes(),
         mirrors::web::routes(),
         notes::web::routes(),
+        overview::web::routes(),
         policies::web::routes(),
         quotas::web::routes(),
         retention::web::routes(),

@@ -30,13 +30,13 @@ use roadstead_protocol::command::Refusal;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The session in the cookie of a browser. It counts only for the web UI and its API: a cookie never authenticates `/v2/`.
-pub fn session_of(action: &Action, headers: &HeaderMap, is_https: bool) -> Option<SessionSecret> {
+pub(super) fn session_of(action: &Action, headers: &HeaderMap, source: &RequestSource) -> Option<SessionSecret> {
     let is_for_people = match action {
         Action::OpenPage(request) => !request.is_asset(),
         Action::Administer(_) => true,
-        _ => false,
+        _ => source.is_download,
     };
-    if is_for_people { session_cookie(headers, is_https) } else { None }
+    if is_for_people { session_cookie(headers, source.is_https) } else { None }
 }
 
 /// The maximum number of attempts to authorize a request when the cached result of a password check is out of date each

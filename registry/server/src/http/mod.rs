@@ -15,6 +15,7 @@ mod client_address;
 mod conditions;
 mod cors;
 mod dns_rebinding;
+mod download;
 mod drain_body;
 mod error_mapping;
 mod event_stream;
@@ -89,6 +90,7 @@ struct RequestSource {
     is_safe: bool,
     /// Whether the client uses HTTPS. Only found out for requests with cookies, whose names depend on it.
     is_https: bool,
+    is_download: bool,
     disconnected: Option<ClientDisconnected>,
     target: MirrorTarget,
 }
@@ -119,7 +121,9 @@ where
         let (uri, headers) = (&parts.uri, &headers);
         origin::client_origin(&OriginFacts { uri, headers, is_tls, peer: peer_address, trusted, public })
     };
-    let mut action = Action::parse(&parts.method, parts.uri.path(), parts.uri.query());
+    let download = download::action(&parts.method, parts.uri.path());
+    let is_download = download.is_some();
+    let mut action = download.map_or_else(|| Action::parse(&parts.method, parts.uri.path(), parts.uri.query()), Ok);
     if action == Err(ActionError::Route) && web::is_page(&parts.method, &parts.uri, &headers) {
         let (method, uri) = (parts.method.clone(), parts.uri.clone());
         action = Ok(Action::OpenPage(Box::new(OpenedPage { method, uri, origin: client_origin() })));
@@ -149,8 +153,15 @@ where
         || origin::is_known_host(&parts.uri, &headers, &server.public_url);
     let is_https = headers.contains_key(COOKIE) && client_origin().is_https();
     let disconnected = parts.extensions.get().cloned();
-    let source =
-        RequestSource { connection, is_host_ours, is_safe: parts.method.is_safe(), is_https, disconnected, target };
+    let source = RequestSource {
+        connection,
+        is_host_ours,
+        is_safe: parts.method.is_safe(),
+        is_https,
+        is_download,
+        disconnected,
+        target,
+    };
     let page_origin = cors::allowed_origin(&headers, &server.cors_origins);
     let mut audited = audit_log::AuditedCaller::default();
     let mut reply =
@@ -186,6 +197,9 @@ where
         }
     }
     let mut response = span.in_scope(|| complete_response(reply, &parts.method, &id));
+    if is_download {
+        download::add_headers(response.headers_mut());
+    }
     source.target.add_headers(response.headers_mut());
     location::complete(&mut response, (&parts.uri, &headers, action.as_ref().ok()), server, client_origin);
     if !server.cors_origins.is_empty() {
@@ -270,7 +284,7 @@ async fn answer(
         access::reject_cross_site(action, headers)?;
     }
     let mut credentials = parse_credentials(headers)?;
-    if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source.is_https)) {
+    if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source)) {
         if !source.is_safe {
             web::check_same_origin(headers)?;
         }

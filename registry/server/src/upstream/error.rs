@@ -78,7 +78,7 @@ struct ErrorItem {
     message: Option<String>,
 }
 
-fn has_type(headers: &HeaderMap, media_type: &str) -> bool {
+pub fn has_type(headers: &HeaderMap, media_type: &str) -> bool {
     header_text(headers, CONTENT_TYPE.as_str()).is_some_and(|text| text.to_ascii_lowercase().starts_with(media_type))
 }
 

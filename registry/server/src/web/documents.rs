@@ -1,30 +1,51 @@
-//! The editor of documents, which is the same for all kinds: a list, a form with YAML, and a deletion.
+//! The editor of documents, which is the same for all kinds: a list, a form with a trial, and a deletion.
+
+pub mod editor;
+pub mod fields;
 
 use askama::Template;
 use axum::extract::Path;
 use axum::routing::get;
 use axum::{Extension, Form, Router};
 use http::StatusCode;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use super::forms::{go_to, invalid_field};
+use super::forms::{Fields, go_to, invalid_field};
 use super::frame::{Done, Frame};
 use super::texts::{Language, Texts};
-use super::{PageContext, PageError, PageExtension, PageResult, page};
+use super::{PageContext, PageError, PageExtension, PageResult, not_found, page, render};
 use crate::api::{ResourceHandler, changed_meanwhile};
 use crate::api_error::{ApiError, Code, internal_error};
-use roadstead_api::resource::Resource;
+use fields::{Field, Preset};
+use roadstead_api::endpoint::Endpoint;
+use roadstead_api::resource::{ConnectionTest, Resource};
+use roadstead_api::stored::Title;
 use roadstead_config::input::document::{self, Definition};
 use roadstead_types::digest::Digest;
 
 /// What is particular to the pages of one kind.
 pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
-    /// The beginning of a new document.
-    const EXAMPLE: &str;
+    /// A new document begins as the first.
+    const PRESETS: &[Preset];
+    /// Without fields, there is only YAML.
+    const FORM: &[Field] = &[];
+    /// The button for [`Self::try_out`], and the fields that only it reads.
+    const TRIAL: Option<Title> = None;
+    const TRIAL_FORM: &[Field] = &[];
 
     fn title(language: Language) -> &'static str;
     /// The description in the list.
     fn summary(object: Self::Object) -> String;
+
+    /// What the list shows in red.
+    fn problem(_: &Self::Object) -> Option<String> {
+        None
+    }
+
+    /// Tries a document without saving it. Returns the HTML of the result.
+    fn try_out(_: &PageContext, _: &DocumentForm) -> impl Future<Output = Result<String, PageError>> + Send {
+        async { Err(not_found()) }
+    }
 
     fn delete_hint(t: &Texts) -> &'static str {
         t.delete_rules_hint
@@ -33,12 +54,15 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
     fn list_page(context: &PageContext, objects: Vec<Self::Object>) -> PageResult {
         let frame = Frame::new(context);
         let t = frame.language.texts();
-        let rows = objects.into_iter().map(|object| (Self::name(&object).to_owned(), Self::summary(object))).collect();
+        let rows = objects
+            .into_iter()
+            .map(|object| (Self::name(&object).to_owned(), Self::problem(&object), Self::summary(object)))
+            .collect();
         page(&DocumentsPage {
             title: Self::title(frame.language),
             path: Self::PLURAL,
             rows,
-            example: Self::EXAMPLE,
+            editor: editor::of_preset::<Self>(context, &frame)?,
             t,
             frame,
         })
@@ -52,10 +76,8 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
             page(&DocumentPage {
                 delete_address,
                 delete_hint,
-                path,
+                editor: editor::of_spec::<Self>(&frame, &name, &spec)?,
                 name,
-                text: yaml(&spec)?,
-                shown: fingerprint(&spec),
                 t,
                 frame,
             })
@@ -102,16 +124,49 @@ async fn show<R: ResourcePages>(Extension(context): PageExtension, Path(name): P
     R::object_page(&context, context.call(R::get(&name)).await?).await
 }
 
-async fn save<R: ResourcePages>(Extension(context): PageExtension, Form(form): Form<DocumentForm>) -> PageResult {
-    let form = DocumentForm { name: form.name.trim().to_owned(), ..form };
-    let before = match context.call(R::get(&form.name)).await {
-        Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => None,
-        found => Some(found?),
-    };
-    form.keep_input::<R>(&context, R::save(&context, form.clone(), before).await)
+/// Saves, tries, or switches the view. A refusal is shown beside what the reader has typed.
+async fn save<R: ResourcePages>(Extension(context): PageExtension, Form(values): Form<Fields>) -> PageResult {
+    let request = R::list();
+    context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
+    let form = DocumentForm::of(values);
+    match take_step::<R>(&context, form.clone()).await {
+        Err(PageError(error))
+            if error.status != StatusCode::UNAUTHORIZED && error.status != StatusCode::INTERNAL_SERVER_ERROR =>
+        {
+            let mut response = form.unsaved_page::<R>(&context, "", &error.message)?;
+            *response.status_mut() = error.status;
+            Ok(response)
+        }
+        other => other,
+    }
 }
 
-async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(form): Form<DocumentForm>) -> PageResult {
+async fn take_step<R: ResourcePages>(context: &PageContext, mut form: DocumentForm) -> PageResult {
+    let document = fields::to_document(R::FORM, fields::ROOT, &form.values).map_err(invalid_field)?;
+    if form.is_form {
+        // On one line, errors name keys instead of lines.
+        form.text = document.to_string();
+    }
+    match form.values.one("step") {
+        "try" => form.unsaved_page::<R>(context, &R::try_out(context, &form).await?, ""),
+        "switch" if form.is_form => {
+            let text = form.read::<R::Spec>().map_or_else(|_| yaml(&document), |spec| yaml(&spec))?;
+            DocumentForm { text, is_form: false, ..form }.unsaved_page::<R>(context, "", "")
+        }
+        "switch" => {
+            let values = editor::values_of::<R>(&form.read()?)
+                .ok_or_else(|| invalid_field(Frame::new(context).language.texts().only_yaml))?;
+            DocumentForm { values, is_form: true, ..form }.unsaved_page::<R>(context, "", "")
+        }
+        _ => match context.call(R::get(&form.name)).await {
+            Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => R::save(context, form, None).await,
+            before => R::save(context, form, Some(before?)).await,
+        },
+    }
+}
+
+async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(values): Form<Fields>) -> PageResult {
+    let form = DocumentForm::of(values);
     if let Some(page) = R::ask_before_deletion(&context, &form).await? {
         return page;
     }
@@ -126,9 +181,9 @@ struct DocumentsPage {
     t: &'static Texts,
     title: &'static str,
     path: &'static str,
-    /// Each name with its description.
-    rows: Vec<(String, String)>,
-    example: &'static str,
+    /// Each name with its problem and its description.
+    rows: Vec<(String, Option<String>, String)>,
+    editor: String,
 }
 
 #[derive(Template)]
@@ -138,24 +193,35 @@ struct DocumentPage {
     t: &'static Texts,
     delete_address: String,
     delete_hint: &'static str,
-    path: &'static str,
     name: String,
-    text: String,
-    /// See [`DocumentForm::shown`].
-    shown: String,
+    editor: String,
 }
 
 #[derive(Template)]
-#[template(path = "refused_document.html")]
-struct RefusedPage<'p> {
+#[template(path = "unsaved_document.html")]
+struct UnsavedPage<'p> {
     frame: Frame,
     t: &'static Texts,
     title: &'static str,
-    form: &'p DocumentForm,
+    name: &'p str,
     problem: &'p str,
+    trial: &'p str,
+    editor: String,
 }
 
-pub fn yaml(document: &impl Serialize) -> Result<String, PageError> {
+#[derive(Template)]
+#[template(path = "connection_tests.html")]
+struct ConnectionTests<'c> {
+    t: &'static Texts,
+    tests: &'c [ConnectionTest],
+}
+
+/// The HTML of a trial that has sent requests.
+pub fn connection_tests(context: &PageContext, tests: &[ConnectionTest]) -> Result<String, PageError> {
+    render(&ConnectionTests { t: Frame::new(context).language.texts(), tests })
+}
+
+fn yaml(document: &impl Serialize) -> Result<String, PageError> {
     Ok(serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?)
 }
 
@@ -163,20 +229,32 @@ pub fn fingerprint(document: &impl Serialize) -> String {
     Digest::of(&serde_json::to_vec(document).unwrap_or_default()).to_string()
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Clone)]
 pub struct DocumentForm {
     pub name: String,
-    #[serde(default)]
     pub text: String,
     /// The fingerprint of the document that the page showed. Empty for a new one.
-    #[serde(default)]
     pub shown: String,
     /// See [`super::questions::Question::answer`].
-    #[serde(default)]
     pub confirmed: String,
+    /// Whether the reader sees the values, and not the text.
+    is_form: bool,
+    pub values: Fields,
 }
 
 impl DocumentForm {
+    fn of(values: Fields) -> Self {
+        let [text, shown, confirmed] = ["text", "shown", "confirmed"].map(|name| values.one(name).to_owned());
+        Self {
+            name: values.one("name").trim().to_owned(),
+            text,
+            shown,
+            confirmed,
+            is_form: values.one("view") == "form",
+            values,
+        }
+    }
+
     pub fn read<T: Definition>(&self) -> Result<T, PageError> {
         document::read_definition(&self.text, Some(&self.name)).map_err(|error| invalid_field(error.to_string()))
     }
@@ -192,19 +270,11 @@ impl DocumentForm {
         context.send(R::put(&self.name), spec).await
     }
 
-    /// Shows a refusal beside what the reader has typed.
-    fn keep_input<R: ResourcePages>(&self, context: &PageContext, result: PageResult) -> PageResult {
-        let error = match result {
-            Err(PageError(error)) if error.status.is_client_error() && error.status != StatusCode::UNAUTHORIZED => {
-                error
-            }
-            other => return other,
-        };
+    fn unsaved_page<R: ResourcePages>(&self, context: &PageContext, trial: &str, problem: &str) -> PageResult {
         let frame = Frame { address: format!("/-/{}", R::PLURAL), ..Frame::new(context) };
-        let (t, title) = (frame.language.texts(), R::title(frame.language));
-        let mut response = page(&RefusedPage { frame, t, title, form: self, problem: &error.message })?;
-        *response.status_mut() = error.status;
-        Ok(response)
+        let (t, title, editor) =
+            (frame.language.texts(), R::title(frame.language), editor::of_form::<R>(frame.language, self, problem)?);
+        page(&UnsavedPage { frame, t, title, name: &self.name, problem, trial, editor })
     }
 
     /// Leads to the page of the document.

@@ -43,17 +43,17 @@ pub fn given(text: &str) -> Option<&str> {
 }
 
 /// A form whose fields can be repeated, such as the checkboxes of a table.
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
 pub struct Fields(pub Vec<(String, String)>);
 
 impl Fields {
-    pub fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+    pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0.iter().filter(move |(field, _)| field == name).map(|(_, value)| value.as_str())
     }
 
     /// Empty if the field is missing.
-    pub fn one(&self, name: &'static str) -> &str {
+    pub fn one(&self, name: &str) -> &str {
         self.all(name).next().unwrap_or_default()
     }
 }

@@ -39,6 +39,11 @@ pub fn to_html(text: &str) -> String {
     rendered
 }
 
+/// Without the YAML with which the card of a model begins.
+pub fn without_front_matter(text: &str) -> &str {
+    text.strip_prefix("---\n").and_then(|rest| rest.split_once("\n---\n")).map_or(text, |(_, body)| body)
+}
+
 /// The beginning of the first paragraph, as plain text.
 pub fn summary(text: &str) -> String {
     let paragraph = parse(text).skip_while(|event| *event != Event::Start(Tag::Paragraph));

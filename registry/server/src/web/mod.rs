@@ -138,9 +138,12 @@ pub(crate) fn not_found() -> PageError {
 
 pub(crate) type PageResult = Result<axum::response::Response, PageError>;
 
+pub(crate) fn render(template: &impl Template) -> Result<String, PageError> {
+    Ok(template.render().map_err(|error| internal_error().cause(error))?)
+}
+
 pub(crate) fn page(template: &impl Template) -> PageResult {
-    let html = template.render().map_err(|error| internal_error().cause(error))?;
-    Ok(Html(html).into_response())
+    Ok(Html(render(template)?).into_response())
 }
 
 /// Whether a request that is not for the API is for a page. Other clients get the answers of a registry.

@@ -3,8 +3,6 @@
 
 mod image_list;
 
-use futures::TryStreamExt;
-
 use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, bad_request};
 use crate::request_context::denied;
@@ -20,17 +18,28 @@ use roadstead_protocol::browse::{
     GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, RepositoryScope, SearchImages, SearchText,
     SelectedManifest,
 };
-use roadstead_protocol::query::{GetBlob, Lookup};
-use roadstead_store::blob_reader;
+use roadstead_protocol::query::Lookup;
 use roadstead_types::image_document::{Descriptor, ImageConfig, ImageDocument};
 use roadstead_types::image_name::ImageName;
+use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
 /// Larger configurations are not read from the store.
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
-/// The annotation with the name of a file that is a layer of an artifact (OCI image specification, "Pre-Defined Annotation Keys").
-const TITLE_ANNOTATION: &str = "org.opencontainers.image.title";
+/// The name of a file that is a layer of an artifact (OCI image specification, "Pre-Defined Annotation Keys"), or of a model
+/// (modelpack/model-spec, `docs/annotations.md`).
+pub fn file_name(layer: &Descriptor) -> Option<&String> {
+    ["org.opencontainers.image.title", "org.cncf.model.filepath", "org.cnai.model.filepath"]
+        .iter()
+        .find_map(|key| layer.annotations.get(*key))
+}
+
+pub fn reference_of(image: &ImageName) -> ApiResult<Reference> {
+    image
+        .reference()
+        .ok_or_else(|| bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")))
+}
 
 impl ApiContext<'_> {
     /// Asks for all repositories, or for those of a team, with what they are for.
@@ -94,17 +103,21 @@ impl ApiContext<'_> {
         }
     }
 
+    pub async fn find_image(&self, image: &ImageName, platform: Option<String>) -> ApiResult<Image> {
+        match self
+            .query(GetImage { repository: image.repository.clone(), reference: reference_of(image)?, platform })
+            .await?
+        {
+            Lookup::Here(found) => Ok(found),
+            Lookup::Nothing => Err(missing(format!("there is no image {image}"))),
+            Lookup::NoRepository => Err(missing(format!("there is no repository {}", image.repository))),
+        }
+    }
+
     /// An image with its parts. Without a platform, the usual one is selected.
     pub async fn image(&self, image: &ImageName, platform: Option<String>) -> Result<ImageBody, ApiError> {
-        let Some(reference) = image.reference() else {
-            return Err(bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")));
-        };
-        let query = GetImage { repository: image.repository.clone(), reference, platform: platform.clone() };
-        let found = match self.query(query).await? {
-            Lookup::Here(found) => found,
-            Lookup::Nothing => return Err(missing(format!("there is no image {image}"))),
-            Lookup::NoRepository => return Err(missing(format!("there is no repository {}", image.repository))),
-        };
+        let found = self.find_image(image, platform).await?;
+        let mut sizes = found.attachment_sizes.into_iter();
         let Image { summary, time, who, tags, has_more_tags, platforms, selected, attachments, .. } = found;
         let selected = match selected {
             Some(manifest) => Some(self.selected_image(&image.repository, manifest).await?),
@@ -126,7 +139,8 @@ impl ApiContext<'_> {
                 })
                 .collect(),
             selected,
-            attachments: attachments.into_iter().map(AttachmentBody::from).collect(),
+            attachments: attachments.into_iter().map(|attached| AttachmentBody::of(attached, sizes.next())).collect(),
+            subject: found.subject.map(|subject| subject.to_string()),
             more: has_more_tags || found.has_more_attachments,
         })
     }
@@ -139,7 +153,12 @@ impl ApiContext<'_> {
         let document = ImageDocument::read(&manifest.bytes);
         let config = match (&manifest.config, &document.config) {
             (Some(bytes), _) => Some(ImageConfig::read(bytes)),
-            (None, Some(config)) => self.stored_config(repository, config).await?,
+            // The rest of the image can be shown without it.
+            (None, Some(config)) => self
+                .read_blob(repository, config.digest, MAX_CONFIG_BYTES)
+                .await?
+                .ok()
+                .map(|bytes| ImageConfig::read(&bytes)),
             (None, None) => None,
         };
         // Other artifacts use this field for anything.
@@ -147,10 +166,10 @@ impl ApiContext<'_> {
         let commands = config.as_ref().map(|config| config.layer_commands(document.layers.len())).unwrap_or_default();
         let titles = commands.into_iter().chain(std::iter::repeat(String::new()));
         let layers = document.layers.into_iter().zip(titles).map(|(layer, command)| LayerBody {
+            title: file_name(&layer).cloned().unwrap_or(command),
             digest: layer.digest.to_string(),
             media_type: layer.media_type,
             size: layer.size,
-            title: layer.annotations.get(TITLE_ANNOTATION).cloned().unwrap_or(command),
         });
         Ok(SelectedImage {
             digest: manifest.digest.to_string(),
@@ -159,25 +178,6 @@ impl ApiContext<'_> {
             annotations: document.annotations,
             config: config.map(config_body),
         })
-    }
-
-    /// Reads the configuration of an image from the store.
-    async fn stored_config(
-        &self,
-        repository: &RepositoryName,
-        config: &Descriptor,
-    ) -> Result<Option<ImageConfig>, ApiError> {
-        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
-        let query =
-            GetBlob { repository: repository.clone(), digest: config.digest, linearizable: false, for_push: false };
-        let Lookup::Here(blob) = request.query(query).await? else { return Ok(None) };
-        if blob.damaged || blob.size > MAX_CONFIG_BYTES {
-            return Ok(None);
-        }
-        let store = std::sync::Arc::clone(&request.app.store);
-        let pieces: Result<Vec<_>, _> = blob_reader::read(store, blob.segments, 0..blob.size).try_collect().await;
-        // The rest of the image can be shown without it.
-        Ok(pieces.ok().map(|pieces| ImageConfig::read(&pieces.concat())))
     }
 
     /// The repositories, tags and digests that match a text.

@@ -171,12 +171,14 @@ fn print_field(name: &str, value: &str) {
 
 #[allow(clippy::unnecessary_wraps)] // the form of everything that prints an answer
 fn print_image(image: &ImageBody) -> anyhow::Result<()> {
-    let ImageBody { repository, summary, pushed, who, tags, annotations, images, selected, attachments, more } = image;
+    let ImageBody { repository, summary, pushed, who, tags, annotations, images, selected, attachments, subject, more } =
+        image;
     print_field("digest", &format!("{repository}@{}", summary.digest));
     print_field("tags", &tags.join(" "));
     let by = who.as_ref().map(|who| format!(" by {who}")).unwrap_or_default();
     print_field("pushed", &format!("{pushed}{by}"));
     print_field("type", summary.artifact_type.as_ref().unwrap_or(&summary.media_type));
+    print_field("subject", subject.as_deref().unwrap_or_default());
     print_field("signed", if summary.signed { "yes, not verified" } else { "" });
     for (name, value) in annotations {
         print_field("annotation", &format!("{name}={value}"));
@@ -193,7 +195,7 @@ fn print_image(image: &ImageBody) -> anyhow::Result<()> {
         println!("\nAttached:");
         let row = |attachment: &AttachmentBody| {
             let kind = attachment.artifact_type.clone().unwrap_or_default();
-            [size(attachment.size), kind, attachment.digest.clone()]
+            [size(attachment.download_size.unwrap_or(attachment.size)), kind, attachment.digest.clone()]
         };
         let columns = [("SIZE", Align::Right), ("TYPE", Align::Left), ("DIGEST", Align::Left)];
         print_table(columns, &attachments.iter().map(row).collect::<Vec<_>>());

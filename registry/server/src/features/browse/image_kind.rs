@@ -6,7 +6,7 @@ use roadstead_api::browse::SummaryBody;
 const IMAGE_CONFIGS: [&str; 2] =
     ["application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json"];
 
-pub const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
+const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
 
 pub fn is_container_image(image: &SummaryBody) -> bool {
     !image.platforms.is_empty() || Kind::of(image.artifact_type.as_deref()) == Kind::Image

@@ -1,5 +1,6 @@
 //! The pages that show what the registry has: repositories, tags, images and search results.
 
+mod image;
 mod pull_command;
 mod repositories;
 mod repository;
@@ -15,15 +16,11 @@ use serde::Deserialize;
 
 use super::image_kind::{Kind, is_container_image};
 use crate::api_error::ApiError;
-use crate::display_size::display_size;
-use crate::features::notes::web::ShownNotes;
-use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short};
+use crate::features::artifacts::web::TabQuery;
+use crate::web::frame::{Frame, address, query as query_of};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
-use pull_command::pull_command;
-use roadstead_api::browse::{
-    AttachmentBody, ImageBody, LayerBody, ListQuery, PlatformBody, SearchHitBody, SelectedImage, SummaryBody,
-};
+use roadstead_api::browse::{ListQuery, SearchHitBody, SummaryBody};
 use roadstead_api::parameters::Limit;
 use roadstead_api::uses::{ImageUsage, ImageUseBody};
 use roadstead_protocol::access::policy::Verb;
@@ -47,7 +44,6 @@ pub struct ListParameters {
     /// `name`, or an order of images. By default, the latest push comes first.
     sort: String,
     last: Option<String>,
-    platform: Option<String>,
     untagged: bool,
     /// Not empty: the repositories of mirrors.
     mirrors: String,
@@ -78,7 +74,7 @@ impl ListParameters {
 fn kind(t: &Texts, image: &SummaryBody) -> String {
     match Kind::of(image.artifact_type.as_deref()) {
         _ if is_container_image(image) => platforms_text(t, image),
-        Kind::Artifact => artifact_name(image.artifact_type.as_deref().unwrap_or_default()),
+        Kind::Artifact => artifact_name(t, image.artifact_type.as_deref().unwrap_or_default()),
         kind => kind_name(t, kind).to_owned(),
     }
 }
@@ -96,8 +92,22 @@ fn platforms_text(t: &Texts, image: &SummaryBody) -> String {
     if image.platforms.is_empty() { t.unknown_platform.to_owned() } else { image.platforms.join(", ") }
 }
 
-/// A media type without the parts that all have.
-fn artifact_name(media_type: &str) -> String {
+/// The usual name of a type, or else the type without the parts that all have.
+fn artifact_name(t: &Texts, media_type: &str) -> String {
+    let known = [
+        ("spdx", "SBOM (SPDX)"),
+        ("cyclonedx", "SBOM (CycloneDX)"),
+        ("syft", "SBOM (Syft)"),
+        (".sbom.", "SBOM"),
+        ("sigstore.bundle", t.sigstore_bundle),
+        (".sig.", t.signature),
+        ("notary.signature", t.signature),
+        (".att.", t.attestation),
+        ("in-toto", t.attestation),
+    ];
+    if let Some((_, name)) = known.into_iter().find(|(part, _)| media_type.contains(part)) {
+        return name.to_owned();
+    }
     let name = media_type.strip_prefix("application/").unwrap_or(media_type);
     name.strip_prefix("vnd.").unwrap_or(name).trim_end_matches("+json").to_owned()
 }
@@ -106,61 +116,6 @@ fn artifact_name(media_type: &str) -> String {
 pub async fn may_delete(context: &PageContext, image: &ImageName) -> Result<bool, ApiError> {
     let is_enabled = context.request.app.config.delete.enabled;
     Ok(is_enabled && context.api().rights(&image.repository).await?.has(Verb::Delete))
-}
-
-#[derive(Template)]
-#[template(path = "browse/image.html")]
-struct ImagePage {
-    frame: Frame,
-    t: &'static Texts,
-    /// The image without its host.
-    title: String,
-    tag: Option<String>,
-    /// `:tag` or `@digest`.
-    reference: String,
-    repository_address: String,
-    commands: Vec<String>,
-    size: String,
-    /// The platform of a single-platform image.
-    platform: Option<String>,
-    pulled: Option<Moment>,
-    uses: Vec<String>,
-    notes: ShownNotes,
-    platforms: Vec<PlatformChoice>,
-    layers: Vec<LayerRow>,
-    labels: Vec<Label>,
-    annotations: Vec<Label>,
-    attachments: Vec<AttachmentRow>,
-    may_delete: bool,
-    may_push: bool,
-    pushed: Moment,
-    built: Option<Moment>,
-    image: ImageBody,
-}
-
-struct PlatformChoice {
-    name: String,
-    size: String,
-    is_selected: bool,
-}
-
-struct LayerRow {
-    size: String,
-    title: String,
-}
-
-struct Label {
-    name: String,
-    value: String,
-    /// Only for web addresses: a label can contain anything.
-    link: Option<String>,
-}
-
-struct AttachmentRow {
-    kind: String,
-    size: String,
-    digest: String,
-    short: String,
 }
 
 /// What uses an image, one line for each cluster.
@@ -180,104 +135,13 @@ pub async fn image(
     Extension(context): PageExtension,
     Path(text): Path<String>,
     Query(query): Query<ListParameters>,
+    Query(tab): Query<TabQuery>,
 ) -> PageResult {
     let name: ImageName = text.trim_end_matches('/').parse().map_err(|_| not_found())?;
     if name.reference().is_none() {
         return repository::show(&context, &name, &query).await;
     }
-    let api = context.api();
-    let asks_platform = query.platform.is_some();
-    let mut image = api.image(&name, query.platform).await?;
-    // Below their feature level there are none.
-    let found = api.uses(&name).await.unwrap_or_default();
-    let rights = api.rights(&name.repository).await?;
-    let frame = Frame::new(&context);
-    let t = frame.language.texts();
-    let is_single = image.images.is_empty() && is_container_image(&image.summary);
-    let host = &frame.host;
-    let by_digest = format!("{}@{}", name.repository, image.summary.digest);
-    let by_tag = name.tag.as_ref().map(|tag| format!("{}:{tag}", name.repository));
-    let selected = image.selected.as_mut();
-    let (layers, labels) = selected.map_or_else(Default::default, |selected| {
-        let layers = std::mem::take(&mut selected.layers);
-        let labels = selected.config.as_mut().map(|config| std::mem::take(&mut config.labels)).unwrap_or_default();
-        selected.layers.extend(layers.first().cloned()); // the template asks only whether there is one
-        (layers, labels)
-    });
-    let chosen = image.selected.as_ref().map(|selected| selected.digest.clone());
-    let is_chosen = |platform: &&PlatformBody| asks_platform && chosen.as_ref() == Some(&platform.digest);
-    let platform = image.images.iter().find(is_chosen).map(|platform| platform.platform.as_str());
-    let command = |text: &String| pull_command(host, text, &image.summary, platform);
-    let commands = by_tag.iter().chain([&by_digest]).map(command).collect();
-    page(&ImagePage {
-        t,
-        size: display_size(image.summary.size),
-        platform: is_single.then(|| platforms_text(t, &image.summary)),
-        pulled: found.pulled.clone().map(Moment::from),
-        uses: use_lines(t, &found),
-        notes: ShownNotes::of(&context, &name).await,
-        may_push: rights.has(Verb::Push),
-        title: name.to_string(),
-        tag: name.tag.as_ref().map(ToString::to_string),
-        reference: name.to_string()[name.repository.as_str().len()..].to_owned(),
-        repository_address: repository_address(&name.repository),
-        commands,
-        platforms: image
-            .images
-            .iter()
-            .map(|platform| PlatformChoice {
-                name: platform.platform.clone(),
-                size: platform.size.map(display_size).unwrap_or_default(),
-                is_selected: chosen.as_ref() == Some(&platform.digest),
-            })
-            .collect(),
-        layers: layers.into_iter().map(layer_row).collect(),
-        labels: labels.into_iter().map(label).collect(),
-        annotations: std::mem::take(&mut image.annotations).into_iter().map(label).collect(),
-        attachments: image.attachments.iter().map(attachment_row).collect(),
-        may_delete: may_delete(&context, &name).await?,
-        pushed: image.pushed.clone().into(),
-        built: image.selected.as_ref().and_then(build_time).map(Moment::from),
-        image,
-        frame,
-    })
-}
-
-/// When an image was built. Reproducible builds use a zero timestamp.
-fn build_time(image: &SelectedImage) -> Option<String> {
-    let created = image.config.as_ref()?.created.clone()?;
-    (!["0001-", "1970-01-01"].iter().any(|unknown| created.starts_with(unknown))).then_some(created)
-}
-
-/// A label or an annotation. Its name loses the part that all predefined ones have (OCI image specification, "Pre-Defined Annotation
-/// Keys").
-fn label((name, value): (String, String)) -> Label {
-    Label {
-        name: name.strip_prefix("org.opencontainers.image.").unwrap_or(&name).to_owned(),
-        link: link(&value),
-        value,
-    }
-}
-
-fn layer_row(layer: LayerBody) -> LayerRow {
-    let LayerBody { digest, size, title, .. } = layer;
-    LayerRow { size: display_size(size), title: if title.is_empty() { short(&digest) } else { title } }
-}
-
-fn attachment_row(attachment: &AttachmentBody) -> AttachmentRow {
-    let AttachmentBody { digest, artifact_type, size, .. } = attachment;
-    AttachmentRow {
-        kind: artifact_type.as_deref().map(artifact_name).unwrap_or_default(),
-        size: display_size(*size),
-        digest: digest.clone(),
-        short: short(digest),
-    }
-}
-
-/// A text as a link, if it is the address of a web page.
-fn link(text: &str) -> Option<String> {
-    let is_address = ["https://", "http://"].into_iter().any(|scheme| text.starts_with(scheme));
-    (is_address && !text.contains(char::is_whitespace)).then(|| text.to_owned())
+    image::show(&context, &name, &tab).await
 }
 
 #[derive(Template)]
@@ -318,23 +182,4 @@ pub async fn search(Extension(context): PageExtension, Query(query): Query<ListP
     let mut frame = Frame::new(&context);
     frame.search.clone_from(&query.q);
     page(&SearchPage { t: frame.language.texts(), next: query.next(found.next), rows, frame })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_web_addresses_become_links() {
-        for (text, is_link) in [
-            ("https://github.com/acme/app", true),
-            ("http://a", true),
-            ("javascript:alert(1)", false),
-            ("https://a b", false),
-            ("data:text/html,x", false),
-            ("//a", false),
-        ] {
-            assert_eq!(link(text).is_some(), is_link, "{text}");
-        }
-    }
 }

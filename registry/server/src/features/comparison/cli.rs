@@ -42,13 +42,23 @@ fn print(from: &str, found: &Comparison) {
     };
     let columns = [("LAYER", Align::Left), ("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
     print_table(columns, &found.layers.iter().map(row).collect::<Vec<_>>());
-    println!();
+    print_changes(
+        "SETTING",
+        found.configuration.as_deref(),
+        "configuration",
+        "user, directory, command, ports, environment and labels",
+    );
+    print_changes("PACKAGE", found.packages.as_deref(), "SBOM", "the packages");
+}
+
+fn print_changes(heading: &'static str, changes: Option<&[ChangedSetting]>, source: &str, compared: &str) {
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
-    match found.configuration.as_deref() {
-        None => println!("the configurations were not compared: one is missing, or can be read only with --url"),
-        Some([]) => println!("user, directory, command, ports, environment and labels are the same"),
+    println!();
+    match changes {
+        None => println!("the {source}s were not compared: one is missing or cannot be read"),
+        Some([]) => println!("{compared} are the same"),
         Some(all) => print_rows(
-            ["SETTING", "FROM", "TO"],
+            [heading, "FROM", "TO"],
             all.iter().map(|ChangedSetting { name, from, to }| [name.clone(), value(from), value(to)]),
         ),
     }

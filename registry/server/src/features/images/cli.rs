@@ -20,9 +20,9 @@ use crate::features::audit::cli::time_or_age;
 use crate::features::browse::cli::image_argument::ImageArgument;
 use crate::features::browse::cli::lists::{ImageListArgs, TagListArgs, list_images, list_tags};
 use crate::features::browse::cli::{ShowArgs, run_show};
-use crate::features::comparison;
 use crate::features::events::cli::print_history;
 use crate::features::selection::cli::SelectionArgs;
+use crate::features::{artifacts, comparison};
 use questions::{Confirmation, Deletion};
 use roadstead_api::browse::GetImage;
 use roadstead_api::history::{DeletedManifestBody, ListDeleted, ListTagsAt, TagHistory};
@@ -109,8 +109,10 @@ pub(crate) enum ImageCommand {
     Show(ShowArgs),
     /// List the images of a repository, each with its tags.
     List(ImageListArgs),
-    /// Compare the layers and the configuration of two images.
+    /// Compare the layers, the configuration and the packages of two images.
     Diff(comparison::cli::DiffArgs),
+    #[command(flatten)]
+    Artifact(artifacts::cli::ArtifactCommand),
     /// Delete the untagged images of a repository, except those that run.
     Prune {
         repository: Hosted<RepositoryName>,
@@ -294,6 +296,7 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
         ImageCommand::Show(arguments) => run_show(arguments),
         ImageCommand::List(arguments) => list_images(&arguments),
         ImageCommand::Diff(arguments) => comparison::cli::run(&arguments),
+        ImageCommand::Artifact(command) => artifacts::cli::run(&command),
         ImageCommand::Prune { repository, options, api } => api.run(|client| async move {
             options
                 .delete(

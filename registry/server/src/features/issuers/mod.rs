@@ -2,4 +2,5 @@
 
 mod api;
 mod cli;
+mod form;
 pub(crate) mod web;

@@ -2,6 +2,7 @@
 
 use axum::Router;
 
+use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{self, ResourcePages};
 use crate::web::texts::Language;
 use roadstead_api::issuers::{Issuers, NamedIssuer};
@@ -11,8 +12,8 @@ pub fn routes() -> Router {
 }
 
 impl ResourcePages for Issuers {
-    const EXAMPLE: &str =
-        "issuer: https://login.example.com\naudiences: [registry.example.com]\nrules:\n  - claims: {}\n";
+    const PRESETS: &[Preset] = super::form::PRESETS;
+    const FORM: &[Field] = super::form::FORM;
 
     fn title(language: Language) -> &'static str {
         language.texts().issuers

@@ -1,9 +1,14 @@
 //! API operations on mirrors. What they define is managed by an administrator.
 
+use std::sync::Arc;
+
 use super::configured::check_hosts;
-use crate::api::{ApiContext, ApiResult, ResourceHandler};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
 use crate::api_error::{ApiError, bad_request};
-use roadstead_api::mirrors::{MirrorBody, Mirrors, NamedMirror};
+use crate::upstream::Upstream;
+use crate::upstream::transport::Network;
+use roadstead_api::mirrors::{CheckMirror, MirrorBody, MirrorCheck, Mirrors, NamedMirror};
+use roadstead_api::resource::ConnectionTest;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
@@ -77,5 +82,20 @@ impl ResourceHandler for Mirrors {
 
     fn unknown(name: &str) -> ApiError {
         Refusal::MirrorUnknown { name: name.to_owned() }.into()
+    }
+}
+
+impl Handler for CheckMirror {
+    async fn handle(self, context: ApiContext<'_>, body: MirrorBody) -> ApiResult<MirrorCheck> {
+        if !context.serves_clients() {
+            return Err(bad_request("an index node does not connect to upstreams; run the command with --url"));
+        }
+        let (mirror, network) =
+            (body.parse(&self.name).map_err(bad_request)?, &Arc::new(Network::new(&context.config.mirrors)));
+        let checks = mirror.from.into_iter().map(|source| async move {
+            let result = async { Upstream::new(&source, Arc::clone(network), Box::new(|_| {}))?.check().await }.await;
+            ConnectionTest { address: source.url, error: result.err().map(|error| error.to_string()) }
+        });
+        Ok(MirrorCheck { upstreams: futures::future::join_all(checks).await })
     }
 }

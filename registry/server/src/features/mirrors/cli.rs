@@ -3,16 +3,36 @@
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use clap::Args;
+use clap::{Args, Subcommand};
 
+use crate::cli::Failure;
 use crate::cli::api::ApiClient;
 use crate::cli::api::files::{display_name, read_document};
-use crate::cli::resource::{NoArgs, ResourceCommands};
+use crate::cli::connection_test::TestArgs;
+use crate::cli::resource::{NoArgs, ResourceCommand, ResourceCommands};
 use crate::cli::table::{Align, print_table};
 use crate::cli::terminal::print_line;
 use crate::display_size::display_size;
-use roadstead_api::mirrors::{MirrorBody, Mirrors, NamedMirror, check_name};
+use roadstead_api::mirrors::{CheckMirror, MirrorBody, Mirrors, NamedMirror, check_name};
 use roadstead_api::resource::Resource;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MirrorCommand {
+    #[command(flatten)]
+    Common(ResourceCommand<Mirrors>),
+    /// Check that a registry answers at each upstream. Credentials are not checked.
+    Check(TestArgs),
+}
+
+pub(crate) fn run(verb: MirrorCommand) -> Result<(), Failure> {
+    match verb {
+        MirrorCommand::Common(verb) => verb.run(),
+        MirrorCommand::Check(test) => test.run::<Mirrors>(
+            |file| Mirrors::read(&test.name, &ApplyArgs { file: Some(file) }),
+            async |client, body| Ok(client.send(CheckMirror { name: test.name.clone() }, &body).await?.upstreams),
+        ),
+    }
+}
 
 #[derive(Debug, Args)]
 pub(crate) struct ApplyArgs {

@@ -12,6 +12,7 @@ pub(crate) mod cli;
 pub mod configured;
 pub mod definitions;
 mod download;
+mod form;
 mod freshness;
 pub mod lists;
 mod locate;

@@ -4,19 +4,23 @@ use askama::Template;
 use axum::Router;
 
 use crate::display_size::display_size;
-use crate::web::documents::{self, DocumentForm, ResourcePages};
+use crate::web::documents::fields::{Field, Preset, title};
+use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageContext, PageResult, page};
-use roadstead_api::mirrors::{Mirrors, NamedMirror};
+use crate::web::{PageContext, PageError, PageResult, page};
+use roadstead_api::mirrors::{CheckMirror, Mirrors, NamedMirror};
+use roadstead_api::stored::Title;
 
 pub fn routes() -> Router {
     documents::routes::<Mirrors>()
 }
 
 impl ResourcePages for Mirrors {
-    const EXAMPLE: &str = "fresh: 5m\nunused: 30d\n";
+    const PRESETS: &[Preset] = super::form::PRESETS;
+    const FORM: &[Field] = super::form::FORM;
+    const TRIAL: Option<Title> = Some(title("Check connection", "檢查連線"));
 
     fn title(language: Language) -> &'static str {
         language.texts().mirrors
@@ -32,7 +36,17 @@ impl ResourcePages for Mirrors {
 
     fn list_page(context: &PageContext, mirrors: Vec<NamedMirror>) -> PageResult {
         let frame = Frame::new(context);
-        page(&MirrorsPage { t: frame.language.texts(), mirrors, example: Self::EXAMPLE, frame })
+        page(&MirrorsPage {
+            t: frame.language.texts(),
+            mirrors,
+            editor: editor::of_preset::<Self>(context, &frame)?,
+            frame,
+        })
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        let check = context.send(CheckMirror { name: form.name.clone() }, form.read()?).await?;
+        documents::connection_tests(context, &check.upstreams)
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedMirror>) -> PageResult {
@@ -48,7 +62,7 @@ struct MirrorsPage {
     frame: Frame,
     t: &'static Texts,
     mirrors: Vec<NamedMirror>,
-    example: &'static str,
+    editor: String,
 }
 
 impl MirrorsPage {

@@ -2,4 +2,5 @@
 
 mod api;
 pub(crate) mod cli;
+mod form;
 pub(crate) mod web;

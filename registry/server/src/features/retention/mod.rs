@@ -2,5 +2,6 @@
 
 mod api;
 pub(crate) mod cli;
+mod form;
 pub(crate) mod web;
 pub(crate) mod worker;

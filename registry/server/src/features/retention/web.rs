@@ -6,41 +6,64 @@ use axum::routing::post;
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
 
-use crate::web::documents::{self, ResourcePages, fingerprint, yaml};
+use crate::web::documents::fields::{Field, Preset, title};
+use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame, Moment, address, query};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageContext, PageExtension, PageResult, page};
-use roadstead_api::resource::Resource;
+use crate::web::{PageContext, PageError, PageExtension, PageResult, page, render};
 use roadstead_api::retention::{
-    ConfirmRetention, ExceededLimitBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionBody,
-    RetentionReport, Retentions, TryRetention,
+    ConfirmRetention, ExceededLimitBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionReport,
+    Retentions, TryRetention,
 };
+use roadstead_api::stored::Title;
 use roadstead_protocol::retention::DAY_MS;
 
 pub fn routes() -> Router {
-    documents::routes::<Retentions>()
-        .route("/-/retentions/{name}/try", post(try_out))
-        .route("/-/retentions/{name}/confirm", post(confirm))
+    documents::routes::<Retentions>().route("/-/retentions/{name}/confirm", post(confirm))
 }
 
 impl ResourcePages for Retentions {
-    const EXAMPLE: &str = "repositories: [\"team/**\"]\nkeep: [\"v*\", latest]\nremove:\n  - {tags: [\"pr-*\"], idleFor: 14d}\nuntaggedFor: 7d\nmode: Report\n";
+    const PRESETS: &[Preset] = super::form::PRESETS;
+    const FORM: &[Field] = super::form::FORM;
+    const TRIAL: Option<Title> = Some(title("Try without saving", "模擬執行"));
+    const TRIAL_FORM: &[Field] = super::form::TRIAL_FORM;
 
     fn title(language: Language) -> &'static str {
         language.texts().retentions
     }
 
     fn summary(named: NamedRetention) -> String {
-        let summary = format!("{:?}: {}", named.definition.mode, named.definition.repositories.join(", "));
-        std::iter::once(summary).chain(named.limit_text()).chain(named.paused).collect::<Vec<_>>().join("; ")
+        format!("{:?}: {}", named.definition.mode, named.definition.repositories.join(", "))
+    }
+
+    fn problem(named: &NamedRetention) -> Option<String> {
+        named.limit_text().into_iter().chain(named.paused.clone()).reduce(|all, next| format!("{all}; {next}"))
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        let days = given(form.values.one("trial.days")).map(str::parse::<u16>).transpose();
+        let days = days.map_err(|_| invalid_field("days: write them as a number"))?;
+        let since = days.map(|days| context.request.app.index.time().before(u64::from(days) * DAY_MS));
+        let report = context.send(TryRetention { name: form.name.clone(), since, last: None }, form.read()?).await?;
+        render_report(&Frame::new(context), report, true)
     }
 
     async fn object_page(context: &PageContext, named: NamedRetention) -> PageResult {
         let parameters = Query::try_from_uri(&context.page.uri).map_err(|error| invalid_field(error.body_text()))?;
         let ReportParameters { last } = parameters.0;
         let report = context.call(ReportRetention { name: named.name.clone(), last }).await?;
-        report_page(context, named, report, None)
+        let frame = Frame::new(context);
+        page(&RetentionPage {
+            t: frame.language.texts(),
+            editor: editor::of_spec::<Self>(&frame, &named.name, &named.definition)?,
+            report: render_report(&frame, report, false)?,
+            name: named.name,
+            author: named.authored.text(),
+            warnings: [named.paused, named.warnings].concat(),
+            exceeded_limits: named.exceeded_limits,
+            frame,
+        })
     }
 }
 
@@ -51,13 +74,21 @@ struct RetentionPage {
     t: &'static Texts,
     name: String,
     author: Option<String>,
-    text: String,
-    shown: String,
     warnings: Vec<String>,
     exceeded_limits: Vec<ExceededLimitBody>,
-    /// Whether the report is about the text in the form, which is not saved.
+    editor: String,
+    report: String,
+}
+
+#[derive(Template)]
+#[template(path = "retention/report.html")]
+struct Report {
+    t: &'static Texts,
+    warnings: Vec<String>,
+    /// Whether it is about rules that are not saved.
     is_trial: bool,
-    rows: Vec<ReportRow>,
+    /// What goes and what stays, each with its title.
+    parts: [(&'static str, Vec<ReportRow>); 2],
     is_partial: bool,
     next: Option<String>,
 }
@@ -69,40 +100,22 @@ struct ReportRow {
     item: ReportItem,
 }
 
-fn report_page(
-    context: &PageContext,
-    named: NamedRetention,
-    report: RetentionReport,
-    trial: Option<TrialForm>,
-) -> PageResult {
+fn render_report(frame: &Frame, report: RetentionReport, is_trial: bool) -> Result<String, PageError> {
     let row = |item: ReportItem| ReportRow {
         address: item.image.parse().as_ref().map(address).unwrap_or_default(),
         expires: item.decision.expires.clone().map(Moment::from),
         used_later: item.used_later.clone().map(Moment::from),
         item,
     };
-    let (frame, is_trial) = (Frame::new(context), trial.is_some());
-    let (text, shown, warnings) = match trial {
-        Some(form) => (form.text, form.shown, report.warnings),
-        None => (
-            yaml(&named.definition)?,
-            fingerprint(&named.definition),
-            [named.paused, named.warnings, report.warnings].concat(),
-        ),
-    };
-    page(&RetentionPage {
-        t: frame.language.texts(),
-        rows: report.items.into_iter().map(row).collect(),
+    let (t, (going, staying)) =
+        (frame.language.texts(), report.items.into_iter().map(row).partition(|row| row.expires.is_some()));
+    render(&Report {
+        parts: [(t.to_delete, going), (t.kept, staying)],
         is_partial: report.next.is_some(),
         next: report.next.filter(|_| !is_trial).map(|last| query([("last", &last)])),
-        name: named.name,
-        author: named.authored.text(),
-        exceeded_limits: named.exceeded_limits,
-        text,
-        shown,
-        warnings,
+        warnings: report.warnings,
         is_trial,
-        frame,
+        t,
     })
 }
 
@@ -110,32 +123,6 @@ fn report_page(
 #[serde(default)]
 struct ReportParameters {
     last: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct TrialForm {
-    text: String,
-    shown: String,
-    /// How many days to replay. Empty for a report.
-    days: String,
-}
-
-async fn try_out(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Form(form): Form<TrialForm>,
-) -> PageResult {
-    let body: RetentionBody = roadstead_config::input::document::read_definition(&form.text, Some(&name))
-        .map_err(|error| invalid_field(error.to_string()))?;
-    let days = given(&form.days)
-        .map(str::parse::<u16>)
-        .transpose()
-        .map_err(|_| invalid_field("write the days as a number"))?;
-    let since = days.map(|days| context.request.app.index.time().before(u64::from(days) * DAY_MS));
-    let named = context.call(Retentions::get(&name)).await?;
-    let report = context.send(TryRetention { name, since, last: None }, body).await?;
-    report_page(&context, named, report, Some(form))
 }
 
 #[derive(Deserialize)]

@@ -25,12 +25,14 @@ use roadstead_protocol::access::policy::{Grant, Verb};
 use roadstead_protocol::changes::{Event, EventChange};
 use roadstead_protocol::command::{Command, PutManifest, Refusal};
 use roadstead_protocol::notes::GetNotes;
+use roadstead_store::filesystem::FilesystemStore;
 use roadstead_types::digest::Digest;
 
 type Examples = Stored<Example>;
 
 struct Registry {
     workers: WorkerContext,
+    store: std::sync::Arc<dyn roadstead_store::Store>,
     config: Config,
     _directory: tempfile::TempDir,
 }
@@ -41,12 +43,13 @@ impl Registry {
         let options = IndexOptions { directory: directory.path().join("index"), min_free_bytes: 0 };
         let index = Index::open(&options, IndexMetrics::register(&metrics).unwrap()).await.unwrap();
         let workers = WorkerContext { index, metrics: WorkerMetrics::register(&metrics).unwrap() };
-        Self { workers, config: Config::default(), _directory: directory }
+        let store = std::sync::Arc::new(FilesystemStore::open(&directory.path().join("store")).await.unwrap());
+        Self { workers, store, config: Config::default(), _directory: directory }
     }
 
     fn api(&self) -> ApiContext<'_> {
         let (index, by, everyone) = (&self.workers.index, RequestOrigin::HostAdministrator, AnonymousAccess::Nothing);
-        ApiContext { index, by, everyone, config: &self.config, area: None, reach: None }
+        ApiContext { index, store: &self.store, by, everyone, config: &self.config, area: None, reach: None }
     }
 
     fn work<K: EventHandler>(&self) -> AbortOnDropHandle<()> {

@@ -1,6 +1,7 @@
 //! The editor of stored resources.
 
 use super::api::put;
+use crate::web::documents::fields::Preset;
 use crate::web::documents::{DocumentForm, ResourcePages};
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageResult};
@@ -9,7 +10,7 @@ use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Named, Stored, StoredKind};
 
 impl<K: StoredKind> ResourcePages for Stored<K> {
-    const EXAMPLE: &'static str = K::EXAMPLE;
+    const PRESETS: &'static [Preset] = &[Preset { title: K::TITLE, name: "", yaml: K::EXAMPLE }];
 
     fn title(language: Language) -> &'static str {
         language.choose(K::TITLE)

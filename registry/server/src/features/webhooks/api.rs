@@ -4,11 +4,12 @@ use http::HeaderValue;
 use reqwest::Url;
 
 use super::secrets::{Secrets, generate_secret};
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name, outside_of};
 use crate::api_error::{ApiError, bad_request, internal_error};
 use crate::login::secret_encryption::SecretCipher;
 use crate::origin::Origin;
 use crate::upstream::transport::Network;
+use roadstead_api::resource::ConnectionTest;
 use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBody, Webhooks};
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
@@ -16,7 +17,7 @@ use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::follower::{ListFailures, Resend};
 use roadstead_protocol::resource::ResourceChange;
-use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
+use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
 
 const FAILURES_PER_PAGE: usize = 1000;
 
@@ -26,6 +27,20 @@ async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>
     let mut webhooks = context.index.query(ListWebhooks).await?;
     webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
     Ok(webhooks)
+}
+
+/// Checks a definition. Returns it with its secrets, and whether the signing secret is new.
+async fn define(context: ApiContext<'_>, name: &str, body: &WebhookBody) -> ApiResult<(Webhook, Secrets, bool)> {
+    check_name("webhook", name)?;
+    let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
+    let before = records(context).await?.into_iter().find(|(known, _)| known == name);
+    let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
+    let (secrets, is_generated) = merge_secrets(body, stored)?;
+    let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
+    let (receiver, registry_url) =
+        (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
+    let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
+    Ok((webhook, secrets, is_generated))
 }
 
 impl ResourceHandler for Webhooks {
@@ -38,15 +53,7 @@ impl ResourceHandler for Webhooks {
     }
 
     async fn store(context: ApiContext<'_>, name: &str, body: WebhookBody) -> ApiResult<NamedWebhook> {
-        check_name("webhook", name)?;
-        let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
-        let before = records(context).await?.into_iter().find(|(known, _)| known == name);
-        let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
-        let (secrets, is_generated) = merge_secrets(&body, stored)?;
-        let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
-        let (receiver, registry_url) =
-            (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
-        let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
+        let (webhook, secrets, is_generated) = define(context, name, &body).await?;
         // An index node of an older version would drop the field without a word.
         if !webhook.success_codes.is_empty() {
             context.check_level(DRAFT_LEVEL).await?;
@@ -135,5 +142,18 @@ impl Handler for api::ResendWebhook {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
         let resend = self.id.map_or(Resend::All, Resend::One);
         context.change_resource(ResourceChange::ResendWebhook { name: self.name, resend }).await
+    }
+}
+
+impl Handler for api::TestWebhook {
+    async fn handle(self, context: ApiContext<'_>, body: WebhookBody) -> ApiResult<ConnectionTest> {
+        let (webhook, secrets, _) = define(context, &self.name, &body).await?;
+        if let Some(area) = context.area.filter(|_| !webhook.repositories.iter().all(|pattern| context.shows(pattern)))
+        {
+            return Err(outside_of(area));
+        }
+        let address = webhook.receiver.clone();
+        let result = super::worker::send_test(&context.config.webhooks, context.index, webhook, secrets).await;
+        Ok(ConnectionTest { address, error: result.err() })
     }
 }

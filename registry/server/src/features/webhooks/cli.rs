@@ -5,11 +5,15 @@ use clap::Subcommand;
 
 use crate::cli::Failure;
 use crate::cli::api::files::{display_name, read_document};
-use crate::cli::api::{ApiArgs, print_json};
+use crate::cli::api::{ApiArgs, print_json, print_warnings};
+use crate::cli::connection_test::TestArgs;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
-use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, WebhookBody, Webhooks};
+use roadstead_api::resource::Resource;
+use roadstead_api::webhooks::{
+    FailureBody, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, WebhookBody, Webhooks,
+};
 use roadstead_config::input::pem;
 use roadstead_protocol::changes::EventCursor;
 
@@ -17,6 +21,8 @@ use roadstead_protocol::changes::EventCursor;
 pub(crate) enum WebhookCommand {
     #[command(flatten)]
     Common(ResourceCommand<Webhooks>),
+    /// Send an invented push of roadstead/test:test, and show how the receiver answers.
+    Test(TestArgs),
     /// List the events whose delivery has failed.
     Failures {
         name: String,
@@ -70,6 +76,10 @@ impl ResourceCommands for Webhooks {
 pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
     match verb {
         WebhookCommand::Common(verb) => verb.run(),
+        WebhookCommand::Test(test) => test.run::<Webhooks>(
+            |file| Webhooks::read(&test.name, &FileArg { file }),
+            async |client, body| Ok(vec![client.send(TestWebhook { name: test.name.clone() }, &body).await?]),
+        ),
         WebhookCommand::Failures { name, api } => api.run(|client| async move {
             let failures = client
                 .list_all(|last| ListFailures { name: name.clone(), last }, |page| (page.failures, page.next))
@@ -77,6 +87,8 @@ pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
             if api.json {
                 return print_json(&failures);
             }
+            let status = client.call(Webhooks::get(&name)).await?.status;
+            print_warnings(&status.problem().map(|problem| format!("{} more are pending: {problem}", status.pending)));
             let row = |FailureBody { event, error }: FailureBody| {
                 let image = event.image();
                 [event.id, event.time, event.kind, image, error]

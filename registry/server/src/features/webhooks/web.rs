@@ -5,35 +5,46 @@ use axum::extract::Path;
 use axum::routing::post;
 use axum::{Extension, Router};
 
-use crate::web::documents::{self, DocumentForm, ResourcePages, fingerprint, yaml};
+use crate::web::documents::fields::{Field, Preset, title};
+use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageContext, PageExtension, PageResult, page};
-use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, Webhooks};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
+use roadstead_api::stored::Title;
+use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, Webhooks};
 
 pub fn routes() -> Router {
     documents::routes::<Webhooks>().route("/-/webhooks/{name}/resend", post(resend))
 }
 
 impl ResourcePages for Webhooks {
-    const EXAMPLE: &str =
-        "url: https://hooks.example.com/registry\nrepositories: [\"team/**\"]\nevents: [tag.set]\nformat: standard\n";
+    const PRESETS: &[Preset] = super::form::PRESETS;
+    const FORM: &[Field] = super::form::FORM;
+    const TRIAL: Option<Title> = Some(title("Send a test", "傳送測試"));
 
     fn title(language: Language) -> &'static str {
         language.texts().webhooks
     }
 
     fn summary(named: NamedWebhook) -> String {
-        let summary = format!("{} → {}", named.definition.repositories.join(", "), named.receiver);
-        std::iter::once(summary).chain(named.status.problem()).collect::<Vec<_>>().join("; ")
+        format!("{} → {}", named.definition.repositories.join(", "), named.receiver)
+    }
+
+    fn problem(named: &NamedWebhook) -> Option<String> {
+        named.status.problem_or_failures()
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        let test = context.send(TestWebhook { name: form.name.clone() }, form.read()?).await?;
+        documents::connection_tests(context, &[test])
     }
 
     async fn object_page(context: &PageContext, webhook: NamedWebhook) -> PageResult {
         let failures = context.call(ListFailures { name: webhook.name.clone(), last: None }).await?.failures;
         let frame = Frame::new(context);
-        let (text, shown) = (yaml(&webhook.definition)?, fingerprint(&webhook.definition));
-        page(&WebhookPage { t: frame.language.texts(), webhook, text, shown, failures, frame })
+        let editor = editor::of_spec::<Self>(&frame, &webhook.name, &webhook.definition)?;
+        page(&WebhookPage { t: frame.language.texts(), webhook, editor, failures, frame })
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
@@ -49,8 +60,7 @@ struct WebhookPage {
     frame: Frame,
     t: &'static Texts,
     webhook: NamedWebhook,
-    text: String,
-    shown: String,
+    editor: String,
     failures: Vec<FailureBody>,
 }
 

@@ -16,12 +16,13 @@ use crate::upstream::transport::{Network, Transport};
 use crate::workers::WorkerContext;
 use crate::workers::follower::{Defined, Follower, Undelivered, follow};
 use roadstead_config::Config;
-use roadstead_index::IndexError;
+use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::changes::{Event, EventChange};
+use roadstead_protocol::changes::{Event, EventChange, EventCursor};
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
 use roadstead_protocol::worker::Revisions;
+use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 use roadstead_types::time::Time;
 
@@ -50,9 +51,31 @@ struct Dispatcher {
 struct Receiver {
     dispatcher: Arc<Dispatcher>,
     name: String,
+    sender: Sender,
+}
+
+struct Sender {
     webhook: Webhook,
     secrets: Result<Secrets, String>,
     transport: Transport,
+    timeout_seconds: u64,
+}
+
+/// Sends the push of an image that does not exist, so that no receiver deploys anything.
+pub(super) async fn send_test(
+    config: &roadstead_config::Webhooks,
+    index: &Index,
+    webhook: Webhook,
+    secrets: Secrets,
+) -> Result<(), String> {
+    let (repository, tag) =
+        "roadstead/test".parse().ok().zip("test".parse().ok()).ok_or("the test image is invalid")?;
+    let (time, change) = (index.time(), EventChange::TagSet { tag, digest: Digest::of(b""), before: None });
+    // Receivers drop a message whose ID they have seen. No real event has this one.
+    let cursor = EventCursor { epoch: 0, position: time.0, number: u32::MAX };
+    let event = Event { cursor, time, who: None, repository, change, cause: Some("test".into()) };
+    let sender = Sender::new(config, Arc::new(Network::for_webhooks(config)), webhook, Ok(secrets));
+    sender.attempt(index, &event, None).await.map_err(|failure| failure.error)
 }
 
 fn hmac(key: &[u8], content: &str) -> Vec<u8> {
@@ -98,20 +121,20 @@ impl Follower for Receiver {
 
     async fn list(dispatcher: &Arc<Dispatcher>) -> Result<Vec<Defined<Self>>, IndexError> {
         let define = |(name, WebhookRecord { webhook, revision, state, .. }): (String, WebhookRecord)| {
-            let transport = Transport::new(Arc::clone(&dispatcher.network), webhook.ca.clone(), Box::new(|_| {}));
             let secrets = Secrets::load(&dispatcher.cipher, &name, &webhook.secrets);
-            let follower = Self { dispatcher: Arc::clone(dispatcher), name: name.clone(), webhook, secrets, transport };
+            let sender = Sender::new(&dispatcher.config, Arc::clone(&dispatcher.network), webhook, secrets);
+            let follower = Self { dispatcher: Arc::clone(dispatcher), name: name.clone(), sender };
             Defined { name, revision, state, follower }
         };
         Ok(dispatcher.context.index.query(ListWebhooks).await?.into_iter().map(define).collect())
     }
 
     fn repositories(&self) -> Vec<Pattern> {
-        self.webhook.repositories.clone()
+        self.sender.webhook.repositories.clone()
     }
 
     fn wants(&self, event: &Event) -> bool {
-        self.webhook.wants(event)
+        self.sender.webhook.wants(event)
     }
 
     fn retry_seconds(&self) -> u64 {
@@ -119,7 +142,7 @@ impl Follower for Receiver {
     }
 
     async fn handle(&self, event: &Event) -> Result<(), Undelivered> {
-        let result = self.attempt(event).await;
+        let result = self.sender.attempt(&self.dispatcher.context.index, event, self.manifest(event).await).await;
         let label = if result.is_ok() { "delivered" } else { "failed" };
         self.dispatcher.context.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
         result
@@ -136,18 +159,29 @@ impl Receiver {
         let manifest = self.dispatcher.context.index.query_allow_stale(query).await.ok()?.answer.into_option()?;
         Some((manifest.media_type, manifest.size))
     }
+}
+
+impl Sender {
+    fn new(
+        config: &roadstead_config::Webhooks,
+        network: Arc<Network>,
+        webhook: Webhook,
+        secrets: Result<Secrets, String>,
+    ) -> Self {
+        let transport = Transport::new(network, webhook.ca.clone(), Box::new(|_| {}));
+        Self { webhook, secrets, transport, timeout_seconds: config.timeout_seconds }
+    }
 
     /// The errors have nothing from the body of the response.
-    async fn attempt(&self, event: &Event) -> Result<(), Undelivered> {
+    async fn attempt(&self, index: &Index, event: &Event, manifest: Option<(String, u64)>) -> Result<(), Undelivered> {
         let failed = |error: String| Undelivered::from(error);
-        let (secrets, index) =
-            (self.secrets.as_ref().map_err(|why| failed(why.clone()))?, &self.dispatcher.context.index);
-        let message = Message { event, registry_url: &self.webhook.registry_url, manifest: self.manifest(event).await };
+        let secrets = self.secrets.as_ref().map_err(|why| failed(why.clone()))?;
+        let message = Message { event, registry_url: &self.webhook.registry_url, manifest };
         let (content_type, body) = message.encode(self.webhook.format);
         let headers = headers(secrets, &event.cursor.to_string(), index.time(), (content_type, &body));
         let (url, headers) =
             secrets.url.parse().ok().zip(headers).ok_or_else(|| failed("its URL or a secret is invalid".into()))?;
-        let seconds = self.dispatcher.config.timeout_seconds;
+        let seconds = self.timeout_seconds;
         let response = tokio::time::timeout(
             Duration::from_secs(seconds),
             self.transport.send(Method::POST, url, headers, Some(body)),

@@ -124,6 +124,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         let backups = Backups::new(app.index.clone(), Arc::clone(&app.store));
         socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: app.index.clone(),
+            store: Arc::clone(&app.store),
             everyone,
             config: app.config.clone(),
             backups: BackupRpcHandler(backups),

@@ -207,6 +207,7 @@ async fn lead(
         let everyone = config.access.anonymous.unwrap_or(AnonymousAccess::Nothing);
         answers.set_admin_handler(Arc::new(AdminRpcServer {
             index: index.clone(),
+            store: Arc::clone(&parts.store),
             everyone,
             config: config.clone(),
             backups: BackupRpcHandler(backups),

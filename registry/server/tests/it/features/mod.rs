@@ -1,12 +1,15 @@
 //! Retention, webhooks, releases and notes, with the real program and its command line.
 
+mod artifacts;
 mod definitions;
 mod delegation;
 mod deliveries;
+mod editors;
 mod formats;
 mod image_lists;
 mod laptop;
 mod notes;
+mod overview;
 mod questions;
 mod releases;
 mod repeating;

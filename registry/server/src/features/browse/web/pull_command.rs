@@ -1,26 +1,43 @@
 //! The command with which people pull an artifact.
 
-use crate::features::browse::image_kind::HELM_CONFIG;
-use crate::features::browse::image_kind::is_container_image;
+use crate::features::browse::image_kind::{Kind, is_container_image};
 use roadstead_api::browse::SummaryBody;
+
+/// The longest name of a release of Helm.
+const MAX_RELEASE_NAME: usize = 53;
 
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
 pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
-    match summary.artifact_type.as_deref() {
-        Some(HELM_CONFIG) => match image.split_once(':') {
-            Some((chart, version)) if !image.contains('@') => {
-                format!("helm pull oci://{host}/{chart} --version {version}")
-            }
-            _ => format!("helm pull oci://{host}/{image}"),
-        },
-        Some(_) if !is_container_image(summary) => {
-            format!("oras pull {host}/{image}")
+    match (Kind::of(summary.artifact_type.as_deref()), platform.filter(|platform| is_word(platform))) {
+        (Kind::Chart, _) => format!("helm pull {}", chart(host, image)),
+        (_, Some(platform)) if is_container_image(summary) => {
+            format!("docker pull --platform {platform} {host}/{image}")
         }
-        _ => match platform.filter(|platform| is_word(platform)) {
-            Some(platform) => format!("docker pull --platform {platform} {host}/{image}"),
-            None => format!("docker pull {host}/{image}"),
-        },
+        _ if is_container_image(summary) => format!("docker pull {host}/{image}"),
+        // `oras pull` skips the layers of a model, which have no titles.
+        (Kind::Model, _) => format!("oras cp {host}/{image} --to-oci-layout {}", local_name(image)),
+        _ => format!("oras pull {host}/{image}"),
     }
+}
+
+pub fn install_command(host: &str, image: &str) -> String {
+    format!("helm install {} {}", local_name(image), chart(host, image))
+}
+
+/// A tag cannot have the `+` of a version, so Helm pushes `_` (`newReference` in its `pkg/registry/reference.go`).
+fn chart(host: &str, image: &str) -> String {
+    match image.split_once(':') {
+        Some((chart, tag)) if !image.contains('@') => {
+            format!("oci://{host}/{chart} --version {}", tag.replace('_', "+"))
+        }
+        _ => format!("oci://{host}/{image}"),
+    }
+}
+
+/// The last part of the repository, as the name of a release or a directory.
+fn local_name(image: &str) -> String {
+    let last = image.split([':', '@']).next().and_then(|repository| repository.rsplit('/').next()).unwrap_or(image);
+    last[..last.floor_char_boundary(MAX_RELEASE_NAME)].replace(['_', '.'], "-").trim_end_matches('-').to_owned()
 }
 
 /// Whether a shell reads this as one word. Images can name any text as their platform.

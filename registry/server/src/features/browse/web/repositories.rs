@@ -15,6 +15,7 @@ use crate::web::{PageContext, PageExtension, PageResult, markdown, not_found, pa
 use roadstead_api::browse::{ListQuery, RepositoryBody};
 use roadstead_api::parameters::Limit;
 use roadstead_config::AnonymousAccess;
+use roadstead_protocol::access::messages::GetFirstAdministratorStatus;
 use roadstead_protocol::browse::{ListOrder, RepositoryScope};
 use roadstead_protocol::mirror::GetMirrors;
 use roadstead_types::repository_name::RepositoryName;
@@ -35,6 +36,8 @@ struct RepositoriesPage<'p> {
     is_empty: bool,
     /// Whether the reader cannot push without logging in.
     needs_login: bool,
+    /// The registry has no administrator yet.
+    needs_setup: bool,
     first_push: [String; 3],
     /// Each team with its rows, in the order of the first ones.
     groups: Vec<(String, Vec<Row>)>,
@@ -114,6 +117,9 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
             format!("docker push {image}"),
         ],
         needs_login: frame.person.is_none() && api.everyone < AnonymousAccess::Push,
+        needs_setup: groups.is_empty()
+            && frame.person.is_none()
+            && api.index.query(GetFirstAdministratorStatus).await.map_err(ApiError::from)?.administrators == 0,
         is_empty: groups.is_empty() && query.q.is_empty() && query.last.is_none(),
         next: query.next(found.next),
         by_name: query.order() == ListOrder::Name,

@@ -14,6 +14,7 @@ use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
 use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};
 use roadstead_api::parameters::Limit;
+use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::image_list::{ImageFilter, ImageOrder};
 use roadstead_types::image_name::ImageName;
 
@@ -34,6 +35,7 @@ struct RepositoryPage<'p> {
     size: String,
     rows: Vec<Row<'p>>,
     may_delete: bool,
+    may_manage: bool,
     /// Says that the repository belongs to a mirror.
     mirror_note: Option<String>,
     notes: ShownNotes,
@@ -117,6 +119,7 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
         found: &found,
         size: display_size(found.bytes),
         may_delete: may_delete(context, image).await?,
+        may_manage: context.repository_admin.area.contains(&Pattern::exactly(name)),
         mirror_note: context.api().mirror_of(name).await.map(|mirror| fill(t.mirror_note, &mirror)),
         notes: ShownNotes::of(context, image).await,
         rows,

@@ -96,7 +96,7 @@ pub async fn panels(context: &PageContext, t: &'static Texts, team: &RepositoryN
         (t.members, access, members),
         (t.robots, access, robots),
         (t.quotas, "/-/quotas", quotas),
-        (t.rules, "/-/retentions", rules),
+        (t.rules, &format!("/-/retentions?repositories={all}"), rules),
     ];
     Ok(panels.map(|(title, address, lines)| Panel { title, address: address.to_owned(), lines }).into())
 }

@@ -1,0 +1,121 @@
+//! The API operation that collects findings from the other features.
+
+use futures::future::try_join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::api::open_registry::{CLOSING_SETTING, has_administrator};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use crate::features::quotas::web::rows_of;
+use crate::web::documents::ResourcePages;
+use roadstead_api::mirrors::{CheckMirror, NamedMirror};
+use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
+use roadstead_api::quotas::Quotas;
+use roadstead_api::retention::Retentions;
+use roadstead_api::status::GetStatus;
+use roadstead_api::webhooks::Webhooks;
+use roadstead_config::AnonymousAccess;
+use roadstead_protocol::access::messages::{AccountKind, AccountView, ListAccounts, ListTokens};
+use roadstead_protocol::feature_level::RETENTION_LEVEL;
+use roadstead_protocol::retention::DAY_MS;
+use roadstead_types::time::{self, rfc3339};
+
+/// How long before and after its end a robot is named.
+const EXPIRY_NOTICE_MS: u64 = 14 * DAY_MS;
+/// A weekly backup is enough.
+const MAX_BACKUP_AGE_MS: u64 = 8 * DAY_MS;
+const FULL_PERCENT: u64 = 90;
+const CONCURRENT_QUERIES: usize = 16;
+
+fn finding(kind: Kind, name: &str, detail: &str) -> Finding {
+    Finding { kind, name: name.to_owned(), detail: detail.to_owned() }
+}
+
+impl Handler for GetOverview {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Overview> {
+        let (status, partial) = (context.call(GetStatus {}, ()).await?, !context.serves_clients());
+        let backups = status.backups.iter().filter(|backup| backup.complete);
+        let last_backup = backups.filter_map(|backup| time::parse(&backup.created)).max();
+        let general = [
+            (
+                Kind::NoAdministrator,
+                !has_administrator(context.index).await?,
+                "roadstead user create NAME --administrator",
+            ),
+            (Kind::OpenAccess, !partial && context.everyone >= AnonymousAccess::Push, CLOSING_SETTING),
+            (Kind::NoImage, status.storage.manifests == 0, ""),
+            (
+                Kind::NoBackup,
+                last_backup < Some(context.index.time().before(MAX_BACKUP_AGE_MS)),
+                "roadstead backup now",
+            ),
+            (Kind::LowFeatureLevel, !status.risks.is_empty(), "roadstead index raise"),
+        ];
+        let mut findings: Vec<_> =
+            general.iter().filter(|(_, applies, _)| *applies).map(|(kind, _, help)| finding(*kind, "", help)).collect();
+        findings.extend(
+            status.nodes.iter().filter_map(|node| Some(finding(Kind::IndexNode, &node.name, node.problem.as_ref()?))),
+        );
+        for quota in Quotas::all(context).await? {
+            let name = quota.name.clone();
+            let fullest = rows_of(quota).into_iter().filter_map(|row| Some((row.percent?, row.share))).max();
+            let full = fullest.filter(|(percent, _)| *percent >= FULL_PERCENT);
+            findings
+                .extend(full.map(|(percent, share)| finding(Kind::FullQuota, &name, &format!("{share}: {percent} %"))));
+        }
+        if status.level >= RETENTION_LEVEL {
+            findings.extend(problems::<Webhooks>(context, Kind::FailingWebhook).await?);
+            findings.extend(problems::<Retentions>(context, Kind::WaitingRetention).await?);
+        }
+        let mirrors = status.mirrors.into_iter().filter(|mirror| !mirror.deleted && !partial);
+        let checks: Vec<_> = mirrors.map(|mirror| failing_upstreams(context, mirror)).collect();
+        findings.extend(try_join_all(checks).await?.into_iter().flatten());
+        findings.extend(expiring_robots(context).await?);
+        findings.sort();
+        Ok(Overview { findings, partial })
+    }
+}
+
+async fn problems<R: ResourcePages>(context: ApiContext<'_>, kind: Kind) -> ApiResult<Vec<Finding>> {
+    Ok(R::all(context)
+        .await?
+        .iter()
+        .filter_map(|object| Some(finding(kind, R::name(object), &R::problem(object)?)))
+        .collect())
+}
+
+async fn failing_upstreams(context: ApiContext<'_>, mirror: NamedMirror) -> ApiResult<Vec<Finding>> {
+    let errors = match (CheckMirror { name: mirror.name.clone() }).handle(context, mirror.definition).await {
+        Ok(check) => {
+            check.upstreams.into_iter().filter_map(|test| Some(format!("{}: {}", test.address, test.error?))).collect()
+        }
+        Err(error) if error.status.is_client_error() => vec![error.message.clone()],
+        Err(error) => return Err(error),
+    };
+    Ok(errors.iter().map(|error| finding(Kind::FailingMirror, &mirror.name, error)).collect())
+}
+
+async fn expiring_robots(context: ApiContext<'_>) -> ApiResult<Vec<Finding>> {
+    let (mut findings, mut last) = (Vec::new(), None);
+    loop {
+        let page = context.index.query(ListAccounts { last, limit: 1000 }).await?;
+        last = page.items.last().filter(|_| page.more).map(|account| account.name.clone());
+        let robots =
+            page.items.into_iter().filter(|account| account.kind == AccountKind::Robot && !account.is_disabled);
+        let checks: Vec<_> = robots.map(|robot| expiry(context, robot)).collect();
+        findings.extend(
+            stream::iter(checks).buffered(CONCURRENT_QUERIES).try_collect::<Vec<_>>().await?.into_iter().flatten(),
+        );
+        if last.is_none() {
+            return Ok(findings);
+        }
+    }
+}
+
+/// A robot stops working with its account, or with the last of its tokens.
+async fn expiry(context: ApiContext<'_>, robot: AccountView) -> ApiResult<Option<Finding>> {
+    let (tokens, now) = (context.index.query(ListTokens { account: robot.name.clone() }).await?, context.index.time());
+    let ends: Option<Vec<_>> = tokens.iter().flatten().map(|token| token.expires).collect();
+    let end = ends.into_iter().flatten().max().into_iter().chain(robot.expires).min();
+    let near = end.filter(|end| end.0.abs_diff(now.0) < EXPIRY_NOTICE_MS);
+    Ok(near.map(|end| finding(Kind::ExpiringRobot, &robot.name, &rfc3339(end))))
+}

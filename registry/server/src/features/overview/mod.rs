@@ -1,0 +1,5 @@
+//! Says what needs the attention of an administrator.
+
+mod api;
+pub(crate) mod cli;
+pub(crate) mod web;

@@ -1,0 +1,142 @@
+//! Shows a document as a form, or as YAML. It is a form only if saving that unchanged gives the same document.
+
+use askama::Template;
+
+use super::fields::{Field, Input, ROOT, rows, to_document, to_values};
+use super::{DocumentForm, ResourcePages, fingerprint, yaml};
+use crate::web::forms::{Fields, invalid_field};
+use crate::web::frame::{Frame, query};
+use crate::web::texts::{Language, Texts};
+use crate::web::{PageContext, PageError, render};
+use roadstead_config::input::document;
+
+/// The values of the form of a document, if that can hold all of it.
+pub fn values_of<R: ResourcePages>(spec: &R::Spec) -> Option<Fields> {
+    let values = Fields(to_values(R::FORM, ROOT, &serde_json::to_value(spec).ok()?));
+    let again: R::Spec = document::read(&to_document(R::FORM, ROOT, &values).ok()?.to_string()).ok()?;
+    (!R::FORM.is_empty() && fingerprint(&again) == fingerprint(spec)).then_some(values)
+}
+
+#[derive(Template)]
+#[template(path = "editor.html")]
+struct Editor<'e> {
+    t: &'static Texts,
+    path: &'static str,
+    form: &'e DocumentForm,
+    /// The HTML of the form's fields. `None` shows YAML.
+    controls: Option<String>,
+    has_form: bool,
+    trial: Option<&'static str>,
+    trial_controls: String,
+}
+
+#[derive(Template)]
+#[template(path = "controls.html")]
+struct Controls<'c> {
+    language: Language,
+    form: &'static [Field],
+    path: &'c str,
+    values: &'c Fields,
+    problem: &'c str,
+}
+
+impl Controls<'_> {
+    fn name(&self, field: &Field) -> String {
+        format!("{}.{}", self.path, field.key)
+    }
+
+    fn has(&self, name: &str, wanted: &str) -> bool {
+        self.values.all(name).any(|value| value == wanted)
+    }
+
+    /// Errors begin with the key of their field, or quote it.
+    fn is_invalid(&self, field: &Field) -> bool {
+        let first_word = self.problem.split(|c: char| !c.is_alphanumeric()).next();
+        first_word == Some(field.key) || self.problem.contains(&format!("`{}`", field.key))
+    }
+
+    /// The fields that are seen at once, and the folded ones.
+    fn parts(&self) -> [Vec<&'static Field>; 2] {
+        let is_filled = |name: String| !self.values.one(&name).is_empty() || !rows(&name, self.values).0.is_empty();
+        self.form
+            .iter()
+            .partition(|field| !field.is_rare || self.is_invalid(field) || is_filled(self.name(field)))
+            .into()
+    }
+
+    /// The HTML of each row, and whether it is the empty one.
+    fn rows(&self, field: &Field) -> askama::Result<Vec<(String, bool)>> {
+        let Input::Rows(form) = field.input else { return Ok(Vec::new()) };
+        let (filled, next) = rows(&self.name(field), self.values);
+        let row =
+            |path: &String| Ok((Controls { form, path, problem: "", ..*self }.render()?, Some(path) == next.as_ref()));
+        filled.iter().chain(&next).map(row).collect()
+    }
+}
+
+/// The HTML of the editor with what the reader has typed, and what is wrong with that.
+pub fn of_form<R: ResourcePages>(language: Language, form: &DocumentForm, problem: &str) -> Result<String, PageError> {
+    let controls = |fields, path| render(&Controls { language, form: fields, path, values: &form.values, problem });
+    render(&Editor {
+        t: language.texts(),
+        path: R::PLURAL,
+        controls: form.is_form.then(|| controls(R::FORM, ROOT)).transpose()?,
+        has_form: !R::FORM.is_empty(),
+        trial: R::TRIAL.map(|title| language.choose(title)),
+        trial_controls: controls(R::TRIAL_FORM, "trial")?,
+        form,
+    })
+}
+
+fn form_of<R: ResourcePages>(name: &str, spec: &R::Spec, shown: String) -> Result<DocumentForm, PageError> {
+    let values = values_of::<R>(spec);
+    Ok(DocumentForm {
+        name: name.to_owned(),
+        text: yaml(spec)?,
+        shown,
+        confirmed: String::new(),
+        is_form: values.is_some(),
+        values: values.unwrap_or_default(),
+    })
+}
+
+/// The HTML of the editor of a stored document.
+pub fn of_spec<R: ResourcePages>(frame: &Frame, name: &str, spec: &R::Spec) -> Result<String, PageError> {
+    of_form::<R>(frame.language, &form_of::<R>(name, spec, fingerprint(spec))?, "")
+}
+
+#[derive(Template)]
+#[template(path = "new_document.html")]
+struct NewDocument {
+    t: &'static Texts,
+    /// The address and the title of each, and whether it is chosen.
+    presets: Vec<(String, &'static str, bool)>,
+    editor: String,
+}
+
+/// The HTML of the editor of a new document. The query of the page can choose its `preset` and its `repositories`.
+pub fn of_preset<R: ResourcePages>(context: &PageContext, frame: &Frame) -> Result<String, PageError> {
+    let wanted =
+        Fields(form_urlencoded::parse(context.page.uri.query().unwrap_or_default().as_bytes()).into_owned().collect());
+    let (chosen, repositories) = (wanted.one("preset").parse().unwrap_or(0), wanted.one("repositories"));
+    let preset = R::PRESETS.get(chosen).ok_or_else(|| invalid_field("there is no such preset"))?;
+    let spec = document::read(preset.yaml).map_err(|error| invalid_field(error.to_string()))?;
+    let mut form = form_of::<R>(preset.name, &spec, String::new())?;
+    for (name, value) in &mut form.values.0 {
+        if name.ends_with(".repositories") && !repositories.is_empty() {
+            repositories.clone_into(value);
+        }
+    }
+    let presets = R::PRESETS.iter().enumerate().map(|(number, preset)| {
+        (
+            query([("preset", &number.to_string()), ("repositories", repositories)]),
+            frame.language.choose(preset.title),
+            number == chosen,
+        )
+    });
+    render(&NewDocument {
+        t: frame.language.texts(),
+        presets: presets.collect(),
+        editor: of_form::<R>(frame.language, &form, "")?,
+    })
+}

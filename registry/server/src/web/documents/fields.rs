@@ -1,0 +1,140 @@
+//! Describes the form of a kind of document, and converts between its values and the document. Pure.
+//!
+//! The name of a value is its path, such as `spec.remove.0.tags`. An empty field or row is left out of the document.
+
+use serde_json::{Map, Value};
+
+use crate::web::forms::Fields;
+use roadstead_api::stored::Title;
+
+pub const ROOT: &str = "spec";
+/// A document with more is edited as YAML.
+const MAX_ROWS: usize = 30;
+
+#[derive(Clone, Copy)]
+pub struct Field {
+    pub key: &'static str,
+    pub label: Title,
+    pub input: Input,
+    /// It is folded away while it is empty.
+    pub is_rare: bool,
+}
+
+/// The texts are examples.
+#[derive(Clone, Copy)]
+pub enum Input {
+    Text(&'static str),
+    /// A list, separated by spaces or commas.
+    Words(&'static str),
+    Lines,
+    /// A map, with one `name=value` on each line.
+    Pairs,
+    Flag,
+    OneOf(&'static [&'static str]),
+    SomeOf(&'static [&'static str]),
+    Rows(&'static [Field]),
+}
+
+pub const fn title(english: &'static str, traditional_chinese: &'static str) -> Title {
+    Title { english, traditional_chinese }
+}
+
+pub const fn field(key: &'static str, english: &'static str, traditional_chinese: &'static str, input: Input) -> Field {
+    Field { key, label: title(english, traditional_chinese), input, is_rare: false }
+}
+
+pub const fn rare(key: &'static str, english: &'static str, traditional_chinese: &'static str, input: Input) -> Field {
+    Field { is_rare: true, ..field(key, english, traditional_chinese, input) }
+}
+
+pub const REPOSITORIES: Field = field("repositories", "Repositories", "儲存庫", Input::Words("team/**"));
+pub const DESCRIPTION: Field = field("description", "Description", "說明", Input::Text(""));
+pub const CA: Field = rare("ca", "CA certificates, in PEM", "CA 憑證（PEM）", Input::Lines);
+
+/// The beginning of a new document.
+pub struct Preset {
+    pub title: Title,
+    pub name: &'static str,
+    pub yaml: &'static str,
+}
+
+/// The values that a browser would send for a document. What the form cannot hold is missing or different in them.
+pub fn to_values(form: &[Field], path: &str, document: &Value) -> Vec<(String, String)> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut values = Vec::new();
+    for Field { key, input, .. } in form {
+        let Some(value) = document.get(key) else { continue };
+        let (name, items) =
+            (format!("{path}.{key}"), value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+        let texts = match input {
+            Input::Text(_) | Input::Words(_) => {
+                vec![items.iter().map(text).collect::<Vec<_>>().join(" ").replace(['\r', '\n'], "")]
+            }
+            Input::Lines => vec![text(value)],
+            Input::Pairs => {
+                let pairs =
+                    value.as_object().into_iter().flatten().map(|(name, value)| format!("{name}={}", text(value)));
+                vec![pairs.collect::<Vec<_>>().join("\n")]
+            }
+            Input::Flag => Vec::from_iter((value == true).then(|| text(value))),
+            Input::OneOf(all) | Input::SomeOf(all) => {
+                items.iter().map(text).filter(|item| all.contains(&item.as_str())).collect()
+            }
+            Input::Rows(row) => {
+                let rows = items.iter().take(MAX_ROWS).enumerate();
+                values.extend(rows.flat_map(|(number, item)| to_values(row, &format!("{name}.{number}"), item)));
+                continue;
+            }
+        };
+        values.extend(texts.into_iter().map(|text| (name.clone(), text)));
+    }
+    values
+}
+
+/// The paths of the rows that are not empty, and that of the next one if there is room for it.
+pub fn rows(name: &str, values: &Fields) -> (Vec<String>, Option<String>) {
+    let is_filled = |number: &usize| {
+        let prefix = format!("{name}.{number}.");
+        values.0.iter().any(|(name, value)| name.starts_with(&prefix) && !value.trim().is_empty())
+    };
+    let (filled, path): (Vec<_>, _) = ((0..MAX_ROWS).filter(is_filled).collect(), |number| format!("{name}.{number}"));
+    let next = Some(filled.last().map_or(0, |last| last + 1)).filter(|next| *next < MAX_ROWS);
+    (filled.into_iter().map(path).collect(), next.map(path))
+}
+
+/// Numbers and flags stay texts, which the reader of documents accepts.
+pub fn to_document(form: &[Field], path: &str, values: &Fields) -> Result<Value, String> {
+    let mut document = Map::new();
+    for Field { key, input, .. } in form {
+        let name = format!("{path}.{key}");
+        let text = values.one(&name);
+        let value: Value = match input {
+            Input::Rows(row) => match rows(&name, values).0.as_slice() {
+                [] => continue,
+                paths => paths.iter().map(|path| to_document(row, path, values)).collect::<Result<_, _>>()?,
+            },
+            _ if text.trim().is_empty() => continue,
+            Input::Text(_) | Input::Flag | Input::OneOf(_) => text.trim().into(),
+            Input::Words(_) => text
+                .split(|c: char| c.is_whitespace() || ",;，、".contains(c))
+                .filter(|word| !word.is_empty())
+                .collect(),
+            Input::Lines => text.replace("\r\n", "\n").into(),
+            Input::Pairs => {
+                pairs(text).ok_or_else(|| format!("`{key}`: write one name=value on each line, and each name once"))?
+            }
+            Input::SomeOf(_) => values.all(&name).collect(),
+        };
+        document.insert((*key).to_owned(), value);
+    }
+    Ok(document.into())
+}
+
+fn pairs(text: &str) -> Option<Value> {
+    let mut all = Map::new();
+    for line in text.lines().filter(|line| !line.trim().is_empty()) {
+        let (name, value) = line.split_once('=')?;
+        all.insert(name.trim().to_owned(), value.trim().into()).is_none().then_some(())?;
+    }
+    Some(all.into())
+}

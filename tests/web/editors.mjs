@@ -1,0 +1,65 @@
+// Everyday administration with the forms, without scripts.
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { check, mouse, open, url } from "./browser.mjs";
+import { logIn, test } from "./runner.mjs";
+
+export const pages = ["/-/retentions/cart", "/-/webhooks/chat", "/-/mirrors/hub"];
+
+// It has the root of a registry, and refuses everything else.
+const other = createServer((request, response) => response.writeHead(request.url === "/v2/" ? 200 : 403).end());
+await once(other.listen(0, "127.0.0.1"), "listening");
+const otherUrl = `http://127.0.0.1:${other.address().port}`;
+const page = await open({ javaScriptEnabled: false });
+const { press, type } = mouse(page);
+await logIn(page, "/shop/cart");
+
+await test("retention is tried and set up in four clicks", async () => {
+  await press("text=Set up retention");
+  await press("text=Keep the newest 20");
+  await type("main input[name=name]", "cart");
+  await press("text=Try without saving");
+  await page.waitForSelector("summary >> text=/Kept: 2[0-9]/");
+  await press("button.main");
+  check((await page.inputValue("[name='spec.repositories']")) === "shop/cart", "it is about other repositories");
+});
+
+await test("a mirror is checked and added in five clicks", async () => {
+  await press("header >> text=Administration");
+  await press(".sections >> text=Mirrors");
+  await press("text=Another registry");
+  await type("main input[name=name]", "hub");
+  await type("[name='spec.from.0.url']", otherUrl);
+  await press("text=Check connection");
+  await page.waitForSelector("text=The test has passed");
+  await press("button.main");
+  await page.waitForSelector(`tbody >> text=${new URL(url).host}/hub/`);
+});
+
+await test("a test says why a webhook would fail, and one click why it does", async () => {
+  await press(".sections >> text=Webhooks");
+  await type("main input[name=name]", "chat");
+  await type("[name='spec.url']", otherUrl);
+  await press("text=Send a test");
+  await page.waitForSelector(".notice.danger >> text=403 Forbidden");
+  await press("button.main");
+  execFileSync("crane", ["tag", "--insecure", `${new URL(url).host}/team/app:1.4`, "hooked"], { stdio: "pipe" });
+  const deadline = Date.now() + 60_000;
+  while (!(await page.isVisible("li:has-text('chat') >> text=403 Forbidden"))) {
+    check(Date.now() < deadline, "the overview does not name the webhook");
+    await press("header >> text=Administration");
+  }
+});
+
+await test("a form that is saved unchanged, also after a look at its YAML, changes nothing", async () => {
+  for (const path of [...pages, "/-/policies/releases"]) {
+    await page.goto(`${url}${path}`);
+    const before = await page.inputValue("[name=shown]");
+    for (const button of ["text=Edit as YAML", "text=Edit as a form", "button.main"]) await press(button);
+    await page.waitForSelector(".notice >> text=Saved");
+    await page.goto(`${url}${path}`);
+    check((await page.inputValue("[name=shown]")) === before, `${path} has changed`);
+  }
+});
+await page.context().close();

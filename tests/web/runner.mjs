@@ -1,0 +1,31 @@
+// Runs tests, counts their results, and logs in.
+import { browser, url } from "./browser.mjs";
+
+let passed = 0;
+let failed = 0;
+
+export async function test(name, run) {
+  const began = Date.now();
+  try {
+    await run();
+    passed += 1;
+    console.log(`ok ${name} (${Date.now() - began} ms)`);
+  } catch (error) {
+    failed += 1;
+    console.log(`FAILED ${name}: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+export async function logIn(page, next = "/") {
+  await page.goto(`${url}/-/login?next=${encodeURIComponent(next)}`);
+  await page.fill("input[name=name]", "root");
+  await page.fill("main input[name=password]", process.env.PASSWORD);
+  await page.click("button.main");
+  await page.waitForURL(`${url}${next}`);
+}
+
+export async function finish() {
+  await browser.close();
+  console.log(`web: ${passed} passed, ${failed} failed`);
+  process.exit(failed === 0 ? 0 : 1);
+}
