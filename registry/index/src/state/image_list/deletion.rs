@@ -1,5 +1,7 @@
 //! Deletes many tags and images in one entry, so that one undo restores them. The plan makes the same changes in a trial.
 
+use std::collections::BTreeSet;
+
 use super::{Matches, is_untagged, space};
 use crate::db::records::{Records, RecordsError, Transaction};
 use crate::state::access::policies::{self, PoliciesInForce};
@@ -54,20 +56,24 @@ impl<'d> Deleter<'d> {
             || tags.iter().any(|tag| rules.is_write_once(self.name.as_str(), tag.as_str())))
     }
 
-    fn spare_reason(
+    /// For each selected tag of one image, or for the untagged image, why it must stay.
+    fn spare_reasons(
         &self,
         records: &dyn Records,
-        Selected { digest, tag }: &Selected,
-    ) -> Result<Option<SpareReason>, RecordsError> {
-        let is_write_once = match tag {
-            Some((tag, _)) => self.policies.rules.is_write_once(self.name.as_str(), tag.as_str()),
-            None => self.has_write_once_tag(records, digest)?,
+        image: &[Selected],
+    ) -> Result<Vec<Option<SpareReason>>, RecordsError> {
+        let usage = self.usage.has_uses.then(|| self.usage.read(records, self.name, &image[0].digest, None));
+        let usage = usage.transpose()?.unwrap_or_default();
+        let by_use =
+            usage.is_running.then_some(SpareReason::Running).or(usage.is_unknown.then_some(SpareReason::Unknown));
+        let reason = |Selected { digest, tag }: &Selected| {
+            let is_write_once = match tag {
+                Some((tag, _)) => self.policies.rules.is_write_once(self.name.as_str(), tag.as_str()),
+                None => self.has_write_once_tag(records, digest)?,
+            };
+            Ok(is_write_once.then_some(SpareReason::WriteOnce).or(by_use))
         };
-        if is_write_once || !self.usage.has_uses {
-            return Ok(is_write_once.then_some(SpareReason::WriteOnce));
-        }
-        let usage = self.usage.read(records, self.name, digest, None)?;
-        Ok(usage.is_running.then_some(SpareReason::Running).or(usage.is_unknown.then_some(SpareReason::Unknown)))
+        image.iter().map(reason).collect()
     }
 
     fn is_unchanged(&self, records: &dyn Records, Selected { digest, tag }: &Selected) -> Result<bool, RecordsError> {
@@ -76,24 +82,32 @@ impl<'d> Deleter<'d> {
             .is_some_and(|record| record.digest == *digest && record.position == *position))
     }
 
+    /// Takes the tags of one image together, since each look for its remaining tags passes over all that the entry has removed.
     fn delete(
         &mut self,
         transaction: &mut Transaction<'_>,
-        Selected { digest, tag }: &Selected,
+        image: &[Selected],
     ) -> Result<Result<(), Refusal>, RecordsError> {
         let (entry, name) = (self.entry, self.name);
-        if let Some((tag, _)) = tag {
+        let Some(Selected { digest, .. }) = image.first() else { return Ok(Ok(())) };
+        let tags: BTreeSet<_> = image.iter().filter_map(|selected| Some(&selected.tag.as_ref()?.0)).collect();
+        for tag in &tags {
             tags::remove(transaction, entry, name, tag, digest)?;
             self.changed.tags += 1;
-            if self.keeps_images
+        }
+        if !tags.is_empty()
+            && (self.keeps_images
                 || !is_untagged(transaction, name, digest)?
-                || self.has_write_once_tag(transaction, digest)?
-            {
-                return manifests::schedule_untagged_expiry(transaction, entry, name, digest).map(Ok);
-            }
+                || self.has_write_once_tag(transaction, digest)?)
+        {
+            return manifests::schedule_untagged_expiry(transaction, entry, name, digest).map(Ok);
         }
         images::delete_image(transaction, |_| *entry, name, digest, &mut self.changed)
     }
+}
+
+fn by_image(all: &[Selected]) -> impl Iterator<Item = &[Selected]> {
+    all.chunk_by(|one, next| one.digest == next.digest)
 }
 
 pub fn apply(
@@ -105,21 +119,27 @@ pub fn apply(
         return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_SELECTED as u64 }));
     }
     let mut deleter = Deleter::new(transaction, entry, &delete.repository, delete.keeps_images)?;
-    for selected in &delete.selected {
-        let reason = if deleter.is_unchanged(transaction, selected)? {
-            deleter.spare_reason(transaction, selected)?.map(SkipReason::Spared)
-        } else {
-            Some(SkipReason::ChangedSince)
-        };
-        if let Some(reason) = reason {
-            let tag = selected.tag.clone().map(|(tag, _)| tag);
-            deleter.changed.skip(Skipped {
-                repository: delete.repository.clone(),
-                tag,
-                digest: Some(selected.digest),
-                reason,
-            });
-        } else if let Err(refusal) = deleter.delete(transaction, selected)? {
+    for image in by_image(&delete.selected) {
+        let mut going = Vec::new();
+        for (selected, spared) in image.iter().zip(deleter.spare_reasons(transaction, image)?) {
+            let reason = if deleter.is_unchanged(transaction, selected)? {
+                spared.map(SkipReason::Spared)
+            } else {
+                Some(SkipReason::ChangedSince)
+            };
+            if let Some(reason) = reason {
+                let tag = selected.tag.clone().map(|(tag, _)| tag);
+                deleter.changed.skip(Skipped {
+                    repository: delete.repository.clone(),
+                    tag,
+                    digest: Some(selected.digest),
+                    reason,
+                });
+            } else {
+                going.push(selected.clone());
+            }
+        }
+        if let Err(refusal) = deleter.delete(transaction, &going)? {
             return Ok(Err(refusal));
         }
     }
@@ -159,19 +179,27 @@ impl Query for PlanDeletion {
         let mut plan = DeletionPlan { is_partial: matches.is_partial, ..DeletionPlan::default() };
         trial(records, |transaction, entry| {
             let mut deleter = Deleter::new(records, entry, name, self.keeps_images)?;
-            for selected in candidates(records, self, matches)? {
-                if plan.selected.len() == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
-                    plan.remaining += 1;
-                } else if let Some(reason) = deleter.spare_reason(transaction, &selected)? {
-                    plan.spared_count += 1;
-                    plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));
-                } else if let Err(refusal) = deleter.delete(transaction, &selected)? {
+            for image in by_image(&candidates(records, self, matches)?) {
+                let planned = plan.selected.len();
+                if planned == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
+                    plan.remaining += image.len() as u64;
+                    continue;
+                }
+                for (selected, spared) in image.iter().cloned().zip(deleter.spare_reasons(transaction, image)?) {
+                    if let Some(reason) = spared {
+                        plan.spared_count += 1;
+                        plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));
+                    } else if plan.selected.len() == MAX_SELECTED {
+                        plan.remaining += 1;
+                    } else {
+                        plan.selected.push(selected);
+                    }
+                }
+                if let Err(refusal) = deleter.delete(transaction, &plan.selected[planned..])? {
                     return Ok(Err(refusal));
-                } else {
-                    plan.selected.push(selected);
                 }
             }
-            for image in plan.selected.chunk_by(|one, next| one.digest == next.digest) {
+            for image in by_image(&plan.selected) {
                 plan.images += u64::from(manifests::get(transaction, name, &image[0].digest)?.is_none());
             }
             plan.freed_bytes = space::freed(records, transaction)?;

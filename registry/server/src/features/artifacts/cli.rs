@@ -66,7 +66,7 @@ pub(crate) fn run(command: &ArtifactCommand) -> Result<(), Failure> {
                 let row =
                     |Provenance { source, revision, builder, build_type }| [source, revision, builder, build_type];
                 api.print(&found.statements, |all| {
-                    print_rows(["SOURCE", "REVISION", "BUILDER", "BUILD TYPE"], all.iter().cloned().map(row))
+                    print_rows(["SOURCE", "REVISION", "BUILDER", "BUILD TYPE"], all.iter().cloned().map(row));
                 })
             })
         }

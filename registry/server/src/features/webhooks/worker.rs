@@ -28,6 +28,8 @@ use roadstead_types::time::Time;
 
 /// The longest pause that a receiver can ask for.
 const MAX_RETRY_AFTER_MS: u64 = 3_600_000;
+/// A test ends before the command line stops waiting for its result.
+const MAX_TEST_SECONDS: u64 = 10;
 
 /// Sends events while this node leads.
 pub(crate) async fn run(context: &WorkerContext, config: &Config) {
@@ -75,6 +77,7 @@ pub(super) async fn send_test(
     let cursor = EventCursor { epoch: 0, position: time.0, number: u32::MAX };
     let event = Event { cursor, time, who: None, repository, change, cause: Some("test".into()) };
     let sender = Sender::new(config, Arc::new(Network::for_webhooks(config)), webhook, Ok(secrets));
+    let sender = Sender { timeout_seconds: sender.timeout_seconds.min(MAX_TEST_SECONDS), ..sender };
     sender.attempt(index, &event, None).await.map_err(|failure| failure.error)
 }
 

@@ -212,7 +212,12 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
     for (path, methods) in described["paths"].as_object().unwrap() {
         let path = path.strip_prefix("/api/v1/").unwrap().replace("{kind}", "users").replace(['{', '}'], "");
         for (method, operation) in methods.as_object().unwrap() {
-            let query = if path == "explain" { "repository=a&verb=pull" } else { "repository=a&tag=b" };
+            let query = match path.as_str() {
+                "explain" => "repository=a&verb=pull",
+                "selection/delete" => "repository=a",
+                "comparison" => "from=a:1&to=a:2",
+                _ => "repository=a&tag=b",
+            };
             let parsed = Operation::parse(&method.to_uppercase().parse().unwrap(), &path, Some(query))
                 .unwrap_or_else(|error| panic!("{method} {path}: {error}"));
             assert_eq!(parsed.name().strip_prefix("api_"), operation["operationId"].as_str());
@@ -222,7 +227,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
         }
     }
     // The tags of the past have the path of the tags.
-    assert_eq!(count, 75);
+    assert_eq!(count, 88);
     for reference in described.to_string().split(r##""$ref":"#"##).skip(1) {
         let pointer = reference.split('"').next().unwrap();
         assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");

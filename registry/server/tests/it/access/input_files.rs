@@ -162,7 +162,7 @@ async fn a_quota_is_read_from_its_custom_resource_and_needs_the_values_of_its_li
         );
         admin(&server, &["quota", "apply", "team", "-"], text.as_bytes())
     };
-    assert!(apply("bytes: 2Ki").text.contains("a: 2048 bytes, 1 tags"));
+    assert!(apply("bytes: 2Ki").text.contains("at most 2.0 kB  at most 1 "));
     for (limit, cause) in [("bytes:", "`bytes`"), ("bytes: much", "is not a size")] {
         let answer = apply(limit);
         assert!(answer.code == Some(1) && answer.text.contains(cause), "{limit}: {}", answer.text);

@@ -23,7 +23,7 @@ pub(super) async fn local() -> Server {
     Server::with(super::Options::set(&["webhooks.private=127.0.0.1", "mirrors.private=127.0.0.1"])).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_preset_is_a_form_and_what_a_form_would_change_stays_yaml() {
     let server = local().await;
     let root = administrator(&server).await;
@@ -45,7 +45,7 @@ async fn each_preset_is_a_form_and_what_a_form_would_change_stays_yaml() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_form_keeps_its_input_through_errors_and_trials_and_only_save_stores_it() {
     let server = local().await;
     let root = administrator(&server).await;
@@ -71,7 +71,7 @@ async fn a_form_keeps_its_input_through_errors_and_trials_and_only_save_stores_i
     assert_eq!(stored["definition"]["remove"], json!([{ "tags": ["pr-*"], "beyondNewest": 1 }]));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_test_uses_stored_secrets_only_for_their_url_and_their_administrators() {
     let (server, receiver) = (start(&[]).await, Receiver::start(|_| OK).await);
     hook(&server, "chat", &receiver, "authorization: stored");
@@ -91,7 +91,7 @@ async fn a_test_uses_stored_secrets_only_for_their_url_and_their_administrators(
     assert_eq!(sent, ["roadstead/test:test stored", "roadstead/test:test new"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn tests_reach_no_private_address_that_is_not_allowed() {
     let (server, receiver) = (Server::with(super::Options::set(&[])).await, Receiver::start(|_| OK).await);
     let (webhook, mirror) = (json!({ "url": receiver.url, "repositories": ["a"] }), json!({ "from": [receiver.url] }));

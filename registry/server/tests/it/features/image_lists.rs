@@ -19,7 +19,7 @@ async fn the_highest_version_comes_first() {
     let server = start(&[]).await;
     push(&server, "app:v2.9.1 app:v2.10.1 app:v2.10.1-rc.1 app:v1.12.2 app:main").await;
     assert_eq!(tags(&server, "app --sort version"), "v2.10.1 v2.10.1-rc.1 v2.9.1 v1.12.2 main");
-    assert_eq!(tags(&server, "registry.test/app v2.*.1 --sort version"), "v2.10.1 v2.10.1-rc.1 v2.9.1");
+    assert_eq!(tags(&server, "app v2.*.1 --sort version"), "v2.10.1 v2.10.1-rc.1 v2.9.1");
     assert_eq!(json(&server, "image list app --sort version")[0]["tags"][0]["name"], "v2.10.1");
 }
 

@@ -19,7 +19,7 @@ async fn a_pull_of_a_deprecated_tag_has_a_warning_in_which_text_stays_text() {
     assert_eq!(warning("1.2").await.unwrap(), r#"299 - "app:1.2 is deprecated: use 2.x""#);
     assert_eq!(warning("1.3").await.unwrap(), r#"299 - "app:1.3 is deprecated: <b>\"bad\"\\ Set-Cookie: é""#);
     assert_eq!(warning("2.0").await, None);
-    for (path, part) in [("/app", "i&#62;app"), ("/app:1.3", "Deprecated: &#60;b"), ("/-/notes/app", "use 2.x")] {
+    for (path, part) in [("/app", "i&gt;app"), ("/app:1.3", "Deprecated: &#60;b"), ("/-/notes/app", "use 2.x")] {
         let page = server.client().request("GET", path).header("accept", "text/html").send().await.expect(200);
         let page = String::from_utf8(page.body).unwrap();
         assert!(page.contains(part) && !page.contains("<i>") && !page.contains("<b>"), "{path}: {page}");

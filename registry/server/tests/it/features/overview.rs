@@ -16,7 +16,7 @@ fn findings(server: &Server) -> String {
     all["findings"].as_array().unwrap().iter().map(line).collect::<Vec<_>>().join(" ")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn each_finding_comes_with_its_cause_and_goes_with_it() {
     let (server, other) = (local().await, Receiver::start(|_| Reply::Status(500)).await);
     assert_eq!(findings(&server), "noAdministrator openAccess noImage noBackup");

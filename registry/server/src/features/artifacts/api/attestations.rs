@@ -89,7 +89,7 @@ impl Attested {
                 }
                 match reader.file(layer.digest, statement).await? {
                     Some(Statement::Sbom(packages)) if found.packages.len() + packages.len() > MAX_PACKAGES => {
-                        reader.leave_out_the_rest()
+                        reader.leave_out_the_rest();
                     }
                     Some(Statement::Sbom(packages)) => {
                         found.sboms += 1;
