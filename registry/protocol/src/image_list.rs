@@ -138,6 +138,8 @@ pub struct PlanDeletion {
     /// Only tags that were last pushed or moved before this time, or untagged images that were pushed before it.
     pub before: Option<Time>,
     pub keeps_images: bool,
+    /// The time of the state stands still while nothing is written.
+    pub now: Time,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -206,7 +206,7 @@ impl Query for PlanDeletion {
             // Only a mirror sets its own tags.
             let is_mirror = mirrors::definitions::push_refusal(records, name)?.is_some();
             plan.can_undo = !is_mirror && (entry.gc.undo > 0 || deleter.changed.manifests == 0);
-            for cluster in usage::silent_clusters(records, entry.time)? {
+            for cluster in usage::silent_clusters(records, self.now)? {
                 if usage::is_used_by(records, name, &cluster, entry.level)? {
                     plan.silent_clusters.push(cluster);
                 }

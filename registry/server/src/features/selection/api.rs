@@ -34,7 +34,8 @@ async fn plan(context: ApiContext<'_>, repository: RepositoryName, selection: Se
     let digest = |text: &String| text.parse().map_err(|error| bad_request(format!("{text:?}: {error}")));
     let digests = digests.map(|digests| digests.iter().map(digest).collect()).transpose()?;
     let before = before.as_deref().map(time).transpose().map_err(bad_request)?;
-    Ok(context.query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images }).await??)
+    let now = context.index.time();
+    Ok(context.query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, now }).await??)
 }
 
 fn name(selected: &Selected) -> String {

@@ -8,7 +8,9 @@ use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, GetSpace, Pla
 use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
 
 fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPlan {
-    world.ask(PlanDeletion { repository: name("a"), filter, digests: None, before, keeps_images: false }).unwrap()
+    world
+        .ask(PlanDeletion { repository: name("a"), filter, digests: None, before, keeps_images: false, now: world.now })
+        .unwrap()
 }
 
 fn carry_out(world: &mut World, plan: &DeletionPlan) -> Changed {
@@ -112,7 +114,9 @@ fn what_is_run_protected_or_pushed_after_the_preview_stays() {
         (again.spared_count, again.spared.iter().filter(|(_, why)| *why == SpareReason::Running).count()),
         (3, 2)
     );
-    assert_eq!(again.silent_clusters, ["main"]);
+    assert!(again.silent_clusters.is_empty());
+    world.later(HOUR);
+    assert_eq!(plan(&world, ImageFilter::Untagged, None).silent_clusters, ["main"], "also without a new entry");
 }
 
 #[test]
