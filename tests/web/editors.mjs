@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { check, mouse, open, url } from "./browser.mjs";
 import { logIn, test } from "./runner.mjs";
 
-export const pages = ["/-/retentions/cart", "/-/webhooks/chat", "/-/mirrors/hub"];
+export const pages = ["/-/retentions/newest", "/-/webhooks/chat", "/-/mirrors/hub"];
 
 // It has the root of a registry, and refuses everything else.
 const other = createServer((request, response) => response.writeHead(request.url === "/v2/" ? 200 : 403).end());
@@ -13,22 +13,24 @@ await once(other.listen(0, "127.0.0.1"), "listening");
 const otherUrl = `http://127.0.0.1:${other.address().port}`;
 const page = await open({ javaScriptEnabled: false });
 const { press, type } = mouse(page);
-await logIn(page, "/shop/cart");
+const addTag = (image, tag) => execFileSync("crane", ["tag", "--insecure", `${new URL(url).host}/${image}`, tag], { stdio: "pipe" });
+await logIn(page, "/strange/app");
 
 await test("retention is tried and set up in four clicks", async () => {
+  for (let tag = 2; tag <= 22; tag += 1) addTag("strange/app:1", String(tag));
   await press("text=Set up retention");
   await press("text=Keep the newest 20");
-  await type("main input[name=name]", "cart");
+  await type("main input[name=name]", "newest");
   await press("text=Try without saving");
-  await page.waitForSelector("summary >> text=/Kept: 2[0-9]/");
+  await page.waitForSelector("summary >> text=Kept: 20");
   await press("button.main");
-  check((await page.inputValue("[name='spec.repositories']")) === "shop/cart", "it is about other repositories");
+  check((await page.inputValue("[name='spec.repositories']")) === "strange/app", "it is about other repositories");
 });
 
 await test("a mirror is checked and added in five clicks", async () => {
   await press("header >> text=Administration");
   await press(".sections >> text=Mirrors");
-  await press("text=Another registry");
+  await press(".choices >> text=Another registry");
   await type("main input[name=name]", "hub");
   await type("[name='spec.from.0.url']", otherUrl);
   await press("text=Check connection");
@@ -44,7 +46,7 @@ await test("a test says why a webhook would fail, and one click why it does", as
   await press("text=Send a test");
   await page.waitForSelector(".notice.danger >> text=403 Forbidden");
   await press("button.main");
-  execFileSync("crane", ["tag", "--insecure", `${new URL(url).host}/team/app:1.4`, "hooked"], { stdio: "pipe" });
+  addTag("team/app:1.4", "hooked");
   const deadline = Date.now() + 60_000;
   while (!(await page.isVisible("li:has-text('chat') >> text=403 Forbidden"))) {
     check(Date.now() < deadline, "the overview does not name the webhook");

@@ -6,8 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::parameters::LargeLimit;
+use crate::parameters::Limit;
 use roadstead_types::image_name::ImageName;
+
+/// The most that are read for one image. They fit on one page.
+pub const MAX_PACKAGES: usize = 50_000;
 
 endpoints! {
     /// Returns the README and the properties of a chart or a model, and the values of a chart.
@@ -23,7 +26,7 @@ endpoints! {
         q: Option<String>,
         /// The `next` of the previous page
         last: Option<u64>,
-        limit: LargeLimit,
+        limit: Limit<MAX_PACKAGES>,
     } = GET "packages" () -> PackagePage,
         name "api_list_packages", needs Index, about image.repository;
 

@@ -1,11 +1,25 @@
 //! Renders the Markdown of strangers. Raw HTML is shown as text, and pictures become links, so a page loads nothing from elsewhere.
 
-use pulldown_cmark::{Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd, html};
+use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd, html};
 
 const MAX_SUMMARY_CHARS: usize = 160;
+/// A text with more is shown as it is. Each of its bytes could become an element.
+const MAX_EVENTS: usize = 200_000;
+
+/// The parser fills short rows with empty cells. This is at least the number of all cells, since an empty line ends a table.
+fn most_cells(text: &str) -> usize {
+    let (mut cells, mut columns) = (0, 0);
+    for line in text.lines() {
+        columns = if line.is_empty() { 0 } else { columns.max(line.split('|').count()) };
+        cells += columns * line.split('\r').count();
+    }
+    cells
+}
 
 fn parse(text: &str) -> Parser<'_> {
-    Parser::new_ext(text.trim_start_matches('\u{feff}'), Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH)
+    let mut options = Options::ENABLE_STRIKETHROUGH;
+    options.set(Options::ENABLE_TABLES, most_cells(text) <= text.len().min(MAX_EVENTS));
+    Parser::new_ext(text.trim_start_matches('\u{feff}'), options)
 }
 
 pub fn to_html(text: &str) -> String {
@@ -13,7 +27,7 @@ pub fn to_html(text: &str) -> String {
     let mut open: Vec<bool> = Vec::new();
     // The page has the first level.
     let lower = |level| HeadingLevel::try_from(level as usize + 1).unwrap_or(HeadingLevel::H6);
-    let events = parse(text).filter_map(|event| match event {
+    let mut events = parse(text).filter_map(|event| match event {
         Event::Html(text) | Event::InlineHtml(text) => Some(Event::Text(text)),
         Event::Start(Tag::HtmlBlock) => Some(Event::Start(Tag::Paragraph)),
         Event::End(TagEnd::HtmlBlock) => Some(Event::End(TagEnd::Paragraph)),
@@ -35,13 +49,27 @@ pub fn to_html(text: &str) -> String {
         other => Some(other),
     });
     let mut rendered = String::new();
-    html::push_html(&mut rendered, events);
+    html::push_html(&mut rendered, events.by_ref().take(MAX_EVENTS));
+    if events.next().is_some() {
+        rendered.clear();
+        let block = [
+            Event::Start(Tag::CodeBlock(CodeBlockKind::Indented)),
+            Event::Text(text.into()),
+            Event::End(TagEnd::CodeBlock),
+        ];
+        html::push_html(&mut rendered, block.into_iter());
+    }
     rendered
 }
 
 /// Without the YAML with which the card of a model begins.
 pub fn without_front_matter(text: &str) -> &str {
-    text.strip_prefix("---\n").and_then(|rest| rest.split_once("\n---\n")).map_or(text, |(_, body)| body)
+    let (mut lines, is_mark) = (text.split_inclusive('\n'), |line: &str| line.trim_end() == "---");
+    if lines.next().is_some_and(is_mark) && lines.any(is_mark) {
+        &text[text.len() - lines.map(str::len).sum::<usize>()..]
+    } else {
+        text
+    }
 }
 
 /// The beginning of the first paragraph, as plain text.
@@ -75,6 +103,16 @@ mod tests {
             );
             assert_eq!(summary(&text), "Takes money.");
         }
+    }
+
+    #[test]
+    fn a_small_text_cannot_become_a_huge_page() {
+        let padded = format!("{}|\n{}|\n{}", "|a".repeat(500), "|-".repeat(500), "x\n".repeat(100));
+        let links = format!("[a]: https://{}\n\n{}", "b".repeat(10_000), "[a] ".repeat(10_000));
+        for text in [padded.replace('\n', "\r"), padded, ">".repeat(MAX_EVENTS), links] {
+            assert!(to_html(&text).len() < 5 * text.len(), "{}", &text[..20]);
+        }
+        assert!(to_html("|a|b|\n|-|-|\n|c|").contains("<td>c</td>"));
     }
 
     #[test]

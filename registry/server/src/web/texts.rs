@@ -38,6 +38,7 @@ pub struct Texts {
     pub artifact: &'static str,
     pub public: &'static str,
     pub private: &'static str,
+    pub members_and_roles: &'static str,
     pub no_team: &'static str,
     pub manage: &'static str,
     pub none_visible: &'static str,
@@ -356,6 +357,7 @@ pub struct Texts {
     pub object_deleted: &'static str,
     pub write_once_tags: &'static str,
 
+    pub for_example: &'static str,
     pub presets: &'static str,
     pub form_hint: &'static str,
     pub more_settings: &'static str,

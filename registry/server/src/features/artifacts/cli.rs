@@ -1,7 +1,5 @@
 //! The commands of `roadstead image` that look into an artifact.
 
-use std::cell::RefCell;
-
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 
@@ -12,7 +10,7 @@ use crate::cli::table::print_rows;
 use crate::cli::terminal::print_text;
 use crate::features::browse::cli::image_argument::ImageArgument;
 use roadstead_api::artifacts::{
-    Contents, GetContents, GetProvenance, GetRawManifest, ListPackages, Package, PackagePage, Provenance,
+    Contents, GetContents, GetProvenance, GetRawManifest, ListPackages, MAX_PACKAGES, Package, PackagePage, Provenance,
 };
 use roadstead_api::parameters::Limit;
 
@@ -99,20 +97,15 @@ fn list_packages(
     words: &str,
 ) -> Result<(), Failure> {
     api.run(|client| async move {
-        let (image, state) = (image.complete(&client).await?, RefCell::default());
-        let request = |last| ListPackages {
+        let image = image.complete(&client).await?;
+        let request = ListPackages {
             image: image.clone(),
             platform: platform.clone(),
             q: Some(words.to_owned()),
-            last,
-            limit: Limit(10_000),
+            last: None,
+            limit: Limit(MAX_PACKAGES),
         };
-        let split = |page: PackagePage| {
-            state.replace((page.sboms, page.problems));
-            (page.packages, page.next)
-        };
-        let all = client.list_all(request, split).await?;
-        let (sboms, problems) = state.take();
+        let PackagePage { sboms, packages: all, problems, .. } = client.call(request).await?;
         print_warnings(&problems);
         ensure!(sboms > 0, "{image} has no SBOM that could be read, so its packages are not known");
         let row =

@@ -3,14 +3,15 @@
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::StatusCode;
+use tokio::time::timeout;
 
 use crate::api::{ApiContext, ApiResult};
 use crate::api_error::{ApiError, Code, internal_error};
-use crate::display_size::display_size;
 use crate::fair_semaphore::{FairPermit, FairSemaphore, client_network};
 use crate::web::frame::short_digest;
 use roadstead_protocol::query::{GetBlob, GetManifest};
@@ -22,11 +23,14 @@ use roadstead_types::repository_name::RepositoryName;
 /// For all files and manifests of an image together.
 const MAX_READ_BYTES: u64 = 32 << 20;
 const MAX_READS: usize = 200;
+/// How long a request waits for its turn, and for a file.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// One request at a time, so that pulls keep their memory and the other cores. Networks of clients take turns.
 static READERS: LazyLock<Arc<FairSemaphore<Option<IpAddr>>>> =
     LazyLock::new(|| Arc::new(FairSemaphore::new(1, 32, 256)));
 
+const STORE_FAILED: &str = "the store has failed; try again";
 const NOT_STORED: &str = "it is not in the repository; a mirror has only what was pulled";
 
 impl ApiContext<'_> {
@@ -40,21 +44,18 @@ impl ApiContext<'_> {
         let query = GetBlob { repository: repository.clone(), digest, linearizable: false, for_push: false };
         let Some(blob) = self.query(query).await?.into_option() else { return Ok(Err(NOT_STORED.into())) };
         if blob.size > limit {
-            return Ok(Err(format!(
-                "it has {}, and the limit is {}; download it instead",
-                display_size(blob.size),
-                display_size(limit)
-            )));
+            let [size, limit] = [blob.size, limit].map(|bytes| bytes as f64 / f64::from(1 << 20));
+            return Ok(Err(format!("it has {size:.1} MiB, and the limit is {limit:.1} MiB; download it instead")));
         }
         let pieces = blob_reader::read(Arc::clone(self.store), blob.segments, 0..blob.size);
         let bytes = pieces.try_fold(Vec::with_capacity(blob.size as usize), |mut bytes, piece| {
             bytes.extend_from_slice(&piece);
             std::future::ready(Ok(bytes))
         });
-        Ok(bytes.await.map_err(|error| {
+        let Ok(bytes) = timeout(MAX_WAIT, bytes).await else { return Ok(Err(STORE_FAILED.into())) };
+        Ok(bytes.map_err(|error| {
             tracing::warn!(%error, %digest, "could not read a file of an artifact");
-            if error.damaged().is_some() { "it is damaged; push it again" } else { "the store has failed; try again" }
-                .to_owned()
+            if error.damaged().is_some() { "it is damaged; push it again" } else { STORE_FAILED }.to_owned()
         }))
     }
 
@@ -85,16 +86,11 @@ pub(super) struct Reader<'r> {
 
 impl<'r> Reader<'r> {
     pub async fn new(context: ApiContext<'r>, repository: &'r RepositoryName) -> ApiResult<Self> {
-        let permit = READERS
-            .acquire(context.caller().and_then(|caller| caller.from).map(client_network))
-            .await
-            .map_err(|_| {
-                ApiError::new(
-                    StatusCode::TOO_MANY_REQUESTS,
-                    Code::TooManyRequests,
-                    "too many artifacts are being read; try again later",
-                )
-            })?;
+        let network = context.caller().and_then(|caller| caller.from).map(client_network);
+        let Ok(Ok(permit)) = timeout(MAX_WAIT, READERS.acquire(network)).await else {
+            let text = "too many artifacts are being read; try again later";
+            return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, Code::TooManyRequests, text));
+        };
         Ok(Self {
             context,
             repository,
@@ -118,6 +114,9 @@ impl<'r> Reader<'r> {
     }
 
     fn may_read(&mut self) -> bool {
+        if self.problems.iter().any(|problem| problem.ends_with(STORE_FAILED)) {
+            return false;
+        }
         self.reads += 1;
         let is_within_limits = self.reads <= MAX_READS && self.bytes_left > 0;
         if !is_within_limits {
@@ -157,10 +156,13 @@ impl<'r> Reader<'r> {
         parse: fn(Vec<u8>) -> Result<T, String>,
     ) -> ApiResult<Option<T>> {
         self.bytes_left = self.bytes_left.saturating_sub(bytes.as_ref().map_or(0, Vec::len) as u64);
-        // The thread goes on when the client leaves, so it holds the permit too.
-        let permit = Arc::clone(&self.permit);
-        let parsing = tokio::task::spawn_blocking(move || (bytes.and_then(parse), permit).0);
-        let parsed = parsing.await.map_err(|error| internal_error().cause(error))?;
+        let parsed = self.compute(move || bytes.and_then(parse)).await?;
         Ok(self.checked(&short_digest(&digest), parsed))
+    }
+
+    /// Works on another thread. That goes on when the client leaves, so it holds the permit too.
+    pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
+        let permit = Arc::clone(&self.permit);
+        tokio::task::spawn_blocking(move || (work(), permit).0).await.map_err(|error| internal_error().cause(error))
     }
 }

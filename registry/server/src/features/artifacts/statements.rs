@@ -6,9 +6,10 @@ mod tests;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE, Engine};
 
 use super::json::Json;
-use roadstead_api::artifacts::{Package, Provenance};
+use roadstead_api::artifacts::{MAX_PACKAGES, Package, Provenance};
 
-pub const MAX_PACKAGES: usize = 50_000;
+/// Some SBOMs also have an entry for each file.
+const MAX_ENTRIES: usize = 10 * MAX_PACKAGES;
 /// Each level of components takes one more pass over the text.
 const MAX_COMPONENT_DEPTH: usize = 8;
 /// The most licenses and references of a package that are read.
@@ -22,12 +23,10 @@ pub enum Statement {
     Other,
 }
 
-pub fn read(mut text: String) -> Result<Statement, String> {
+/// `is_sbom` tells that its type says so. Another file counts only if it has a statement.
+pub fn read(mut text: String, is_sbom: bool) -> Result<Statement, String> {
     // A DSSE envelope, alone or in a Sigstore bundle. Both alphabets are allowed (secure-systems-lab/dsse, `envelope.md`).
-    let [payload, envelope, signature] = Json::parse(&text)?.fields(["payload", "dsseEnvelope", "messageSignature"]);
-    if signature.exists() {
-        return Ok(Statement::Other);
-    }
+    let [payload, envelope] = Json::parse(&text)?.fields(["payload", "dsseEnvelope"]);
     if let Some(payload) = payload.string().or_else(|| envelope.at("payload").string()) {
         drop(text);
         let bytes = BASE64_STANDARD.decode(&payload).or_else(|_| BASE64_URL_SAFE.decode(&payload));
@@ -37,10 +36,14 @@ pub fn read(mut text: String) -> Result<Statement, String> {
     // A statement of in-toto (in-toto/attestation, `spec/v1/statement.md`).
     let [kind, predicate] = document.fields(["predicateType", "predicate"]);
     match kind.string() {
-        None => packages(document).map(Statement::Sbom),
-        Some(kind) if is_sbom_type(&kind) => packages(predicate).map(Statement::Sbom),
+        None if is_sbom => packages(document).map(Statement::Sbom),
+        Some(kind) if is_sbom_type(&kind) => {
+            // `cosign attest --type spdx` stores the file as a string.
+            let quoted = predicate.string().or_else(|| predicate.at("Data").string());
+            packages(quoted.as_deref().map_or(Ok(predicate), Json::parse)?).map(Statement::Sbom)
+        }
         Some(kind) if is_provenance_type(&kind) => Ok(Statement::Provenance(provenance(predicate))),
-        Some(_) => Ok(Statement::Other),
+        _ => Ok(Statement::Other),
     }
 }
 
@@ -65,16 +68,19 @@ fn packages(document: Json<'_>) -> Result<Vec<Package>, String> {
     let list =
         [(spdx, packages), (cyclonedx, components), (artifacts, artifacts)].into_iter().find(|(mark, _)| mark.exists());
     let (_, list) = list.ok_or("it is not in the JSON format of SPDX 2, CycloneDX or Syft")?;
-    let (mut lists, mut found, mut left) = (vec![(list, 1)], Vec::new(), MAX_PACKAGES);
+    let (mut lists, mut found, mut left) = (vec![(list, 1)], Vec::new(), MAX_ENTRIES);
     while let Some((list, depth)) = lists.pop() {
         let items = list.items(left + 1);
-        left = left.checked_sub(items.len()).ok_or_else(|| format!("it has more than {MAX_PACKAGES} entries"))?;
+        left = left.checked_sub(items.len()).ok_or_else(|| format!("it has more than {MAX_ENTRIES} entries"))?;
         if depth > MAX_COMPONENT_DEPTH && !items.is_empty() {
             return Err(format!("it has more than {MAX_COMPONENT_DEPTH} levels of components"));
         }
         for item in items {
             let (package, inner) = package(item);
             found.extend(package);
+            if found.len() > MAX_PACKAGES {
+                return Err(format!("it has more than {MAX_PACKAGES} packages"));
+            }
             lists.extend(inner.exists().then_some((inner, depth + 1)));
         }
     }

@@ -3,9 +3,10 @@
 use askama::Template;
 use serde::Deserialize;
 
+use super::reader::Reader;
 use crate::web::frame::query;
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageContext, PageError, render};
+use crate::web::{PAGE_ROWS, PageContext, PageError, markdown, render};
 use roadstead_api::artifacts::{
     Contents, GetContents, GetProvenance, GetRawManifest, ListPackages, PackagePage, Provenance, ProvenanceList,
 };
@@ -80,4 +81,17 @@ pub async fn tab(
         _ => return Ok(None),
     };
     render(&TabPart { t, wanted, tab }).map(Some)
+}
+
+/// The contents, and the HTML of the README. The overview is also shown without them.
+pub async fn overview(context: &PageContext, image: ImageName) -> (Contents, Option<String>) {
+    let found = async {
+        let mut contents = context.call(GetContents { image: image.clone() }).await?;
+        let Some(text) = contents.readme.take() else { return Ok((contents, None)) };
+        let reader = Reader::new(context.api(), &image.repository).await?;
+        Ok((contents, Some(reader.compute(move || markdown::to_html(markdown::without_front_matter(&text))).await?)))
+    };
+    found.await.unwrap_or_else(|PageError(error)| {
+        (Contents { problems: vec![error.message.clone()], ..Contents::default() }, None)
+    })
 }

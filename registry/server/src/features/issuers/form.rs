@@ -4,7 +4,7 @@ use crate::web::documents::fields::Input::{Flag, Lines, Pairs, Rows, Text, Words
 use crate::web::documents::fields::{CA, DESCRIPTION, Field, Preset, field, rare, title};
 
 pub const FORM: &[Field] = &[
-    field("issuer", "URL of the issuer", "簽發者網址", Text("https://")),
+    field("issuer", "URL of the issuer", "簽發者網址", Text("https://login.example.com")),
     field("audiences", "Audiences", "適用對象", Words("registry.example.com")),
     field("rules", "Accepted tokens", "接受的權杖", Rows(RULE)),
     DESCRIPTION,
@@ -29,13 +29,13 @@ pub const PRESETS: &[Preset] = &[
     Preset {
         title: title("GitHub Actions", "GitHub Actions"),
         name: "github",
-        yaml: "{issuer: 'https://token.actions.githubusercontent.com', audiences: registry.example.com, \
+        yaml: "{issuer: 'https://token.actions.githubusercontent.com', audiences: '$HOST', \
                rules: [{claims: {repository: '<organization>/*'}}]}",
     },
     Preset {
         title: title("GitLab CI", "GitLab CI"),
         name: "gitlab",
-        yaml: "{issuer: 'https://gitlab.com', audiences: registry.example.com, \
+        yaml: "{issuer: 'https://gitlab.com', audiences: '$HOST', \
                rules: [{claims: {project_path: '<group>/*'}}]}",
     },
     Preset {

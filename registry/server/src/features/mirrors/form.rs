@@ -20,7 +20,7 @@ pub const FORM: &[Field] = &[
 ];
 
 const UPSTREAM: &[Field] = &[
-    field("url", "URL", "網址", Text("https://")),
+    field("url", "URL", "網址", Text("https://mirror.example.com")),
     rare("realms", "Other hosts that may get the credentials", "可取得認證資訊的其他主機", Words("")),
     rare("public", "Anonymous clients get what the account sees", "匿名用戶端也能取得帳號可見的內容", Flag),
     CA,

@@ -6,14 +6,14 @@ use crate::web::documents::fields::{CA, Field, Preset, REPOSITORIES, field, rare
 const EVENTS: &[&str] = &["tag.set", "tag.deleted", "tag.restored", "manifest.pushed", "manifest.deleted"];
 
 pub const FORM: &[Field] = &[
-    field("url", "URL of the receiver", "接收端網址", Text("https://")),
+    field("url", "URL of the receiver", "接收端網址", Text("https://example.com")),
     field("format", "Format", "格式", OneOf(&["standard", "slack", "distribution", "harbor"])),
     REPOSITORIES,
     field("tags", "Only these tags", "僅限這些標籤", Words("v*")),
     field("events", "Events", "事件", SomeOf(EVENTS)),
     rare("secret", "Signing secret", "簽署金鑰", Text("")),
     rare("authorization", "Authorization header", "Authorization 標頭", Text("Bearer …")),
-    rare("registryUrl", "URL of this registry", "本站網址", Text("https://")),
+    field("registryUrl", "URL of this registry", "本站網址", Text("https://example.com")),
     rare("successCodes", "Other statuses of a success", "其他表示成功的狀態碼", Words("302")),
     CA,
 ];
@@ -22,16 +22,16 @@ pub const PRESETS: &[Preset] = &[
     Preset {
         title: title("Flux or another program", "Flux 或其他程式"),
         name: "",
-        yaml: "{repositories: team/**, events: tag.set}",
+        yaml: "{registryUrl: '$ORIGIN', repositories: team/**, events: tag.set}",
     },
     Preset {
         title: title("Slack", "Slack"),
         name: "",
-        yaml: "{repositories: team/**, events: [tag.set, tag.deleted], format: slack}",
+        yaml: "{registryUrl: '$ORIGIN', repositories: team/**, events: [tag.set, tag.deleted], format: slack}",
     },
     Preset {
         title: title("A receiver made for Harbor", "為 Harbor 設計的接收端"),
         name: "",
-        yaml: "{repositories: team/**, events: tag.set, format: harbor}",
+        yaml: "{registryUrl: '$ORIGIN', repositories: team/**, events: tag.set, format: harbor}",
     },
 ];

@@ -120,7 +120,8 @@ pub fn of_preset<R: ResourcePages>(context: &PageContext, frame: &Frame) -> Resu
         Fields(form_urlencoded::parse(context.page.uri.query().unwrap_or_default().as_bytes()).into_owned().collect());
     let (chosen, repositories) = (wanted.one("preset").parse().unwrap_or(0), wanted.one("repositories"));
     let preset = R::PRESETS.get(chosen).ok_or_else(|| invalid_field("there is no such preset"))?;
-    let spec = document::read(preset.yaml).map_err(|error| invalid_field(error.to_string()))?;
+    let text = preset.yaml.replace("$ORIGIN", &context.page.origin.to_string()).replace("$HOST", &frame.host);
+    let spec = document::read(&text).map_err(|error| invalid_field(error.to_string()))?;
     let mut form = form_of::<R>(preset.name, &spec, String::new())?;
     for (name, value) in &mut form.values.0 {
         if name.ends_with(".repositories") && !repositories.is_empty() {

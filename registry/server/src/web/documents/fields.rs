@@ -55,6 +55,7 @@ pub const CA: Field = rare("ca", "CA certificates, in PEM", "CA 憑證（PEM）"
 pub struct Preset {
     pub title: Title,
     pub name: &'static str,
+    /// `$ORIGIN` and `$HOST` stand for those of this registry.
     pub yaml: &'static str,
 }
 

@@ -31,6 +31,7 @@ pub static TEXTS: Texts = Texts {
     artifact: "Artifact",
     public: "public",
     private: "private",
+    members_and_roles: "Members and roles",
     no_team: "Without a team",
     manage: "Manage",
     none_visible: "None that you can see.",
@@ -349,8 +350,9 @@ pub static TEXTS: Texts = Texts {
     object_deleted: "{} deleted",
     write_once_tags: "write-once tags {}",
 
+    for_example: "e.g.",
     presets: "Presets",
-    form_hint: "Separate the items of a list by spaces or commas. To remove a row, empty its fields.",
+    form_hint: "Separate the items of a list by spaces or commas; an item with a space needs YAML. To remove a row, empty its fields.",
     more_settings: "More settings",
     add_row: "Add a row",
     as_yaml: "Edit as YAML",

@@ -31,6 +31,7 @@ pub static TEXTS: Texts = Texts {
     artifact: "成品",
     public: "公開",
     private: "私有",
+    members_and_roles: "成員與角色",
     no_team: "未歸屬團隊",
     manage: "管理",
     none_visible: "沒有您可以檢視的項目。",
@@ -349,8 +350,9 @@ pub static TEXTS: Texts = Texts {
     object_deleted: "已刪除{}",
     write_once_tags: "不可變更的標籤 {}",
 
+    for_example: "例如",
     presets: "範本",
-    form_hint: "清單項目請以空格或逗號分隔。清空一列的所有欄位即可移除該列。",
+    form_hint: "清單項目請以空格或逗號分隔，含空格的項目請用 YAML。清空一列的所有欄位即可移除該列。",
     more_settings: "更多設定",
     add_row: "新增一列",
     as_yaml: "以 YAML 編輯",

@@ -78,7 +78,7 @@ async fn a_chart_shows_its_own_files_as_text() {
 
 #[tokio::test]
 async fn the_card_of_a_model_is_read_however_it_is_packed() {
-    let (server, card) = (start(&[]).await, b"---\nlicense: hidden\n---\n# Card");
+    let (server, card) = (start(&[]).await, b"--- \r\nlicense: hidden\n--- \n# Card");
     let packed = archive(&[("README.md", card)]);
     for file in [card.to_vec(), gzip(&packed), zstd::encode_all(&*packed, 1).unwrap(), packed] {
         let mut model =

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::{ApiContext, ApiResult, missing};
 use crate::features::artifacts::reader::Reader;
-use crate::features::artifacts::statements::{self, MAX_PACKAGES, Statement, is_provenance_type, is_sbom_type};
-use roadstead_api::artifacts::{Package, Provenance};
+use crate::features::artifacts::statements::{self, Statement, is_provenance_type, is_sbom_type};
+use roadstead_api::artifacts::{MAX_PACKAGES, Package, Provenance};
 use roadstead_config::input::text::decode;
 use roadstead_types::image_document::{Descriptor, ImageDocument};
 use roadstead_types::image_name::ImageName;
@@ -42,10 +42,10 @@ pub struct Attested {
     pub problems: Vec<String>,
 }
 
-fn statement(bytes: Vec<u8>) -> Result<Statement, String> {
+fn statement<const IS_SBOM: bool>(bytes: Vec<u8>) -> Result<Statement, String> {
     let text = decode(&bytes).map_err(|error| error.to_string())?;
     drop(bytes);
-    statements::read(text)
+    statements::read(text, IS_SBOM)
 }
 
 impl Attested {
@@ -87,13 +87,16 @@ impl Attested {
                 {
                     continue;
                 }
-                match reader.file(layer.digest, statement).await? {
-                    Some(Statement::Sbom(packages)) if found.packages.len() + packages.len() > MAX_PACKAGES => {
-                        reader.leave_out_the_rest();
-                    }
-                    Some(Statement::Sbom(packages)) => {
-                        found.sboms += 1;
-                        found.packages.extend(packages);
+                let is_sbom = artifact_type.iter().chain([&layer.media_type]).any(|kind| is_sbom_type(kind));
+                match reader.file(layer.digest, if is_sbom { statement::<true> } else { statement::<false> }).await? {
+                    Some(Statement::Sbom(mut packages)) => {
+                        packages.retain(|package| !found.packages.contains(package));
+                        if found.packages.len() + packages.len() > MAX_PACKAGES {
+                            reader.leave_out_the_rest();
+                        } else {
+                            found.sboms += 1;
+                            found.packages.extend(packages);
+                        }
                     }
                     Some(Statement::Provenance(provenance)) => found.provenance.push(provenance),
                     Some(Statement::Other) | None => {}

@@ -28,8 +28,10 @@ fn each_format_in_each_envelope_gives_the_same_package() {
         json!({ "bomFormat": "CycloneDX", "components": [{ "type": "file", "name": "/a", "components": [component] }] }),
         json!({ "artifacts": [{ "name": "curl", "version": "8", "purl": purl, "licenses": [{ "value": "MIT" }] }] }),
     ] {
-        for document in in_each_envelope("https://spdx.dev/Document", &sbom).into_iter().chain([sbom]) {
-            assert_eq!(read(format!("\n{document:#}\n")).unwrap(), expected, "{document}");
+        let attested =
+            [&sbom, &json!(sbom.to_string())].map(|sbom| in_each_envelope("https://spdx.dev/Document", sbom));
+        for document in attested.into_iter().flatten().chain([sbom]) {
+            assert_eq!(read(format!("\n{document:#}\n"), true).unwrap(), expected, "{document}");
         }
     }
 }
@@ -51,7 +53,7 @@ fn source_and_builder_are_found_where_each_builder_puts_them() {
             "externalParameters": { "workflow": { "repository": "s" } }, "resolvedDependencies": [{ "digest": { "gitCommit": "r" } }] } }),
     ] {
         for document in in_each_envelope("https://slsa.dev/provenance/v1", &predicate) {
-            assert_eq!(read(document.to_string()).unwrap(), expected, "{predicate}");
+            assert_eq!(read(document.to_string(), false).unwrap(), expected, "{predicate}");
         }
     }
 }
@@ -64,9 +66,15 @@ fn an_sbom_that_cannot_be_read_is_never_an_empty_one() {
         ("[".repeat(100_000), "not JSON"),
         (json!({ "@graph": [] }).to_string(), "SPDX 2"),
         (json!({ "payload": "?" }).to_string(), "base64"),
-        (json!({ "artifacts": vec![0; MAX_PACKAGES + 1] }).to_string(), "entries"),
+        (json!({ "artifacts": vec![0; MAX_ENTRIES + 1] }).to_string(), "entries"),
+        (json!({ "artifacts": vec![json!({ "name": "a" }); MAX_PACKAGES + 1] }).to_string(), "packages"),
         (json!({ "bomFormat": "CycloneDX", "components": deep }).to_string(), "levels"),
     ] {
-        assert!(read(text).unwrap_err().contains(cause), "{cause}");
+        assert!(read(text, true).unwrap_err().contains(cause), "{cause}");
     }
+}
+
+#[test]
+fn a_signature_is_no_unreadable_sbom() {
+    assert_eq!(read(json!({ "messageSignature": {} }).to_string(), false), Ok(Statement::Other));
 }

@@ -14,8 +14,8 @@ use crate::features::notes::web::ShownNotes;
 use crate::web::forms::given;
 use crate::web::frame::{Frame, Moment, query, repository_address, short};
 use crate::web::texts::Texts;
-use crate::web::{PageContext, PageError, PageResult, markdown, page};
-use roadstead_api::artifacts::{Contents, GetContents};
+use crate::web::{PageContext, PageError, PageResult, page};
+use roadstead_api::artifacts::Contents;
 use roadstead_api::browse::{AttachmentBody, ImageBody, LayerBody, PlatformBody, SelectedImage};
 use roadstead_api::image_list::ListImages;
 use roadstead_api::parameters::Limit;
@@ -38,6 +38,8 @@ struct ImagePage<'p> {
     uses: Vec<String>,
     notes: ShownNotes,
     contents: Contents,
+    /// In HTML.
+    readme: Option<String>,
     /// The highest tags of a chart.
     versions: Vec<String>,
     may_delete: bool,
@@ -145,10 +147,6 @@ impl ImagePage<'_> {
         )
     }
 
-    fn readme(&self) -> Option<String> {
-        self.contents.readme.as_deref().map(|text| markdown::to_html(markdown::without_front_matter(text)))
-    }
-
     fn properties(&self) -> Vec<Label> {
         self.contents.properties.clone().into_iter().map(label).collect()
     }
@@ -174,10 +172,12 @@ pub async fn show(context: &PageContext, name: &ImageName, wanted: &TabQuery) ->
     let pinned = ImageName { tag: None, digest: image.summary.digest.parse().ok(), ..name.clone() };
     let tab = artifacts::tab(context, t, pinned.clone(), wanted).await?;
     let has_contents = tab.is_none() && kind_of(&image) != Kind::Image;
+    let (contents, readme) = if has_contents { artifacts::overview(context, pinned).await } else { Default::default() };
     // Below their feature level there are none.
     let usage = api.uses(name).await.unwrap_or_default();
     page(&ImagePage {
-        contents: if has_contents { context.call(GetContents { image: pinned }).await? } else { Contents::default() },
+        contents,
+        readme,
         versions: if has_contents && kind_of(&image) == Kind::Chart {
             versions(context, name).await?
         } else {

@@ -93,7 +93,7 @@ pub async fn panels(context: &PageContext, t: &'static Texts, team: &RepositoryN
 
     let access = &*format!("/-/access/{all}");
     let panels = [
-        (t.members, access, members),
+        (t.members_and_roles, access, members),
         (t.robots, access, robots),
         (t.quotas, "/-/quotas", quotas),
         (t.rules, &format!("/-/retentions?repositories={all}"), rules),
