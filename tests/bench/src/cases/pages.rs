@@ -93,7 +93,7 @@ impl Workload for Pages {
         let contains = format!("/{REPOSITORY}?q={}", &fill::tag(0)[1..]);
         for (figure, path) in [
             ("repositories p99, ms", "/"),
-            ("team p99, ms", "/team-01"),
+            ("team p99, ms", "/team-00"),
             ("tags p99, ms", &*format!("/{REPOSITORY}")),
             ("by version p99, ms", &format!("/{REPOSITORY}?sort=version")),
             ("by pull p99, ms", &format!("/{REPOSITORY}?sort=pulled")),

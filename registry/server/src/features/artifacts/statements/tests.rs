@@ -1,3 +1,5 @@
+//! Each format of SBOMs and provenance, and what cannot be read.
+
 #![allow(clippy::unwrap_used)]
 
 use serde_json::{Value, json};
