@@ -8,7 +8,7 @@ import { logIn, test } from "./runner.mjs";
 export const pages = ["/-/retentions/newest", "/-/webhooks/chat", "/-/mirrors/hub"];
 
 // It has the root of a registry, and refuses everything else.
-const other = createServer((request, response) => response.writeHead(request.url === "/v2/" ? 200 : 403).end());
+const other = createServer((request, response) => response.writeHead(request.url === "/v2/" ? 200 : 403).end(request.method === "POST" ? "<b>channel_is_archived</b>" : ""));
 await once(other.listen(0, "127.0.0.1"), "listening");
 const otherUrl = `http://127.0.0.1:${other.address().port}`;
 const page = await open({ javaScriptEnabled: false });
@@ -39,7 +39,7 @@ await test("a mirror is checked and added in five clicks", async () => {
   await page.waitForSelector(`tbody >> text=${new URL(url).host}/hub/`);
 });
 
-await test("a test says why a webhook would fail, and one click why it does", async () => {
+await test("a test says why a webhook would fail, and two clicks why it does, in the words of its receiver", async () => {
   await press(".sections >> text=Webhooks");
   await type("main input[name=name]", "chat");
   await type("[name='spec.url']", otherUrl);
@@ -52,6 +52,8 @@ await test("a test says why a webhook would fail, and one click why it does", as
     check(Date.now() < deadline, "the overview does not name the webhook");
     await press("header >> text=Administration");
   }
+  await press("main a[href='/-/webhooks/chat']");
+  await page.waitForSelector("td code >> text=<b>channel_is_archived</b>");
 });
 
 await test("a form that is saved unchanged, also after a look at its YAML, changes nothing", async () => {

@@ -129,6 +129,26 @@ await test("what the untagged images would free takes three clicks", async () =>
   await page.context().close();
 });
 
+await test("the most pulled repository takes one click, its most pulled tag two, and the guide a third", async () => {
+  // More often than `crane tag` has read shop/cart.
+  execFileSync("crane", ["pull", "--insecure", ...Array(100).fill(`${host}/team/service/backend:1.0`), "/dev/null"]);
+  const page = await open({ javaScriptEnabled: false });
+  const { press } = mouse(page);
+  await logIn(page);
+  await press("header >> text=Usage");
+  const deadline = Date.now() + 60_000;
+  while ((await page.textContent(".ranking tbody a")) !== "team/service/backend") {
+    check(Date.now() < deadline, "another repository comes first");
+    await page.reload();
+  }
+  await press(".ranking tbody a");
+  check((await page.textContent(".ranking tbody a")) === "1.0", "another tag comes first");
+  check((await page.locator(".plot rect:not([height='0'])").count()) >= 2, "a plot has no bar");
+  await press("header >> text=Help");
+  await page.waitForSelector("h1 >> text=Pulls and space");
+  await page.context().close();
+});
+
 /** A working day: log in, find an image, pull it, delete and restore a tag, move one back, make a robot, log out. */
 async function journey(page, { press, type }, robot, inspect) {
   const digest = (image) => execFileSync("crane", ["digest", "--insecure", `${host}/${image}`], { encoding: "utf8" });
@@ -196,8 +216,8 @@ await test("a working day without scripts", async () => {
 await test("without scripts, the colors can be changed and no button is dead", async () => {
   const page = await open({ javaScriptEnabled: false });
   await logIn(page, "/team/app");
-  await page.click("td.name a");
-  await page.click("footer button[name=theme][value=dark]");
+  await mouse(page).press("td.name a");
+  await mouse(page).press("footer button[name=theme][value=dark]");
   check((await page.getAttribute("html", "data-theme")) === "dark", "the colors did not change");
   check(!(await page.isVisible(".copy")), "a button that needs scripts is shown");
   await page.context().close();
@@ -242,6 +262,9 @@ const pages = [
   "/team/app:1.4",
   "/team/app?untagged=true",
   "/-/compare?from=team/app:1.3&to=team/app:1.4",
+  "/-/usage/team/**",
+  "/-/usage/team/app",
+  "/-/help/how-to/use-the-web-ui",
   "/-/changes",
   "/-/search?q=a",
   "/-/deleted/team/app",

@@ -1,4 +1,4 @@
-//! The images of a repository, each with its tags, and the space that they take.
+//! The images of a repository, each with its tags.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,6 @@ use crate::browse::SummaryBody;
 use crate::endpoint::endpoints;
 use crate::parameters::{Limit, Parameter, ParameterError, ParameterInfo, Parameters, Value, optional};
 use roadstead_protocol::image_list::{ImageFilter, ImageOrder, ListedImage, ListedTag};
-use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time;
 
@@ -24,14 +23,6 @@ endpoints! {
         limit: Limit,
     } = GET "image-list" () -> ImagePage,
         name "api_list_images", needs Index, about repository;
-
-    /// Says how many bytes only this repository needs, and how many it shares. For a large repository, add up all pages.
-    GetSpace {
-        repository: RepositoryName,
-        /// The `next` of the previous page
-        last: Option<Digest>,
-    } = GET "space" () -> SpaceBody,
-        name "api_get_space", needs Index, about repository;
 }
 
 impl Value for ImageOrder {
@@ -138,14 +129,4 @@ impl From<ListedImage> for ListedImageBody {
             running: image.is_running,
         }
     }
-}
-
-/// The bytes of the layers and configurations of a repository.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct SpaceBody {
-    /// What the deletion of the repository would free.
-    pub own: u64,
-    /// What other repositories need too.
-    pub shared: u64,
-    pub next: Option<String>,
 }

@@ -29,6 +29,7 @@ pub mod releases;
 pub mod resource;
 pub mod retention;
 pub mod selection;
+pub mod statistics;
 pub mod status;
 pub mod stored;
 pub mod tokens;
@@ -62,6 +63,7 @@ pub type AllEndpoints = endpoint::list![
     releases::Endpoints,
     retention::Endpoints,
     selection::Endpoints,
+    statistics::Endpoints,
     status::Endpoints,
     tokens::Endpoints,
     uses::Endpoints,

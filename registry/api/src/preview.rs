@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::images::{TagMoveBody, UndoBody};
+use roadstead_protocol::statistics::Freed;
 
 endpoints! {
     /// Says which tags a deletion, moves or an undo would delete or move, and which of them are write-once. Changes nothing.
@@ -32,6 +33,9 @@ pub struct Preview {
     /// The same for those that are write-once, where the caller has the role `admin` and so can change them.
     pub write_once_count: usize,
     pub write_once: Vec<WriteOnceTag>,
+    /// For the deletion of an image or a repository, from feature level 11 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub freed: Option<Freed>,
 }
 
 /// A write-once tag, and what protects it.

@@ -69,6 +69,21 @@ pub struct Share {
     pub tags: u64,
 }
 
+impl NamedQuota {
+    /// How much of the nearer limit a share uses.
+    pub fn percent(&self, share: &Share) -> Option<u64> {
+        let of = |used: u64, most: Option<u64>| most.map(|most| (used * 100).checked_div(most).unwrap_or(100));
+        of(share.bytes, self.bytes).max(of(share.tags, self.tags))
+    }
+}
+
+impl Share {
+    /// For people. The share of the whole registry has no name.
+    pub fn title(&self) -> &str {
+        if self.share.is_empty() { "**" } else { &self.share }
+    }
+}
+
 impl QuotaBody {
     pub fn to_quota(&self) -> Result<Quota, String> {
         let repositories = self

@@ -15,8 +15,9 @@ use roadstead_config::input::document::{Definition, Kind};
 use roadstead_config::input::pem;
 use roadstead_protocol::access::delegation::Authored;
 use roadstead_protocol::changes::EventCursor;
-use roadstead_protocol::follower::Failure;
+use roadstead_protocol::follower::{Attempt, Failure};
 use roadstead_protocol::webhook::{EventType, Format, StoredSecrets, Webhook, WebhookRecord};
+use roadstead_types::time::rfc3339;
 
 #[derive(Clone, Debug)]
 pub struct Webhooks;
@@ -41,6 +42,10 @@ impl Resource for Webhooks {
 }
 
 endpoints! {
+    /// Lists the last 20 attempts to deliver an event, the newest first.
+    ListDeliveries { name: String } = GET "webhooks/{name}/deliveries" () -> DeliveryList,
+        name "api_list_webhook_deliveries", needs Administrator, repository_admins true, about name;
+
     /// Lists the events whose delivery has failed, the oldest first.
     ListFailures {
         name: String,
@@ -194,4 +199,31 @@ pub struct FailurePage {
     pub failures: Vec<FailureBody>,
     #[schemars(with = "Option<String>")]
     pub next: Option<EventCursor>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeliveryList {
+    pub deliveries: Vec<DeliveryBody>,
+}
+
+/// One attempt to deliver an event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DeliveryBody {
+    pub event: EventBody,
+    pub time: String,
+    pub milliseconds: u64,
+    /// Null if the receiver has not answered.
+    pub status: Option<u16>,
+    /// The beginning of the receiver's explanation of a failure. Only for administrators of the registry.
+    pub body: Option<String>,
+    /// Null if the event was delivered.
+    pub error: Option<String>,
+}
+
+impl DeliveryBody {
+    pub fn of(Attempt { event, time, milliseconds, response, error }: Attempt, shows_body: bool) -> Self {
+        let (status, body) = response.map(|response| (response.status, response.body)).unzip();
+        let body = body.filter(|body| shows_body && !body.is_empty());
+        Self { event: event.into(), time: rfc3339(time), milliseconds, status, body, error }
+    }
 }

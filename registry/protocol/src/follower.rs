@@ -16,6 +16,8 @@ use roadstead_types::time::Time;
 pub const MAX_FAILURES: u64 = 10_000;
 /// The most failures that one entry adds or removes.
 pub const MAX_RECORDED_FAILURES: usize = 200;
+/// How many of the last attempts are stored for a follower.
+pub const MAX_STORED_ATTEMPTS: usize = 20;
 
 /// Which events are done: all up to `read`, except in the `waiting` repositories, where they are done up to the cursor of each.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +62,25 @@ pub struct Failure {
     pub error: String,
 }
 
+/// One attempt to deliver an event. Needs [`crate::feature_level::DRAFT_LEVEL`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    pub event: Event,
+    pub time: Time,
+    pub milliseconds: u64,
+    pub response: Option<Response>,
+    /// `None` means that it was delivered.
+    pub error: Option<String>,
+}
+
+/// What another server has answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Response {
+    pub status: u16,
+    /// The beginning of the body. Only administrators of the registry may read it: the server can be one that others cannot reach.
+    pub body: String,
+}
+
 /// Records the work of a follower. Refused if its definition has another revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordDeliveries {
@@ -69,6 +90,15 @@ pub struct RecordDeliveries {
     /// At most [`MAX_RECORDED_FAILURES`] each.
     pub failed: Vec<Failure>,
     pub resent: Vec<EventCursor>,
+    /// Since the last such entry, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attempts: Vec<Attempt>,
+}
+
+/// Lists the last attempts of a follower, the newest first.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListAttempts {
+    pub name: String,
 }
 
 /// Lists the failures of a follower after an event, the oldest first.

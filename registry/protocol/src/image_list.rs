@@ -1,4 +1,4 @@
-//! The images of a repository as people work with them: a sorted list, the deletion of many at once, and the space that they take.
+//! The images of a repository as people work with them: a sorted list, and the deletion of many at once.
 //!
 //! [`DeleteSelected`] is a wire format and a disk format. The rules of [`crate::command`] apply.
 
@@ -194,18 +194,3 @@ pub struct DeleteSelected {
 }
 
 pub const MAX_SELECTED: usize = 1000;
-
-/// Adds up a bounded number of the blobs that the manifests of a repository need, after `last`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetSpace {
-    pub repository: RepositoryName,
-    pub last: Option<Digest>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Space {
-    pub own: u64,
-    /// Manifests of other repositories need these bytes too.
-    pub shared: u64,
-    pub next: Option<Digest>,
-}

@@ -15,6 +15,7 @@ pub mod refusal;
 pub mod resource;
 pub mod retention;
 pub mod rpc;
+pub mod statistics;
 pub mod termination;
 pub mod uses;
 pub mod version;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::follower::RecordDeliveries;
 use crate::retention::{ApplyRetention, ExceededLimit};
+use crate::statistics::PullCount;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -32,6 +33,8 @@ pub enum WorkerCommand {
     RecordDeliveries(RecordDeliveries),
     /// Adds what the cache of a registry process has done since its last report. That process sends it.
     AddCacheTraffic(CacheTraffic),
+    /// The same for its pulls.
+    AddPullCounts(Vec<PullCount>),
 }
 
 /// The bytes that downloads got through caches, and those that were read from the store for them.

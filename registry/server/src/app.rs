@@ -2,6 +2,7 @@
 
 pub mod audit_log;
 pub mod cache_tasks;
+pub mod pull_counter;
 pub mod pull_recorder;
 pub mod request_metrics;
 
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
 use audit_log::AuditLog;
+use pull_counter::PullCounter;
 use pull_recorder::PullRecorder;
 use request_metrics::HttpMetrics;
 use roadstead_config::Config;
@@ -29,6 +31,7 @@ pub struct App {
     pub cache: BlobCache,
     pub metrics: HttpMetrics,
     pub pulls: PullRecorder,
+    pub pull_counts: PullCounter,
     /// Begins when the process is asked to stop.
     pub drain: Drain,
 }

@@ -16,7 +16,7 @@ use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
     accounts, audit, backups, browse, cluster, events, images, mirrors, notes, overview, policies, quotas, retention,
-    space, status, stored, uses, webhooks,
+    statistics, status, stored, uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
@@ -106,7 +106,9 @@ enum CliCommand {
     /// Show which repositories take the space.
     ///
     /// OWN is what the deletion of a repository would free. SHARED are layers that other repositories need too.
-    Du(space::cli::DuArgs),
+    Du(statistics::cli::DuArgs),
+    /// Show the most pulled repositories or tags, or the pulls of each day.
+    Pulls(statistics::cli::PullsArgs),
     /// Find repositories, tags and images.
     Search(browse::cli::SearchArgs),
     /// Point tags at images of other repositories, all in one step. No content is copied.
@@ -191,7 +193,8 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Login(arguments) => login::run(&arguments),
         CliCommand::Logout(arguments) => login::logout(&arguments),
         CliCommand::Whoami(api) => login::who_am_i(&api),
-        CliCommand::Du(arguments) => space::cli::run(&arguments),
+        CliCommand::Du(arguments) => statistics::cli::du(&arguments),
+        CliCommand::Pulls(arguments) => statistics::cli::pulls(&arguments),
         CliCommand::CredentialProvider => login::credential_helpers::run_kubelet_plugin(),
         CliCommand::Quota(verb) => quotas::cli::run(verb),
         CliCommand::Mirror(verb) => mirrors::cli::run(verb),

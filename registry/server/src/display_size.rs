@@ -1,5 +1,7 @@
 //! Sizes for people, in tables and on pages.
 
+use roadstead_protocol::statistics::Freed;
+
 /// A size as Docker shows it: in units of 1,000.
 pub fn display_size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["kB", "MB", "GB", "TB", "PB", "EB"];
@@ -14,6 +16,10 @@ pub fn display_size(bytes: u64) -> String {
     }
     let digits = usize::from(value < 9.95);
     format!("{value:.digits$} {}", UNITS[unit])
+}
+
+pub fn display_freed(Freed { bytes, partial }: Freed) -> String {
+    format!("{}{}", if partial { "≥ " } else { "" }, display_size(bytes))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use super::RetentionBody;
 use roadstead_config::input::quantities::format_milliseconds;
 use roadstead_protocol::access::delegation::Authored;
 use roadstead_protocol::retention::{Count, Mode, OrderBy, PauseReason, Removal, RetentionDecision, RetentionView};
+use roadstead_protocol::statistics::Freed;
 use roadstead_types::time::rfc3339;
 
 /// A retention policy with its state.
@@ -59,6 +60,11 @@ impl From<RetentionView> for NamedRetention {
 }
 
 impl NamedRetention {
+    /// All that keeps it from deleting, for people.
+    pub fn problem(&self) -> Option<String> {
+        self.limit_text().into_iter().chain(self.paused.clone()).reduce(|all, next| format!("{all}; {next}"))
+    }
+
     /// Why it waits for a confirmation, for people.
     pub fn limit_text(&self) -> Option<String> {
         let ExceededLimitBody { repository, tags, of } = self.exceeded_limits.first()?;
@@ -152,6 +158,9 @@ pub struct ReportItem {
 pub struct RetentionReport {
     pub items: Vec<ReportItem>,
     pub warnings: Vec<String>,
+    /// What is freed once the expiring items of this page and their images are deleted. Absent in a replay, and below feature level 11.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub freed: Option<Freed>,
     /// The value of `last` for the next page. Absent: this is the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,

@@ -48,4 +48,5 @@ pub enum Table {
     ManagedBy = 42,
     Resources = 43,
     ImageRanks = 44,
+    Statistics = 45,
 }

@@ -6,7 +6,7 @@ use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
 use roadstead_protocol::{
-    browse, changes, follower, image_list, mirror, notes, query, resource, retention, uses, webhook, worker,
+    browse, changes, follower, image_list, mirror, notes, query, resource, retention, statistics, uses, webhook, worker,
 };
 
 macro_rules! queries {
@@ -36,7 +36,6 @@ queries! {
         browse::ListTagDetails,
         changes::ListDeleted,
         changes::ListTagsAt,
-        image_list::GetSpace,
         image_list::ListImages,
         image_list::PlanDeletion,
         notes::GetNotes,
@@ -47,6 +46,7 @@ queries! {
         query::ListReferrers,
         query::ListTags,
         query::TagHistory,
+        statistics::ListTagPulls,
         uses::GetImageUsage,
     ]
     others: [
@@ -62,6 +62,7 @@ queries! {
         delegation::ListAuthored,
         delegation::ListAuthorless,
         delegation::WebhookReaches,
+        follower::ListAttempts,
         follower::ListFailures,
         managed_by::GetManagedBy,
         messages::Allowed,
@@ -100,6 +101,9 @@ queries! {
         retention::ListRetentions,
         retention::ReplayRetention,
         retention::RetentionScan,
+        statistics::GetFreed,
+        statistics::GetSpace,
+        statistics::GetStatistics,
         uses::ListClusters,
         uses::ListUsedImages,
         webhook::ListWebhooks,

@@ -3,7 +3,10 @@
 
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
-use super::{Entry, deleted, image_list, latest, links, manifests, mirrors, referrers, settings, tag_history, uploads};
+use super::{
+    Entry, deleted, image_list, latest, links, manifests, mirrors, referrers, settings, statistics, tag_history,
+    uploads,
+};
 use crate::db::records::{RecordsError, Transaction};
 use roadstead_protocol::command::{Expire, Outcome, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, SCALE_LEVEL};
@@ -50,6 +53,9 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::ExternalUser { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
             Item::RankImages { has_tags, from } => image_list::ranks::step(transaction, entry.time, *has_tags, from)?,
+            Item::Statistics { repository, tag } => {
+                statistics::expire(transaction, entry.time, repository, tag.as_ref())?;
+            }
             Item::CacheFill { key } => mirrors::fills::expire(transaction, entry, key)?,
             Item::PinMirror { mirror, from } => mirrors::pins::step(transaction, entry, mirror, from)?,
             Item::Sweep { after } => manifests::sweep(transaction, entry, after, MANIFESTS_PER_SWEEP)?,

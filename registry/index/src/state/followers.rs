@@ -6,11 +6,14 @@ use super::queries::list_page;
 use super::query::Query;
 use super::{Entry, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix, scan_prefix_decoded,
+};
 use roadstead_protocol::changes::EventCursor;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::follower::{
-    DeliveryState, Failure, ListFailures, MAX_FAILURES, MAX_RECORDED_FAILURES, Progress, RecordDeliveries,
+    Attempt, DeliveryState, Failure, ListAttempts, ListFailures, MAX_FAILURES, MAX_RECORDED_FAILURES,
+    MAX_STORED_ATTEMPTS, Progress, RecordDeliveries,
 };
 use roadstead_protocol::query::Page;
 use roadstead_protocol::resource::is_stored_name;
@@ -19,6 +22,8 @@ use roadstead_protocol::resource::is_stored_name;
 const DEFINITION_KIND: u8 = b'd';
 /// Followed by a name, a zero byte and a cursor.
 const FAILURE_KIND: u8 = b'f';
+/// Followed by a name. The value has the last attempts.
+const ATTEMPTS_KIND: u8 = b'l';
 
 fn table(name: &str) -> Table {
     if is_stored_name(name) { Table::Resources } else { Table::Webhooks }
@@ -36,6 +41,10 @@ pub fn list<T: serde::de::DeserializeOwned>(
     let found = scan_prefix_decoded(records, table(prefix), &key(prefix), usize::MAX)?;
     let name = |key: &[u8]| String::from_utf8_lossy(&key[1 + prefix.len()..]).into_owned();
     Ok(found.into_iter().map(|(key, record)| (name(&key), record)).collect())
+}
+
+fn attempts_key(name: &str) -> Vec<u8> {
+    keys::count(ATTEMPTS_KIND, name.as_bytes())
 }
 
 fn failures_prefix(name: &str) -> Vec<u8> {
@@ -72,9 +81,10 @@ pub fn restarted(
     Ok(DeliveryState { error: None, disabled: None, lost_events: None, ..state })
 }
 
-/// Removes a definition with its failures.
+/// Removes a definition with its attempts and its failures.
 pub fn remove(transaction: &mut Transaction<'_>, name: &str) -> Result<(), RecordsError> {
     transaction.remove(table(name), &key(name));
+    transaction.remove_existing(table(name), &attempts_key(name))?;
     for (key, _) in scan_prefix(transaction, table(name), &failures_prefix(name), usize::MAX)? {
         transaction.remove(table(name), &key);
     }
@@ -84,7 +94,7 @@ pub fn remove(transaction: &mut Transaction<'_>, name: &str) -> Result<(), Recor
 /// Applies [`RecordDeliveries`]. `parts` gives the revision, the state and the number of failures in the record of the follower.
 pub fn record<T: serde::Serialize>(
     transaction: &mut Transaction<'_>,
-    RecordDeliveries { name, revision, state, failed, resent }: &RecordDeliveries,
+    RecordDeliveries { name, revision, state, failed, resent, attempts }: &RecordDeliveries,
     mut record: Option<T>,
     parts: fn(&mut T) -> (u64, &mut DeliveryState, &mut u64),
 ) -> Result<Reply, RecordsError> {
@@ -108,6 +118,11 @@ pub fn record<T: serde::Serialize>(
             *failures -= 1;
         }
     }
+    if !attempts.is_empty() {
+        let earlier = ListAttempts { name: name.clone() }.answer(transaction)?;
+        let last: Vec<_> = attempts.iter().chain(&earlier).take(MAX_STORED_ATTEMPTS).collect();
+        transaction.save(table, &attempts_key(name), &last);
+    }
     recorded.clone_from(state);
     record.inspect(|record| transaction.save(table, &key(name), record));
     Ok(Ok(Outcome::Done))
@@ -125,5 +140,14 @@ impl Query for ListFailures {
         let (table, last) = (table(&self.name), self.after.map(cursor_key));
         let read = |_: &[u8], value: &[u8]| decode(table, value);
         list_page(records, table, &failures_prefix(&self.name), last.as_deref(), self.limit, read)
+    }
+}
+
+impl Query for ListAttempts {
+    type Answer = Vec<Attempt>;
+    const NAME: &'static str = "list_attempts";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        Ok(load(records, table(&self.name), &attempts_key(&self.name))?.unwrap_or_default())
     }
 }

@@ -38,6 +38,7 @@ mod resources;
 mod retention;
 mod settings;
 pub mod small_view;
+mod statistics;
 mod stored;
 mod tag_history;
 mod tag_moves;

@@ -57,6 +57,8 @@ pub enum Item {
     PinMirror { mirror: String, from: Bytes },
     /// Rank the images from this key on: first of the table of tags by digest, then of the table of manifests.
     RankImages { has_tags: bool, from: Bytes },
+    /// The statistics of a repository or a tag, whose last day may be too old by now.
+    Statistics { repository: RepositoryName, tag: Option<Tag> },
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::{latest, retention, settings};
+use super::{latest, retention, settings, statistics};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load, try_scan};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
@@ -24,6 +24,9 @@ pub struct Repository {
     pub pushed: Option<Time>,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub push_position: u64,
+    /// The last day whose first size is in [`statistics`]. It spares the other changes of that day a lookup.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub size_day: u64,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
@@ -87,6 +90,7 @@ pub fn update_counters(
     let before: Option<Repository> = load(transaction, Table::Repositories, key)?;
     let new = before.is_none();
     let mut repository = before.unwrap_or_else(|| Repository { created: now, ..Repository::default() });
+    statistics::before_change(transaction, now, name, &mut repository)?;
     change(&mut repository);
     if repository.manifests == 0 && repository.tags == 0 && repository.links == 0 {
         transaction.remove(Table::Repositories, key);

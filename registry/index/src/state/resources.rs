@@ -7,7 +7,7 @@ use super::access::guard::ResolvedCaller;
 use super::access::invalid;
 use super::query::Query;
 use super::retention::{self, deletions, knowledge};
-use super::{Entry, cache_traffic, notes, settings, stored, webhooks};
+use super::{Entry, cache_traffic, notes, settings, statistics, stored, webhooks};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::pattern::Pattern;
@@ -91,6 +91,7 @@ pub fn apply(
         WorkerCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
         WorkerCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
         WorkerCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
+        WorkerCommand::AddPullCounts(counts) => statistics::add_pulls(transaction, entry.time, counts),
     }
 }
 

@@ -172,6 +172,7 @@ pub fn raise_level(
     if entry.level < DRAFT_LEVEL && raise.level >= DRAFT_LEVEL {
         super::mirrors::pins::begin_all(transaction, entry)?;
         super::image_list::ranks::begin(transaction, entry.time)?;
+        super::statistics::begin(transaction, entry.time);
     }
     Ok(Ok(Outcome::Done))
 }

@@ -244,11 +244,15 @@ fn of_worker(command: &WorkerCommand) -> Traits {
         WorkerCommand::ResumeImageUsage => row("resume_uses", RETENTION_LEVEL, Index),
         WorkerCommand::RecordUseGap { .. } => row("record_use_gap", DRAFT_LEVEL, Registry),
         WorkerCommand::RecordDeliveries(record) => row("record_deliveries", RETENTION_LEVEL, Index)
-            .raised_if(is_stored_name(&record.name), DRAFT_LEVEL)
+            .raised_if(is_stored_name(&record.name) || !record.attempts.is_empty(), DRAFT_LEVEL)
             .with_content(
-                1024 * record.failed.len() + 256 * (record.resent.len() + record.state.progress.waiting.len()),
+                1024 * (record.failed.len() + record.attempts.len())
+                    + 256 * (record.resent.len() + record.state.progress.waiting.len()),
             ),
         WorkerCommand::AddCacheTraffic(_) => row("add_cache_traffic", DRAFT_LEVEL, Registry),
+        WorkerCommand::AddPullCounts(counts) => {
+            row("add_pull_counts", DRAFT_LEVEL, Registry).with_content(512 * counts.len()).adding_data()
+        }
     }
 }
 

@@ -33,7 +33,7 @@ pub const SEND_INTERVAL: Duration = Duration::from_secs(1);
 const READERS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How long a process that stops waits for the index to take its last pulls.
-const LAST_SEND_TIMEOUT: Duration = Duration::from_secs(1);
+pub const LAST_SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pulled manifests, by the reader that has pulled them. `None` stands for everyone else.
 type Pending = BTreeMap<Option<String>, Vec<(RepositoryName, Digest)>>;

@@ -7,7 +7,7 @@ use crate::cli::ConfigArgs;
 /// The headings of the commands, with their names.
 const GROUPS: [(&str, &str); 6] = [
     ("Login commands", "login logout whoami"),
-    ("Image commands", "search repository tag image du uses events note promote release undo"),
+    ("Image commands", "search repository tag image du pulls uses events note promote release undo"),
     ("Access commands", "user robot group token session person policy issuer audit"),
     (OF_STORED_KINDS, "retention webhook mirror quota"),
     ("Server commands", "serve overview status config backup restore scrub index certificates"),
@@ -33,6 +33,8 @@ image diff team/app:1.3 team/app:1.4
 image prune team/app --older-than 7d --dry-run
 image delete team/app:1.3
 du payments
+pulls payments
+pulls 'payments/api:*' --days 7
 uses team/app:1.4
 events --repository 'team/**' --follow
 promote build/app:7f3c prod/app:stable

@@ -21,7 +21,7 @@ pub(crate) mod policies;
 pub(crate) mod quotas;
 pub(crate) mod retention;
 mod selection;
-pub(crate) mod space;
+pub(crate) mod statistics;
 pub(crate) mod status;
 pub(crate) mod stored;
 pub(crate) mod uses;
@@ -54,6 +54,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         quotas::web::routes(),
         retention::web::routes(),
         selection::web::routes(),
+        statistics::web::routes(),
         status::web::routes(),
         webhooks::web::routes(),
     ];

@@ -32,15 +32,14 @@ static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 
 /// How a client has asked for a manifest.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked {
+pub struct Asked<'a> {
     head: bool,
-    is_pull: bool,
+    tag: Option<&'a Tag>,
 }
 
-impl Asked {
-    /// A node that has the image only resolves its tag. HEAD by digest is what clients send before a push.
-    pub const fn new(reference: &Reference, head: bool) -> Self {
-        Self { head, is_pull: !head || matches!(reference, Reference::Tag(_)) }
+impl<'a> Asked<'a> {
+    pub const fn new(reference: &'a Reference, head: bool) -> Self {
+        Self { head, tag: if let Reference::Tag(tag) = reference { Some(tag) } else { None } }
     }
 }
 
@@ -48,7 +47,7 @@ impl Asked {
 /// another digest.
 pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: Reference, head: bool) -> HandlerResult {
     let asked = Asked::new(&reference, head);
-    let QueryAnswer { answer, stale } = find(call, &repository, reference, head).await?;
+    let QueryAnswer { answer, stale } = find(call, &repository, reference.clone(), head).await?;
     let manifest = match answer {
         Lookup::Here(manifest) => manifest,
         Lookup::Nothing => return Err(unknown()),
@@ -84,13 +83,14 @@ pub async fn respond(
     repository: &RepositoryName,
     manifest: Manifest,
     builder: Builder,
-    (Asked { head, is_pull }, is_stale): (Asked, bool),
+    (Asked { head, tag }, is_stale): (Asked<'_>, bool),
 ) -> HandlerResult {
     // HEAD counts, too: a node that has the image sends nothing else.
     if manifest.fetched.is_some() && !is_stale {
         Box::pin(call.mirrors.record_use(repository, &manifest)).await;
     }
-    if is_pull {
+    // HEAD by digest is what clients send before a push.
+    if !head || tag.is_some() {
         call.context.app.pulls.record(repository, &manifest.digest, call.context.subject());
     }
     let builder = manifest
@@ -101,6 +101,12 @@ pub async fn respond(
         .header(DOCKER_CONTENT_DIGEST, manifest.digest.to_string());
     if conditions::not_modified(&call.headers, &manifest.digest) {
         return response::empty(builder.status(StatusCode::NOT_MODIFIED));
+    }
+    let (counts, client) = (&call.context.app.pull_counts, call.context.client_address());
+    if !head {
+        counts.count(repository, &manifest.digest, tag, client);
+    } else if let Some(tag) = tag {
+        counts.resolve(repository, &manifest.digest, tag, client);
     }
     let builder = builder.header(CONTENT_TYPE, manifest.media_type).header(CONTENT_LENGTH, manifest.size);
     match manifest.bytes {

@@ -12,6 +12,7 @@ use prometheus::Registry;
 use super::readiness::Readiness;
 use crate::app::App;
 use crate::app::audit_log::AuditLog;
+use crate::app::pull_counter::PullCounter;
 use crate::app::pull_recorder::PullRecorder;
 use crate::app::request_metrics::HttpMetrics;
 use crate::cli::admin_socket::AdminSocket;
@@ -144,7 +145,8 @@ async fn app(
     let audit = audit(&config)?;
     let cache_metrics = CacheMetrics::register(registry).context("could not set up the metrics of the cache")?;
     let cache = roadstead_store::open::open_cache(&config, Arc::clone(&store), cache_metrics).await;
-    Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls: PullRecorder::default(), drain }))
+    let (pulls, pull_counts) = (PullRecorder::default(), PullCounter::default());
+    Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls, pull_counts, drain }))
 }
 
 /// The audit log file, if one is configured.

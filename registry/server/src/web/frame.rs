@@ -49,7 +49,7 @@ pub struct Frame {
     pub repository: Option<RepositoryTabs>,
 }
 
-/// The heading of all pages about one repository.
+/// The heading of all pages about one repository or team.
 #[derive(Debug)]
 pub struct RepositoryTabs {
     pub name: String,
@@ -164,27 +164,50 @@ impl Frame {
         let t = frame.language.texts();
         let all = [
             (repository_address(name), t.images, true),
+            (format!("/-/usage/{name}"), t.usage, true),
             (format!("/-/changes?repository={name}"), t.changes, true),
             (format!("/-/past/{name}"), t.past_tags, true),
             (format!("/-/deleted/{name}"), t.deleted_tab, true),
             (format!("/-/notes/{name}"), t.notes, context.api().rights(name).await?.has(Verb::Overwrite)),
             (format!("/-/access/{name}"), t.access, context.repository_admin.area.contains(&Pattern::exactly(name))),
         ];
-        let open =
-            all.iter().position(|(address, ..)| address.split('?').next() == Some(&frame.path)).unwrap_or_default();
-        let tab = |(number, (address, title, is_shown)): (usize, (_, _, bool))| {
-            is_shown.then_some((address, title, number == open))
-        };
-        let tabs = all.into_iter().enumerate().filter_map(tab).collect();
-        Ok(Self { repository: Some(RepositoryTabs { name: name.to_string(), tabs }), ..frame })
+        Ok(frame.with_tabs(name, &all))
     }
 
-    /// For a page about the repositories of a pattern, which may be a single one.
+    pub fn in_team(context: &PageContext, name: &RepositoryName) -> Self {
+        let frame = Self::new(context);
+        let (t, pattern) = (frame.language.texts(), format!("{name}/**"));
+        let is_managed = pattern.parse().is_ok_and(|all| context.repository_admin.area.overlaps(&all));
+        let all = [
+            (format!("/-/team/{name}"), t.repositories, true),
+            (format!("/-/usage/{pattern}"), t.usage, true),
+            (format!("/-/changes?repository={pattern}"), t.changes, true),
+            (format!("/-/access/{pattern}"), t.access, is_managed),
+        ];
+        frame.with_tabs(name, &all)
+    }
+
+    /// `all` has the address and the title of each tab, and whether the reader gets it.
+    fn with_tabs(self, name: &RepositoryName, all: &[(String, &'static str, bool)]) -> Self {
+        let open =
+            all.iter().position(|(address, ..)| address.split('?').next() == Some(&self.path)).unwrap_or_default();
+        let shown = all.iter().enumerate().filter(|(_, (.., is_shown))| *is_shown);
+        let tabs = shown.map(|(number, (address, title, _))| (address.clone(), *title, number == open)).collect();
+        Self { repository: Some(RepositoryTabs { name: name.to_string(), tabs }), ..self }
+    }
+
+    /// For a page about the repositories of a pattern, which may be a single one or a team.
     pub async fn for_pattern(context: &PageContext, pattern: &str) -> Result<Self, PageError> {
-        match pattern.parse() {
-            Ok(name) => Self::in_repository(context, &name).await,
-            Err(_) => Ok(Self::new(context)),
+        if let Ok(name) = pattern.parse() {
+            return Self::in_repository(context, &name).await;
         }
+        let team = pattern.strip_suffix("/**").and_then(|team| team.parse().ok());
+        Ok(team.map_or_else(|| Self::new(context), |team| Self::in_team(context, &team)))
+    }
+
+    /// The address of the guide for this page.
+    pub fn help(&self) -> String {
+        super::help::address(&self.path)
     }
 }
 

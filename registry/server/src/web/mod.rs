@@ -9,6 +9,7 @@ pub(crate) mod cookies;
 pub(crate) mod documents;
 pub(crate) mod forms;
 pub(crate) mod frame;
+mod help;
 pub(crate) mod login;
 pub(crate) mod markdown;
 pub(crate) mod questions;
@@ -83,7 +84,7 @@ impl OpenedPage {
 
     /// Whether the page shows nothing of the registry.
     fn is_for_all(&self) -> bool {
-        self.is_asset() || self.uri.path().starts_with("/-/login")
+        self.is_asset() || ["/-/login", "/-/help/"].iter().any(|prefix| self.uri.path().starts_with(prefix))
     }
 }
 
@@ -136,6 +137,11 @@ pub(crate) fn not_found() -> PageError {
     PageError::from(ApiError::from(ActionError::Route))
 }
 
+/// Below its feature level, a list is empty.
+pub(crate) fn if_enabled<T>(objects: Result<Vec<T>, PageError>) -> Result<Vec<T>, PageError> {
+    objects.or_else(|error| if error.0.status == StatusCode::NOT_IMPLEMENTED { Ok(Vec::new()) } else { Err(error) })
+}
+
 pub(crate) type PageResult = Result<axum::response::Response, PageError>;
 
 pub(crate) fn render(template: &impl Template) -> Result<String, PageError> {
@@ -166,6 +172,7 @@ pub fn router(features: Router) -> Router {
     features
         .merge(login::routes())
         .route("/-/display", post(forms::display))
+        .route("/-/help/{*guide}", get(help::show))
         .route("/-/page.css", get(assets::style))
         .route("/-/page.js", get(assets::script))
         .route("/-/icon.svg", get(assets::icon))

@@ -3,6 +3,7 @@
 
 mod english;
 mod language;
+mod messages;
 mod traditional_chinese;
 
 pub use language::Language;
@@ -10,6 +11,8 @@ pub use language::Language;
 /// Every text of the web UI. In some, `{}` stands for a name or a number: see [`fill`].
 #[derive(Debug)]
 pub struct Texts {
+    /// The catalog for [`Self::message`].
+    messages: &'static str,
     pub other_language: &'static str,
     pub other_language_name: &'static str,
     pub light: &'static str,
@@ -147,6 +150,28 @@ pub struct Texts {
     pub no_provenance: &'static str,
     pub same_packages: &'static str,
     pub packages_not_compared: &'static str,
+
+    pub usage: &'static str,
+    pub pulls: &'static str,
+    pub pulls_hint: &'static str,
+    pub size_hint: &'static str,
+    pub own: &'static str,
+    pub own_hint: &'static str,
+    pub shared: &'static str,
+    pub shared_hint: &'static str,
+    pub partial_space: &'static str,
+    pub pulls_by_day: &'static str,
+    pub size_by_day: &'static str,
+    pub most_pulled: &'static str,
+    pub no_pulls: &'static str,
+    pub days_as_table: &'static str,
+    pub day: &'static str,
+    pub frees_with_images: &'static str,
+    pub last_deliveries: &'static str,
+    pub answer: &'static str,
+    pub duration: &'static str,
+    pub help: &'static str,
+    pub help_language: &'static str,
 
     pub changes: &'static str,
     pub no_changes: &'static str,
@@ -291,6 +316,7 @@ pub struct Texts {
     pub policies: &'static str,
     pub issuers: &'static str,
     pub quotas: &'static str,
+    pub mirror: &'static str,
     pub mirrors: &'static str,
     pub no_mirrors: &'static str,
     pub upstream: &'static str,
@@ -422,6 +448,11 @@ pub struct Texts {
 }
 
 impl Texts {
+    /// A message of the server in this language, as far as it is known.
+    pub fn message(&self, english: &str) -> String {
+        messages::translate(self.messages, english)
+    }
+
     pub fn shown_of(&self, shown: usize, all: u64) -> String {
         fill(&fill(self.shown, &shown.to_string()), &all.to_string())
     }

@@ -15,7 +15,7 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::Event;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::follower::DeliveryState;
+use roadstead_protocol::follower::{DeliveryState, Response};
 use roadstead_protocol::worker::{GetRevisions, Revisions};
 use roadstead_types::time::Time;
 
@@ -36,8 +36,11 @@ pub(crate) trait Follower: Sized + Send + Sync + 'static {
     /// For how long after its time an event is attempted, before it counts as a failure.
     fn retry_seconds(&self) -> u64;
     /// Makes one attempt. After a change of the leader, it may get an event again.
-    fn handle(&self, event: &Event) -> impl Future<Output = Result<(), Undelivered>> + Send;
+    fn handle(&self, event: &Event) -> impl Future<Output = Handled> + Send;
 }
+
+/// The result of an attempt, with the response of another server if there is one.
+pub(crate) type Handled = Result<Option<Response>, Undelivered>;
 
 /// A follower with what the index has about it.
 pub(crate) struct Defined<F> {
@@ -51,6 +54,7 @@ pub(crate) struct Defined<F> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Undelivered {
     pub error: String,
+    pub response: Option<Response>,
     /// The follower wants nothing before this time.
     pub not_before: Option<Time>,
     /// Another attempt would fail as well, so the event counts as a failure at once.

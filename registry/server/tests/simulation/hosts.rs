@@ -191,6 +191,7 @@ pub async fn run_registry_process(
         store,
         metrics: HttpMetrics::register(&metrics)?,
         pulls: roadstead::app::pull_recorder::PullRecorder::default(),
+        pull_counts: roadstead::app::pull_counter::PullCounter::default(),
         drain: roadstead::listener::drain::Drain::new(),
     });
     let app = roadstead::features::mirrors::Mirrors::open(app, &metrics).await?;

@@ -23,8 +23,9 @@ use roadstead_protocol::access::messages::{
 use roadstead_protocol::access::policy::{Policy, Verb, Verbs};
 use roadstead_protocol::browse::{GetImage, ListTagDetails};
 use roadstead_protocol::changes::{ListDeleted, ListTagsAt};
-use roadstead_protocol::image_list::{GetSpace, ListImages, PlanDeletion};
+use roadstead_protocol::image_list::{ListImages, PlanDeletion};
 use roadstead_protocol::query::{GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, Page, TagHistory};
+use roadstead_protocol::statistics::ListTagPulls;
 use roadstead_protocol::uses::GetImageUsage;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -384,7 +385,7 @@ repository_query!(GetImageUsage, "asked_get_uses", Pull);
 repository_query!(ListTagDetails, "asked_list_tag_details", Pull);
 repository_query!(ListImages, "asked_list_images", Pull);
 repository_query!(PlanDeletion, "asked_plan_deletion", Pull);
-repository_query!(GetSpace, "asked_get_space", Pull);
+repository_query!(ListTagPulls, "asked_list_tag_pulls", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
 
 impl RepositoryQuery for GetBlob {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{Matches, is_untagged, space};
+use super::{Matches, is_untagged};
 use crate::db::records::{Records, RecordsError, Transaction};
 use crate::state::access::policies::{self, PoliciesInForce};
 use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::query::Query;
 use crate::state::retention::usage::{self, UsageReader};
+use crate::state::statistics::space;
 use crate::state::{Entry, images, manifests, mirrors, repositories, tags, trial};
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};

@@ -3,7 +3,6 @@
 
 pub mod deletion;
 pub mod ranks;
-mod space;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,7 +88,7 @@ impl Matches {
     }
 }
 
-fn is_untagged(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+pub fn is_untagged(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
     let Some(record) = manifests::get(records, name, digest)? else { return Ok(false) };
     Ok(List::of(records, name, digest, &record)? == Some(List::Untagged))
 }

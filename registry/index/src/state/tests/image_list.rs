@@ -1,6 +1,7 @@
 //! The sorted list of images, over random histories.
 
 mod deletion;
+mod statistics;
 
 use serde_json::json;
 use strum::VariantArray;

@@ -11,13 +11,16 @@ use roadstead_protocol::access::policy::{Grant, Role};
 use roadstead_protocol::changes::{Event, EventChange, EventCursor};
 use roadstead_protocol::command::{Command, PutManifest, RaiseLevel};
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
-use roadstead_protocol::follower::{DeliveryState, Failure, ListFailures, Progress, RecordDeliveries, Resend};
+use roadstead_protocol::follower::{
+    Attempt, DeliveryState, Failure, ListFailures, Progress, RecordDeliveries, Resend, Response,
+};
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::resource::{ResourceChange, StoredRecord, StoredResource};
 use roadstead_protocol::retention::{
     ApplyRetention, Count, ExceededLimit, ListRetentions, Mode, OrderBy, Ranking, RemoveRule, Retention, Rules,
     ScanBasis, TagPush, Target,
 };
+use roadstead_protocol::statistics::PullCount;
 use roadstead_protocol::webhook::{EventType, Format, ListWebhooks, StoredSecrets, Webhook};
 use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::digest::Digest;
@@ -112,7 +115,14 @@ fn deliveries(revision: u64) -> RecordDeliveries {
         resend: Some(Resend::One(cursor)),
     };
     let failed = vec![Failure { event, error: "failed".into() }];
-    RecordDeliveries { name: "hook".into(), revision, state, failed, resent: vec![cursor.predecessor()] }
+    RecordDeliveries {
+        name: "hook".into(),
+        revision,
+        state,
+        failed,
+        resent: vec![cursor.predecessor()],
+        attempts: Vec::new(),
+    }
 }
 
 /// The basis of a scan of a repository with one tag.
@@ -197,4 +207,13 @@ fn stored_resources_of_all_released_versions_can_be_read() {
     let put = ResourceChange::PutResource { name: name.clone(), resource, expected: Some(7) };
     check("command-put-resource", &AccessChange::Resource(Box::new(put)));
     check("command-delete-resource", &AccessChange::Resource(Box::new(ResourceChange::DeleteResource { name })));
+}
+
+#[test]
+fn counts_of_pulls_and_attempts_of_all_released_versions_can_be_read() {
+    let count = PullCount { repository: repository(), digest: Digest::of(b""), tag: "v1".parse().ok(), pulls: 7 };
+    check("pull-counts", &Command::Worker(Box::new(WorkerCommand::AddPullCounts(vec![count]))));
+    let (failure, response) = (deliveries(0).failed.remove(0), Some(Response { status: 403, body: "no".into() }));
+    let attempt = Attempt { event: failure.event, time: TIME, milliseconds: 12, response, error: Some(failure.error) };
+    check("delivery-attempts", &RecordDeliveries { attempts: vec![attempt], ..deliveries(0) });
 }

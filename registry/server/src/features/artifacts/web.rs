@@ -4,6 +4,7 @@ use askama::Template;
 use serde::Deserialize;
 
 use super::reader::Reader;
+use crate::web::forms::given;
 use crate::web::frame::query;
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageError, markdown, render};
@@ -69,7 +70,7 @@ pub async fn tab(
     image: ImageName,
     wanted: &TabQuery,
 ) -> Result<Option<String>, PageError> {
-    let platform = Some(wanted.platform.clone()).filter(|platform| !platform.is_empty());
+    let platform = given(&wanted.platform).map(str::to_owned);
     let tab = match wanted.tab.as_str() {
         "values" => Tab::Values(context.call(GetContents { image }).await?),
         "packages" => {

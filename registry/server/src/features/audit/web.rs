@@ -102,6 +102,13 @@ impl Texts {
             "delete_tag" | "delete_manifest" | "delete_images" | "delete_selected" | "delete_blob" => {
                 self.change_deleted
             }
+            "delete_session" => self.log_out,
+            "confirm_retention" => self.confirm,
+            "resend_webhook" => self.resend,
+            "describe" => self.description,
+            "deprecate" => self.deprecated,
+            "raise_level" => self.level,
+            "apply_retention" => self.retentions,
             "undo" => self.undo,
             "set_password" => self.new_password,
             "put_token" => self.new_token,
@@ -124,6 +131,9 @@ impl Texts {
             "policy" => self.policy,
             "quota" => self.quota,
             "issuer" => self.issuer,
+            "mirror" => self.mirror,
+            "retention" => self.retentions,
+            "webhook" => "Webhook",
             _ => return None,
         };
         Some(fill(if verb == "delete" { self.object_deleted } else { self.object_saved }, object))

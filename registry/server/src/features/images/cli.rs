@@ -312,7 +312,11 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             sure.before_deletion(&client, &image, if now { Deletion::Permanently } else { Deletion::Images }).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
             let request = DeleteImages { permanent: Permanent(now), image: image.clone() };
+            let freed = if api.json { None } else { questions::freed(&client, &image).await };
             delete_in_steps(api.json, &image.to_string(), async || client.call(request.clone()).await).await?;
+            if let Some(freed) = freed {
+                eprintln!("garbage collection will free {freed}");
+            }
             if now {
                 offer_backups(&client, pushed).await?;
             }

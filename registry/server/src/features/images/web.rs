@@ -13,6 +13,7 @@ use serde::Deserialize;
 
 use crate::api::{ApiResult, Handler};
 use crate::api_error::{ActionError, ApiError, Code};
+use crate::display_size::display_freed;
 use crate::features::browse::web::use_lines;
 use crate::web::forms::{given, go_to, typed_image};
 use crate::web::frame::{Done, Frame, address, repository_address};
@@ -20,7 +21,7 @@ use crate::web::questions::Question;
 use crate::web::texts::Texts;
 use crate::web::{PageError, PageExtension, PageResult, page};
 use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves, Undo, UndoBody};
-use roadstead_api::preview::{PlannedChange, first_names};
+use roadstead_api::preview::{PlannedChange, PreviewChange, first_names};
 use roadstead_types::image_name::ImageName;
 
 pub fn routes() -> Router {
@@ -66,6 +67,7 @@ struct DeletePage {
     uses: Vec<String>,
     /// The tags of the image or the repository.
     tags: String,
+    freed: Option<String>,
     question: Question,
 }
 
@@ -87,9 +89,10 @@ pub async fn confirm_deletion(Extension(context): PageExtension, Path(text): Pat
         Some(_) if is_tag => "",
         Some(_) => t.deletes_image,
     };
-    let preview = context.api().preview(&PlannedChange::Delete(name.to_string())).await?;
+    let preview = context.send(PreviewChange {}, PlannedChange::Delete(name.to_string())).await?;
     let (tags, question) = (first_names(&preview.tags, preview.tag_count), Question::of_preview(t, &preview));
     page(&DeletePage {
+        freed: preview.freed.map(display_freed),
         tags,
         question,
         t,

@@ -45,7 +45,10 @@ impl ShownNotes {
             }
             None => t.kept.to_owned(),
         };
-        [first, decision.reason.clone()].into_iter().chain(decision.paused.clone()).collect()
+        [first, t.message(&decision.reason)]
+            .into_iter()
+            .chain(decision.paused.as_ref().map(|why| t.message(why)))
+            .collect()
     }
 }
 

@@ -5,8 +5,6 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::api::open_registry::{CLOSING_SETTING, has_administrator};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
-use crate::features::quotas::web::rows_of;
-use crate::web::documents::ResourcePages;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
 use roadstead_api::quotas::Quotas;
@@ -56,15 +54,21 @@ impl Handler for GetOverview {
             status.nodes.iter().filter_map(|node| Some(finding(Kind::IndexNode, &node.name, node.problem.as_ref()?))),
         );
         for quota in Quotas::all(context).await? {
-            let name = quota.name.clone();
-            let fullest = rows_of(quota).into_iter().filter_map(|row| Some((row.percent?, row.share))).max();
+            let fullest = quota.shares.iter().filter_map(|share| Some((quota.percent(share)?, share.title()))).max();
             let full = fullest.filter(|(percent, _)| *percent >= FULL_PERCENT);
-            findings
-                .extend(full.map(|(percent, share)| finding(Kind::FullQuota, &name, &format!("{share}: {percent} %"))));
+            findings.extend(
+                full.map(|(percent, share)| finding(Kind::FullQuota, &quota.name, &format!("{share}: {percent} %"))),
+            );
         }
         if status.level >= RETENTION_LEVEL {
-            findings.extend(problems::<Webhooks>(context, Kind::FailingWebhook).await?);
-            findings.extend(problems::<Retentions>(context, Kind::WaitingRetention).await?);
+            for webhook in Webhooks::all(context).await? {
+                findings.extend(
+                    webhook.status.problem_or_failures().map(|why| finding(Kind::FailingWebhook, &webhook.name, &why)),
+                );
+            }
+            for retention in Retentions::all(context).await? {
+                findings.extend(retention.problem().map(|why| finding(Kind::WaitingRetention, &retention.name, &why)));
+            }
         }
         let mirrors = status.mirrors.into_iter().filter(|mirror| !mirror.deleted && !partial);
         let checks: Vec<_> = mirrors.map(|mirror| failing_upstreams(context, mirror)).collect();
@@ -73,14 +77,6 @@ impl Handler for GetOverview {
         findings.sort();
         Ok(Overview { findings, partial })
     }
-}
-
-async fn problems<R: ResourcePages>(context: ApiContext<'_>, kind: Kind) -> ApiResult<Vec<Finding>> {
-    Ok(R::all(context)
-        .await?
-        .iter()
-        .filter_map(|object| Some(finding(kind, R::name(object), &R::problem(object)?)))
-        .collect())
 }
 
 async fn failing_upstreams(context: ApiContext<'_>, mirror: NamedMirror) -> ApiResult<Vec<Finding>> {

@@ -10,7 +10,7 @@ use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::Texts;
 use crate::web::{PageError, PageExtension, PageResult, page};
-use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
+use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas, Share};
 use roadstead_api::resource::Resource;
 
 pub fn routes() -> Router {
@@ -40,33 +40,24 @@ struct QuotasPage {
     rows: Vec<QuotaRow>,
 }
 
-pub fn rows_of(quota: NamedQuota) -> Vec<QuotaRow> {
-    let NamedQuota { name, repositories, bytes, tags, shares, counted } = quota;
-    let row = |number: usize, share: String, used_bytes: u64, used_tags: u64| {
-        let of = |used: u64, most: Option<u64>| most.map(|most| (used * 100).checked_div(most).unwrap_or(100));
-        QuotaRow {
-            name: name.clone(),
-            is_first: number == 0,
-            pattern: repositories.clone(),
-            is_counted: counted,
-            share,
-            size: bytes.map_or_else(
-                || display_size(used_bytes),
-                |most| format!("{} / {}", display_size(used_bytes), display_size(most)),
-            ),
-            tags: tags.map_or_else(|| used_tags.to_string(), |most| format!("{used_tags} / {most}")),
-            percent: of(used_bytes, bytes).max(of(used_tags, tags)),
-        }
-    };
-    if shares.is_empty() {
-        return vec![row(0, repositories.clone(), 0, 0)];
+pub fn rows_of(mut quota: NamedQuota) -> Vec<QuotaRow> {
+    if quota.shares.is_empty() {
+        quota.shares.push(Share { share: quota.repositories.clone(), bytes: 0, tags: 0 });
     }
-    let shares = shares.into_iter().enumerate();
-    shares
-        .map(|(number, share)| {
-            row(number, if share.share.is_empty() { "**".into() } else { share.share }, share.bytes, share.tags)
-        })
-        .collect()
+    let of = |used, most: Option<u64>, text: fn(u64) -> String| {
+        most.map_or_else(|| text(used), |most| format!("{} / {}", text(used), text(most)))
+    };
+    let row = |(number, share): (usize, &Share)| QuotaRow {
+        name: quota.name.clone(),
+        is_first: number == 0,
+        pattern: quota.repositories.clone(),
+        is_counted: quota.counted,
+        share: share.title().to_owned(),
+        size: of(share.bytes, quota.bytes, display_size),
+        tags: of(share.tags, quota.tags, |tags| tags.to_string()),
+        percent: quota.percent(share),
+    };
+    quota.shares.iter().enumerate().map(row).collect()
 }
 
 async fn quotas(Extension(context): PageExtension) -> PageResult {

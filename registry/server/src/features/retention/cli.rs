@@ -12,6 +12,7 @@ use crate::cli::names::Hosted;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
+use crate::display_size::display_freed;
 use crate::features::audit::cli::time_or_age;
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
@@ -21,6 +22,7 @@ use roadstead_api::retention::{
 };
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::retention::Mode;
+use roadstead_protocol::statistics::Freed;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -164,6 +166,7 @@ async fn fetch<E: Endpoint<Response = RetentionReport>>(
         let page = client.send(request(report.next), body).await?;
         report.items.extend(page.items);
         report.warnings.extend(page.warnings);
+        report.freed = report.freed.zip(page.freed).map(|(sum, more)| Freed { bytes: sum.bytes + more.bytes, ..sum });
         report.next = page.next;
     }
     Ok(report)
@@ -209,6 +212,9 @@ fn print_report(mut report: RetentionReport, is_json: bool, shown: Shown) -> any
     }
     let count = |is_counted: fn(&ReportItem) -> bool| report.items.iter().filter(|item| is_counted(item)).count();
     let (expiring, reported) = (count(|item| item.decision.expires.is_some()), count(|item| item.decision.report_only));
+    if let Some(freed) = report.freed.filter(|_| expiring > 0) {
+        print_line(&format!("freed once the images are deleted: {}", display_freed(freed)));
+    }
     print_line(&match shown {
         Shown::Replay => {
             format!("would have expired: {expiring}; used later: {}", count(|item| item.used_later.is_some()))

@@ -10,7 +10,7 @@ pub const FORM: &[Field] = &[
     field("untaggedFor", "Delete untagged images after", "多久後刪除無標籤的映像檔", Text("7d")),
     field("mode", "Only report, or remove", "僅報告或實際刪除", OneOf(&["Report", "Remove"])),
     rare("warnFor", "Warn clients for", "刪除前警告用戶端多久", Text("1d")),
-    rare("readers", "Pulls that are no use", "不算使用的拉取者", Words("robot:scanner")),
+    rare("readers", "Ignore pulls by", "不算使用的拉取者", Words("robot:scanner")),
     rare("brake", "Confirm large deletions", "大量刪除前需要確認", OneOf(&["true", "false"])),
     rare("ignoreRunning", "Delete without a report of what runs", "沒有執行狀況的回報也刪除", Flag),
 ];

@@ -6,6 +6,7 @@ use axum::routing::post;
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
 
+use crate::display_size::display_freed;
 use crate::web::documents::fields::{Field, Preset, title};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::{given, go_to, invalid_field};
@@ -38,7 +39,7 @@ impl ResourcePages for Retentions {
     }
 
     fn problem(named: &NamedRetention) -> Option<String> {
-        named.limit_text().into_iter().chain(named.paused.clone()).reduce(|all, next| format!("{all}; {next}"))
+        named.problem()
     }
 
     async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
@@ -89,6 +90,7 @@ struct Report {
     is_trial: bool,
     /// What goes and what stays, each with its title.
     parts: [(&'static str, Vec<ReportRow>); 2],
+    freed: Option<String>,
     is_partial: bool,
     next: Option<String>,
 }
@@ -111,6 +113,7 @@ fn render_report(frame: &Frame, report: RetentionReport, is_trial: bool) -> Resu
         (frame.language.texts(), report.items.into_iter().map(row).partition(|row| row.expires.is_some()));
     render(&Report {
         parts: [(t.to_delete, going), (t.kept, staying)],
+        freed: report.freed.map(display_freed),
         is_partial: report.next.is_some(),
         next: report.next.filter(|_| !is_trial).map(|last| query([("last", &last)])),
         warnings: report.warnings,

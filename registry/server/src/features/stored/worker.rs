@@ -1,7 +1,7 @@
 //! The background work of stored resources: each is a follower of events.
 
 use crate::workers::WorkerContext;
-use crate::workers::follower::{Defined, Follower, Undelivered};
+use crate::workers::follower::{Defined, Follower, Handled, Undelivered};
 use roadstead_api::stored::StoredKind;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::pattern::Pattern;
@@ -57,7 +57,7 @@ impl<K: EventHandler> Follower for Worker<K> {
         K::RETRY_SECONDS
     }
 
-    async fn handle(&self, event: &Event) -> Result<(), Undelivered> {
-        self.spec.as_ref().map_err(String::clone)?.handle(&self.context, event).await
+    async fn handle(&self, event: &Event) -> Handled {
+        self.spec.as_ref().map_err(String::clone)?.handle(&self.context, event).await.map(|()| None)
     }
 }

@@ -10,12 +10,14 @@ use crate::login::secret_encryption::SecretCipher;
 use crate::origin::Origin;
 use crate::upstream::transport::Network;
 use roadstead_api::resource::ConnectionTest;
-use roadstead_api::webhooks::{self as api, FailureBody, NamedWebhook, WebhookBody, Webhooks};
+use roadstead_api::webhooks::{
+    self as api, DeliveryBody, DeliveryList, FailureBody, NamedWebhook, WebhookBody, Webhooks,
+};
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
-use roadstead_protocol::follower::{ListFailures, Resend};
+use roadstead_protocol::follower::{ListAttempts, ListFailures, Resend};
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
 
@@ -126,6 +128,18 @@ fn registry_url(config: &Config, given: Option<&String>) -> Result<String, ApiEr
     Ok(origin.to_string())
 }
 
+impl Handler for api::ListDeliveries {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<DeliveryList> {
+        context.check_level(DRAFT_LEVEL).await?;
+        Webhooks::find(context, &self.name).await?;
+        let attempts = context.index.query(ListAttempts { name: self.name }).await?;
+        let shown = attempts.into_iter().filter(|attempt| context.shows_repository(&attempt.event.repository));
+        Ok(DeliveryList {
+            deliveries: shown.map(|attempt| DeliveryBody::of(attempt, context.area.is_none())).collect(),
+        })
+    }
+}
+
 impl Handler for api::ListFailures {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::FailurePage> {
         let Self { name, last: after } = self;
@@ -154,6 +168,12 @@ impl Handler for api::TestWebhook {
         }
         let address = webhook.receiver.clone();
         let result = super::worker::send_test(&context.config.webhooks, context.index, webhook, secrets).await;
-        Ok(ConnectionTest { address, error: result.err() })
+        let error = result.err().map(|failed| match failed.response {
+            Some(response) if context.area.is_none() && !response.body.is_empty() => {
+                format!("{}; it says: {}", failed.error, response.body)
+            }
+            _ => failed.error,
+        });
+        Ok(ConnectionTest { address, error })
     }
 }

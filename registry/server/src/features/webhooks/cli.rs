@@ -12,7 +12,8 @@ use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
 use roadstead_api::resource::Resource;
 use roadstead_api::webhooks::{
-    FailureBody, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, WebhookBody, Webhooks,
+    DeliveryBody, FailureBody, ListDeliveries, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, WebhookBody,
+    Webhooks,
 };
 use roadstead_config::input::pem;
 use roadstead_protocol::changes::EventCursor;
@@ -23,6 +24,12 @@ pub(crate) enum WebhookCommand {
     Common(ResourceCommand<Webhooks>),
     /// Send an invented push of roadstead/test:test, and show how the receiver answers.
     Test(TestArgs),
+    /// List the last attempts to deliver an event, with the answers of the receiver.
+    Deliveries {
+        name: String,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
     /// List the events whose delivery has failed.
     Failures {
         name: String,
@@ -73,6 +80,19 @@ impl ResourceCommands for Webhooks {
     }
 }
 
+fn delivery_row(DeliveryBody { event, time, milliseconds, status, body, error }: &DeliveryBody) -> [String; 5] {
+    let result = error.clone().or_else(|| status.map(|status| status.to_string())).unwrap_or_default();
+    let said =
+        body.as_ref().map(|body| format!("; it says: {}", body.split_whitespace().collect::<Vec<_>>().join(" ")));
+    [
+        time.clone(),
+        event.kind.clone(),
+        event.image(),
+        format!("{milliseconds} ms"),
+        result + said.unwrap_or_default().as_str(),
+    ]
+}
+
 pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
     match verb {
         WebhookCommand::Common(verb) => verb.run(),
@@ -80,6 +100,12 @@ pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
             |file| Webhooks::read(&test.name, &FileArg { file }),
             async |client, body| Ok(vec![client.send(TestWebhook { name: test.name.clone() }, &body).await?]),
         ),
+        WebhookCommand::Deliveries { name, ref api } => api.run(|client| async move {
+            let found = client.call(ListDeliveries { name }).await?.deliveries;
+            api.print(&found, |found| {
+                print_rows(["TIME", "TYPE", "IMAGE", "DURATION", "ANSWER"], found.iter().map(delivery_row));
+            })
+        }),
         WebhookCommand::Failures { name, api } => api.run(|client| async move {
             let failures = client
                 .list_all(|last| ListFailures { name: name.clone(), last }, |page| (page.failures, page.next))

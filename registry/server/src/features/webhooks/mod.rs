@@ -2,6 +2,7 @@
 
 mod api;
 pub(crate) mod cli;
+mod explanation;
 mod form;
 mod message;
 pub mod secrets;

@@ -8,11 +8,13 @@ use axum::{Extension, Router};
 use crate::web::documents::fields::{Field, Preset, title};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
-use crate::web::frame::{Done, Frame};
+use crate::web::frame::{Done, Frame, Moment};
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, if_enabled, page};
 use roadstead_api::stored::Title;
-use roadstead_api::webhooks::{FailureBody, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, Webhooks};
+use roadstead_api::webhooks::{
+    DeliveryBody, FailureBody, ListDeliveries, ListFailures, NamedWebhook, ResendWebhook, TestWebhook, Webhooks,
+};
 
 pub fn routes() -> Router {
     documents::routes::<Webhooks>().route("/-/webhooks/{name}/resend", post(resend))
@@ -42,9 +44,12 @@ impl ResourcePages for Webhooks {
 
     async fn object_page(context: &PageContext, webhook: NamedWebhook) -> PageResult {
         let failures = context.call(ListFailures { name: webhook.name.clone(), last: None }).await?.failures;
+        let deliveries =
+            if_enabled(context.call(ListDeliveries { name: webhook.name.clone() }).await.map(|list| list.deliveries))?;
+        let deliveries = deliveries.into_iter().map(|delivery| (delivery.time.clone().into(), delivery)).collect();
         let frame = Frame::new(context);
         let editor = editor::of_spec::<Self>(&frame, &webhook.name, &webhook.definition)?;
-        page(&WebhookPage { t: frame.language.texts(), webhook, editor, failures, frame })
+        page(&WebhookPage { t: frame.language.texts(), webhook, editor, deliveries, failures, frame })
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
@@ -61,6 +66,7 @@ struct WebhookPage {
     t: &'static Texts,
     webhook: NamedWebhook,
     editor: String,
+    deliveries: Vec<(Moment, DeliveryBody)>,
     failures: Vec<FailureBody>,
 }
 

@@ -9,16 +9,18 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 use sha2::Sha256;
 
+use super::explanation;
 use super::message::Message;
 use super::secrets::Secrets;
 use crate::login::secret_encryption::SecretCipher;
 use crate::upstream::transport::{Network, Transport};
 use crate::workers::WorkerContext;
-use crate::workers::follower::{Defined, Follower, Undelivered, follow};
+use crate::workers::follower::{Defined, Follower, Handled, Undelivered, follow};
 use roadstead_config::Config;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::{Event, EventChange, EventCursor};
+use roadstead_protocol::follower::Response;
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
 use roadstead_protocol::worker::Revisions;
@@ -69,16 +71,16 @@ pub(super) async fn send_test(
     index: &Index,
     webhook: Webhook,
     secrets: Secrets,
-) -> Result<(), String> {
+) -> Handled {
     let (repository, tag) =
-        "roadstead/test".parse().ok().zip("test".parse().ok()).ok_or("the test image is invalid")?;
+        "roadstead/test".parse().ok().zip("test".parse().ok()).ok_or_else(|| "the test image is invalid".to_owned())?;
     let (time, change) = (index.time(), EventChange::TagSet { tag, digest: Digest::of(b""), before: None });
     // Receivers drop a message whose ID they have seen. No real event has this one.
     let cursor = EventCursor { epoch: 0, position: time.0, number: u32::MAX };
     let event = Event { cursor, time, who: None, repository, change, cause: Some("test".into()) };
     let sender = Sender::new(config, Arc::new(Network::for_webhooks(config)), webhook, Ok(secrets));
     let sender = Sender { timeout_seconds: sender.timeout_seconds.min(MAX_TEST_SECONDS), ..sender };
-    sender.attempt(index, &event, None).await.map_err(|failure| failure.error)
+    sender.attempt(index, &event, None).await
 }
 
 fn hmac(key: &[u8], content: &str) -> Vec<u8> {
@@ -144,7 +146,7 @@ impl Follower for Receiver {
         self.dispatcher.config.retry_seconds
     }
 
-    async fn handle(&self, event: &Event) -> Result<(), Undelivered> {
+    async fn handle(&self, event: &Event) -> Handled {
         let result = self.sender.attempt(&self.dispatcher.context.index, event, self.manifest(event).await).await;
         let label = if result.is_ok() { "delivered" } else { "failed" };
         self.dispatcher.context.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
@@ -175,8 +177,8 @@ impl Sender {
         Self { webhook, secrets, transport, timeout_seconds: config.timeout_seconds }
     }
 
-    /// The errors have nothing from the body of the response.
-    async fn attempt(&self, index: &Index, event: &Event, manifest: Option<(String, u64)>) -> Result<(), Undelivered> {
+    /// The text of an error has nothing from the body of the response.
+    async fn attempt(&self, index: &Index, event: &Event, manifest: Option<(String, u64)>) -> Handled {
         let failed = |error: String| Undelivered::from(error);
         let secrets = self.secrets.as_ref().map_err(|why| failed(why.clone()))?;
         let message = Message { event, registry_url: &self.webhook.registry_url, manifest };
@@ -192,11 +194,11 @@ impl Sender {
         let response = response
             .await
             .map_err(|_| failed(format!("no answer from {} within {seconds} s", self.webhook.receiver)))?;
-        // The body is never read, so an endless one costs nothing.
         let response = response.map_err(|error| failed(error.to_string()))?;
         let status = response.status();
         if status.is_success() || self.webhook.success_codes.contains(&status.as_u16()) {
-            return Ok(());
+            // The body is not read, so a slow one delays nothing.
+            return Ok(Some(Response { status: status.as_u16(), body: String::new() }));
         }
         // A redirect is no success by default, because a login page answers with one, too.
         let advice = if status.is_redirection() {
@@ -215,6 +217,7 @@ impl Sender {
                 .and_then(|value| retry_after(value.to_str().ok()?, index.time())),
             is_final: false,
             is_gone: status == StatusCode::GONE,
+            response: Some(Response { status: status.as_u16(), body: explanation::read(response, secrets).await }),
         })
     }
 }

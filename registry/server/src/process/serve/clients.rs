@@ -139,7 +139,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     }
     let (recording, stop) = (Arc::clone(&app), stop_background.clone());
     background.push(tokio::spawn(async move {
-        recording.pulls.run(&recording.index, &stop).await;
+        tokio::join!(recording.pulls.run(&recording.index, &stop), recording.pull_counts.run(&recording.index, &stop));
     }));
     let (caching, stop) = (Arc::clone(&app), stop_background.clone());
     background.push(tokio::spawn(async move {

@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn texts_of_both_languages_have_the_same_places() {
         let places = |language: Language| -> Vec<(String, usize)> {
-            let all = format!("{:#?}", language.texts());
+            let all = format!("{:#?}", Texts { messages: "", ..*language.texts() });
             let fields = all.lines().filter_map(|line| line.split_once(": "));
             fields.map(|(name, text)| (name.trim().to_owned(), text.matches("{}").count())).collect()
         };

@@ -10,15 +10,17 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::outbox::Outbox;
-use super::{Defined, Follower, Undelivered};
+use super::{Defined, Follower, Handled, Undelivered};
 use crate::workers::{WORKER_POLL_INTERVAL, log_failure};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::delegation::WebhookReaches;
 use roadstead_protocol::changes::{Event, EventCursor, EventOrder, EventPage, ListEvents};
 use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::follower::{
-    DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, Progress, RecordDeliveries, Resend,
+    Attempt, DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, MAX_STORED_ATTEMPTS, Progress,
+    RecordDeliveries, Resend,
 };
 use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::random;
@@ -50,6 +52,7 @@ struct Delivery<F> {
     state: DeliveryState,
     failed: Vec<Failure>,
     resent: Vec<EventCursor>,
+    attempted: Vec<Attempt>,
     follower: Arc<F>,
     outbox: Outbox,
     not_before: Time,
@@ -74,6 +77,7 @@ pub(super) async fn run<F: Follower>(index: Index, Defined { name, revision, sta
         recorded_at: Time::default(),
         failed: Vec::new(),
         resent: Vec::new(),
+        attempted: Vec::new(),
         not_before: Time::default(),
         log: LogDedup::new(),
         index,
@@ -125,8 +129,9 @@ impl<F: Follower> Delivery<F> {
                     continue;
                 }
                 let follower = Arc::clone(&self.follower);
-                attempts
-                    .push(AbortOnDropHandle::new(tokio::spawn(async move { (follower.handle(&event).await, event) })));
+                attempts.push(AbortOnDropHandle::new(tokio::spawn(async move {
+                    (follower.handle(&event).await, event, now)
+                })));
             }
             tokio::select! {
                 biased;
@@ -135,13 +140,24 @@ impl<F: Follower> Delivery<F> {
                         log_failure(&self.log, F::PLURAL, error);
                     }
                 }
-                Some(Ok((result, event))) = attempts.next() => self.settle(event, result),
+                Some(Ok((result, event, began))) = attempts.next() => {
+                    self.note_attempt(&event, began, &result);
+                    self.settle(event, result);
+                }
             }
         }
     }
 
-    fn settle(&mut self, event: Event, result: Result<(), Undelivered>) {
-        let Err(Undelivered { error, not_before, is_final, is_gone }) = result else {
+    fn note_attempt(&mut self, event: &Event, time: Time, result: &Handled) {
+        let (response, error) =
+            result.clone().map_or_else(|failed| (failed.response, Some(failed.error)), |it| (it, None));
+        let milliseconds = self.index.time().0.saturating_sub(time.0);
+        self.attempted.insert(0, Attempt { event: event.clone(), time, milliseconds, response, error });
+        self.attempted.truncate(MAX_STORED_ATTEMPTS);
+    }
+
+    fn settle(&mut self, event: Event, result: Handled) {
+        let Err(Undelivered { error, not_before, is_final, is_gone, .. }) = result else {
             self.state.delivered += 1;
             return self.outbox.finish(&event.repository);
         };
@@ -171,7 +187,9 @@ impl<F: Follower> Delivery<F> {
         self.update_state();
         let recorded = &self.recorded;
         let progress = Progress { read: recorded.progress.read, ..self.state.progress.clone() };
-        let is_idle = self.failed.is_empty() && *recorded == DeliveryState { progress, ..self.state.clone() };
+        let is_idle = self.failed.is_empty()
+            && self.attempted.is_empty()
+            && *recorded == DeliveryState { progress, ..self.state.clone() };
         let due = self.recorded_at.after(if is_idle { IDLE_RECORD_INTERVAL_MS } else { RECORD_INTERVAL_MS });
         if due <= self.index.time() { self.record().await } else { Ok(()) }
     }
@@ -209,12 +227,17 @@ impl<F: Follower> Delivery<F> {
     /// Records the state, in one entry with the failures that it has passed.
     async fn record(&mut self) -> Result<(), IndexError> {
         self.update_state();
-        if self.state == self.recorded && self.failed.is_empty() {
+        if !self.attempted.is_empty() && self.index.level().await? < DRAFT_LEVEL {
+            self.attempted.clear();
+        }
+        if self.state == self.recorded && self.failed.is_empty() && self.attempted.is_empty() {
             return Ok(());
         }
         let (name, revision, state) = (self.name.clone(), self.revision, self.state.clone());
-        let deliveries =
-            RecordDeliveries { name, revision, state, failed: self.failed.clone(), resent: self.resent.clone() };
+        // Attempts are not sent again, since they would be listed twice.
+        let (failed, resent, attempts) =
+            (self.failed.clone(), self.resent.clone(), std::mem::take(&mut self.attempted));
+        let deliveries = RecordDeliveries { name, revision, state, failed, resent, attempts };
         self.index.submit(None, Command::Worker(Box::new(WorkerCommand::RecordDeliveries(deliveries)))).await?;
         (self.recorded, self.recorded_at) = (self.state.clone(), self.index.time());
         (self.failed, self.resent) = (Vec::new(), Vec::new());
@@ -239,8 +262,10 @@ impl<F: Follower> Delivery<F> {
                     self.resent.push(event.cursor);
                     continue;
                 }
-                match self.follower.handle(&event).await {
-                    Ok(()) => {
+                let (began, result) = (self.index.time(), self.follower.handle(&event).await);
+                self.note_attempt(&event, began, &result);
+                match result {
+                    Ok(_) => {
                         self.state.delivered += 1;
                         self.resent.push(event.cursor);
                     }

@@ -126,3 +126,32 @@ async fn a_report_says_where_the_author_of_a_retention_cannot_delete() {
     cli(&server, "retention apply own -", &rules.to_string()).unwrap();
     assert!(!warnings().contains("its author"), "{}", warnings());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_deliveries_have_the_words_of_the_receiver_only_for_administrators_and_without_secrets() {
+    let (server, olga) = start_with_repository_admin(&[]).await;
+    let receiver = Receiver::start(|_| Reply::Refusal("no channel at /t0ken ")).await;
+    let webhook = json!({ "url": format!("{}/t0ken", receiver.url), "repositories": ["team/**"] });
+    api(&olga, "PUT", "webhooks/own", &webhook).await.expect(200);
+    push(&server, "team/app:1 team/secret/db:1").await;
+    let listed = || cli(&server, "webhook deliveries own", "").unwrap();
+    eventually("both attempts are listed", async || listed().contains("db:1") && listed().contains("app:1")).await;
+    assert_has(&listed(), &["403 Forbidden; it says: no channel at *** no"]);
+    assert!(!listed().contains("/t0"));
+    deny(&server);
+    for (method, path, body) in [("GET", "deliveries", &Value::Null), ("POST", "test", &webhook)] {
+        let text = api(&olga, method, &format!("webhooks/own/{path}"), body).await.expect(200).json().to_string();
+        assert!(text.contains("403") && !text.contains("channel") && !text.contains("secret"), "{text}");
+    }
+
+    receiver.answer(OK);
+    cli(&server, "webhook resend own", "").unwrap();
+    for number in 2..=21 {
+        push(&server, &format!("team/app:{number}")).await;
+    }
+    eventually("the last one is listed", async || listed().contains("app:21")).await;
+    assert_eq!(listed().lines().skip(1).map(|line| line.ends_with(" 200")).collect::<Vec<_>>(), [true; 20]);
+    cli(&server, "webhook delete own", "").unwrap();
+    api(&olga, "PUT", "webhooks/own", &webhook).await.expect(200);
+    assert_eq!(listed().lines().count(), 1);
+}

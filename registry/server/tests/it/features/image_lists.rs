@@ -104,7 +104,7 @@ async fn a_selection_without_a_value_or_a_permission_deletes_and_shows_nothing()
     api(&team.root, "POST", "selection/delete?repository=team/app&dryRun=true", &json!({ "tags": "*" }))
         .await
         .expect(400);
-    for path in ["image-list?repository=NAME", "space?repository=NAME", "comparison?from=team/app:v1&to=NAME:v1"] {
+    for path in ["image-list?repository=NAME", "tag-pulls?repository=NAME", "comparison?from=team/app:v1&to=NAME:v1"] {
         for (name, status) in [("team/app", 200), ("team/secret/app", 404)] {
             team.bob.get(&format!("/api/v1/{}", path.replace("NAME", name))).await.expect(status);
         }
@@ -137,6 +137,20 @@ async fn shared_layers_are_neither_downloaded_for_an_update_nor_freed() {
     assert!(page.contains("ENV A") && !page.contains("<b>"));
 
     let (space, freed) = (json(&server, "du team"), &json(&server, "tag delete team/b:* --dry-run")["freedBytes"]);
-    assert_eq!(space.as_array().unwrap().len(), 2);
-    assert_eq!(space[0], json!({ "repository": "team/b", "own": freed, "shared": "the base".len() }));
+    assert_eq!(space["repositories"].as_object().unwrap().len(), 2);
+    assert_eq!(space["repositories"]["team/b"], json!({ "own": freed, "shared": "the base".len() }));
+    assert_eq!(space["total"]["shared"], 0);
+    let rules = "{repositories: [team/**], remove: [{tags: ['*'], idleFor: 30d}], untaggedFor: 7d}";
+    cli(&server, "retention apply idle -", rules).unwrap();
+    assert_eq!(
+        json(&server, "retention report idle")["freed"],
+        json!({ "bytes": space["total"]["own"], "partial": false })
+    );
+    for name in ["team/b", "team/b:1"] {
+        assert_has(
+            &Browser::new(server.client()).read(&format!("/-/delete/{name}")).await,
+            &[&format!("<strong>{freed} B")],
+        );
+    }
+    assert_has(&cli(&server, "image delete team/b:1", "").unwrap(), &[&format!("will free {freed} B")]);
 }

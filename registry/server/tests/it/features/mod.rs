@@ -14,6 +14,7 @@ mod questions;
 mod releases;
 mod repeating;
 mod retention;
+mod statistics;
 mod uses;
 
 use serde_json::Value;

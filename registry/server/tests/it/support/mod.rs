@@ -96,6 +96,7 @@ impl Registry {
             cache: roadstead_store::cache::BlobCache::disabled(Arc::new(store.clone())),
             metrics: HttpMetrics::register(&metrics).unwrap(),
             pulls: PullRecorder::default(),
+            pull_counts: roadstead::app::pull_counter::PullCounter::default(),
             drain: Drain::new(),
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

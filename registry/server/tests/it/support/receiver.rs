@@ -48,6 +48,8 @@ pub enum Reply {
     Late(Duration),
     /// 200 with a body that never ends.
     Endless,
+    /// 403 with a body that repeats this text without end.
+    Refusal(&'static str),
 }
 
 pub const OK: Reply = Reply::Status(200);
@@ -89,15 +91,17 @@ impl Receiver {
                     Reply::Status(status) => response = response.status(status),
                     Reply::WithHeader(status, name, value) => response = response.status(status).header(name, value),
                     Reply::Late(time) => tokio::time::sleep(time).await,
+                    Reply::Refusal(_) => response = response.status(403),
                     Reply::Endless => {}
                 }
-                let chunks =
-                    stream::repeat_with(|| Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[b'x'; 4096]))));
-                Ok::<_, hyper::Error>(
-                    response
-                        .body(StreamBody::new(chunks.take(if reply == Reply::Endless { usize::MAX } else { 0 })))
-                        .unwrap(),
-                )
+                let chunk: Option<&[u8]> = match reply {
+                    Reply::Endless => Some(&[b'x'; 4096]),
+                    Reply::Refusal(text) => Some(text.as_bytes()),
+                    _ => None,
+                };
+                let frames = stream::iter(chunk.map(Bytes::from_static).into_iter().cycle())
+                    .map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
+                Ok::<_, hyper::Error>(response.body(StreamBody::new(frames)).unwrap())
             }
         };
         tokio::spawn(async move {

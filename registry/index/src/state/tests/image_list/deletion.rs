@@ -4,7 +4,7 @@ use super::super::changes::{changed, has_manifest, target};
 use super::*;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::Changed;
-use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, GetSpace, PlanDeletion, SpareReason};
+use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, PlanDeletion, SpareReason};
 use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
 
 fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPlan {
@@ -41,7 +41,7 @@ fn history(seed: u64) -> (World, DeletionPlan) {
 }
 
 /// What is stored after the undo window and the grace period.
-fn bytes_in_the_end(mut world: World) -> u64 {
+pub fn bytes_in_the_end(mut world: World) -> u64 {
     for _ in 0..3 {
         world.later(100 * HOUR);
         world.expire();
@@ -50,7 +50,7 @@ fn bytes_in_the_end(mut world: World) -> u64 {
 }
 
 #[test]
-fn garbage_collection_frees_what_the_preview_and_the_own_bytes_have_said() {
+fn garbage_collection_frees_what_the_preview_has_said() {
     let mut total = 0;
     for seed in seeds(30) {
         let without_deletion = bytes_in_the_end(history(seed).0);
@@ -58,12 +58,6 @@ fn garbage_collection_frees_what_the_preview_and_the_own_bytes_have_said() {
         assert_eq!(carry_out(&mut world, &plan).skipped, 0, "seed {seed}");
         assert_eq!(without_deletion - bytes_in_the_end(world), plan.freed_bytes, "seed {seed}");
         total += plan.freed_bytes;
-
-        let (mut world, _) = history(seed);
-        let page = |last| world.ask(GetSpace { repository: name("a"), last });
-        let own: u64 = std::iter::successors(page(None), |space| page(Some(space.next?))).map(|space| space.own).sum();
-        while world.run(delete("a", None)).is_ok() {}
-        assert_eq!(without_deletion - bytes_in_the_end(world), own, "seed {seed}");
     }
     assert!(total > 0);
 }

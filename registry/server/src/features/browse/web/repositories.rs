@@ -91,7 +91,7 @@ pub async fn is_team(context: &PageContext, path: &RepositoryName) -> bool {
 }
 
 pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &ListParameters) -> PageResult {
-    let (api, frame) = (context.api(), Frame::new(context));
+    let (api, frame) = (context.api(), team.map_or_else(|| Frame::new(context), |team| Frame::in_team(context, team)));
     let (t, mut is_mirrored) = (frame.language.texts(), None);
     if team.is_none() && query.q.is_empty() {
         let defined = api.index.query_allow_stale(GetMirrors { known: 0 }).await.map_err(ApiError::from)?.answer;

@@ -1,11 +1,9 @@
 //! The members, robots, quotas and rules of a team, as far as the API shows them to the reader.
 
-use http::StatusCode;
-
 use crate::features::policies::web::access::access_rows;
 use crate::features::quotas::web::rows_of;
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageContext, PageError, not_found};
+use crate::web::{PageContext, PageError, if_enabled, not_found};
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::resource::Resource;
@@ -27,11 +25,6 @@ pub struct Line {
     pub text: String,
     /// How much of a limit is used.
     pub percent: Option<u64>,
-}
-
-/// Below its feature level, a kind has no objects.
-fn if_enabled<T>(objects: Result<Vec<T>, PageError>) -> Result<Vec<T>, PageError> {
-    objects.or_else(|error| if error.0.status == StatusCode::NOT_IMPLEMENTED { Ok(Vec::new()) } else { Err(error) })
 }
 
 /// Empty for a reader who administers none of the team's repositories.

@@ -1,4 +1,4 @@
-//! The API operation that says which tags a change would delete or move, and which of them are write-once.
+//! The API operation that says which tags a change would delete or move, which of them are write-once, and what it frees.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,17 @@ use roadstead_api::browse::ListQuery;
 use roadstead_api::images::{TagMoveBody, UndoBody};
 use roadstead_api::parameters::Limit;
 use roadstead_api::preview::{self as api, MAX_NAMED_ITEMS, PlannedChange, Preview, WriteOnceTag};
+use roadstead_api::statistics::GetSpace;
 use roadstead_protocol::access::messages::ListPolicies;
-use roadstead_protocol::access::pattern::matches_glob;
+use roadstead_protocol::access::pattern::{Pattern, matches_glob};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::ListTags;
+use roadstead_protocol::statistics::{Freed, GetFreed};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
+use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
 const TAGS_PER_QUERY: usize = 1000;
@@ -64,6 +68,24 @@ impl ApiContext<'_> {
             }
         }
         Ok(preview)
+    }
+
+    /// What the deletion of an image or a whole repository would free.
+    async fn freed_by(self, name: ImageName) -> ApiResult<Option<Freed>> {
+        // Below that level, an index node may be too old to answer.
+        if self.level().await? < DRAFT_LEVEL {
+            return Ok(None);
+        }
+        if name.reference().is_none() {
+            let space =
+                self.call(GetSpace { repository: [Pattern::exactly(&name.repository)].into(), last: None }, ()).await?;
+            return Ok(Some(Freed { bytes: space.total.own, partial: space.next.is_some() }));
+        }
+        let digest = match self.find_image(&name, None).await {
+            Err(error) if error.status == StatusCode::NOT_FOUND => return Ok(None),
+            found => found?.summary.digest,
+        };
+        Ok(Some(self.index.query(GetFreed { images: vec![(name.repository, Reference::Digest(digest))] }).await?))
     }
 
     /// Where a tag points. `None` if it does not exist.
@@ -146,6 +168,10 @@ impl ApiContext<'_> {
 
 impl Handler for api::PreviewChange {
     async fn handle(self, context: ApiContext<'_>, change: PlannedChange) -> ApiResult<Preview> {
-        context.preview(&change).await
+        let mut preview = context.preview(&change).await?;
+        if let PlannedChange::Delete(image) = &change {
+            preview.freed = context.freed_by(parse_image(image)?).await?;
+        }
+        Ok(preview)
     }
 }

@@ -7,6 +7,7 @@ use clap::Args;
 
 use crate::cli::api::{ApiClient, is_not_found, print_json};
 use crate::cli::terminal::{confirm, escape_invisible};
+use crate::display_size::display_freed;
 use crate::features::uses;
 use roadstead_api::images::TagMoveBody;
 use roadstead_api::policies::Policies;
@@ -38,6 +39,11 @@ async fn preview(client: &ApiClient, change: &PlannedChange) -> anyhow::Result<O
         Err(error) if is_not_found(&error) => Ok(None),
         answer => answer.map(Some),
     }
+}
+
+/// What the deletion of an image or a repository frees, if the registry can tell. The deletion does not depend on it.
+pub(super) async fn freed(client: &ApiClient, image: &ImageName) -> Option<String> {
+    preview(client, &PlannedChange::Delete(image.to_string())).await.ok()??.freed.map(display_freed)
 }
 
 fn write_once_lines(preview: &Preview) -> Vec<String> {

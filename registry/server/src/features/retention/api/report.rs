@@ -15,6 +15,8 @@ use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
     ReplayRetention, Retention, RetentionDecision, RetentionScan, ScanBasis, ScanCursor, ScanPage, Target, matches_any,
 };
+use roadstead_protocol::statistics::{Freed, GetFreed};
+use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{Time, rfc3339};
 
@@ -41,6 +43,8 @@ pub struct Reporter<'r> {
     since: Option<Time>,
     report: RetentionReport,
     queries: usize,
+    /// The items of the report that expire.
+    going: Vec<(RepositoryName, Reference)>,
     /// The basis of the repository whose scan is unfinished. A forged one changes only the report of its sender.
     basis: Option<ScanBasis>,
 }
@@ -76,6 +80,7 @@ impl<'r> Reporter<'r> {
             since,
             report: RetentionReport::default(),
             queries: 0,
+            going: Vec::new(),
             basis: None,
         }
     }
@@ -128,7 +133,7 @@ impl<'r> Reporter<'r> {
             };
             if self.is_full() {
                 let next = cursor_text(&name, rest.as_ref()) + self.basis_text().await?.as_str();
-                return Ok(RetentionReport { next: Some(next), ..self.report });
+                return self.finish(is_first, Some(next)).await;
             }
         }
         if is_first && end.is_none() && self.queries == 0 {
@@ -136,7 +141,16 @@ impl<'r> Reporter<'r> {
                 .warnings
                 .push("the patterns match no repository; team/** matches all that are below team".into());
         }
-        Ok(RetentionReport { next: end, ..self.report })
+        self.finish(is_first, end).await
+    }
+
+    async fn finish(mut self, is_first: bool, next: Option<String>) -> Result<RetentionReport, ApiError> {
+        if self.since.is_none() && self.index.level().await? >= DRAFT_LEVEL {
+            let Freed { bytes, partial } = self.index.query(GetFreed { images: self.going }).await?;
+            // Images on different pages can share a layer, which counts on none of them.
+            self.report.freed = Some(Freed { bytes, partial: partial || !is_first || next.is_some() });
+        }
+        Ok(RetentionReport { next, ..self.report })
     }
 
     async fn basis_text(&self) -> Result<String, IndexError> {
@@ -195,12 +209,13 @@ impl<'r> Reporter<'r> {
         loop {
             let page = self.scan_page(name, from).await?;
             for evaluated in page.items {
-                let image = match evaluated.target {
-                    Target::Tag(tag, _) => format!("{name}:{tag}"),
-                    Target::Untagged(digest) => format!("{name}@{digest}"),
+                let (image, reference) = match evaluated.target {
+                    Target::Tag(tag, _) => (format!("{name}:{tag}"), Reference::Tag(tag)),
+                    Target::Untagged(digest) => (format!("{name}@{digest}"), Reference::Digest(digest)),
                 };
                 let decision = RetentionDecisionBody::of(&evaluated.decision)
                     .with_pause(page.pause_reason.as_ref(), page.exceeded_limit.is_some());
+                self.going.extend(decision.expires.is_some().then(|| (name.clone(), reference)));
                 self.report.items.push(ReportItem { image, decision, used_later: None });
             }
             self.basis = page.next.is_some().then_some(page.basis);

@@ -1,0 +1,160 @@
+//! Which blobs only some repositories need, and so what a deletion frees. A blob that only deleted manifests hold counts as free already.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::IgnoredAny;
+
+use super::scope::{REPOSITORIES_PER_QUERY, ResolvedScope};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, go_on_if, prefix_end, try_scan};
+use crate::state::image_list::is_untagged;
+use crate::state::image_list::ranks::no_digest;
+use crate::state::links::{self, Link};
+use crate::state::queries::{MAX_SCANNED_RECORDS, parse_key_text};
+use crate::state::query::Query;
+use crate::state::{images, tags, trial};
+use roadstead_protocol::access::messages::AuthorizedAnswer;
+use roadstead_protocol::changes::Changed;
+use roadstead_protocol::statistics::{Freed, GetFreed, GetSpace, Space, SpacePage};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// Each blob takes several lookups.
+const BLOBS_PER_QUERY: usize = MAX_SCANNED_RECORDS / 10;
+/// After this many changed records, a trial deletes nothing more.
+const MAX_TRIAL_CHANGES: usize = 100_000;
+
+/// The first wanted repository with a prefix in which a manifest references a blob.
+fn first_user(
+    records: &dyn Records,
+    blob: &Digest,
+    prefix: &str,
+    is_wanted: &dyn Fn(&RepositoryName) -> bool,
+) -> Result<Option<RepositoryName>, RecordsError> {
+    let (from, mut user) = ([keys::digest(blob).as_slice(), prefix.as_bytes()].concat(), None);
+    try_scan(records, Table::LinksByDigest, (&from, &prefix_end(&from)), false, |key, _| {
+        let name = parse_key_text(Table::LinksByDigest, &key[from.len() - prefix.len()..])?;
+        user = (is_wanted(&name) && links::references(records, &name, blob)? > 0).then_some(name);
+        Ok(go_on_if(user.is_none()))
+    })?;
+    Ok(user)
+}
+
+/// The size of the blobs that have lost their last reference in a transaction, which has deleted manifests of `before`.
+pub fn freed(before: &dyn Records, transaction: &Transaction<'_>) -> Result<u64, RecordsError> {
+    let (mut bytes, mut seen) = (0, BTreeSet::new());
+    for (table, key) in transaction.changed_keys(&[Table::Links]) {
+        let blob =
+            keys::after_repository(&key).and_then(|(_, rest)| keys::digest_at(rest)).ok_or_else(|| no_digest(table))?;
+        if seen.insert(blob) && first_user(transaction, &blob, "", &|_| true)?.is_none() {
+            bytes += links::size_of(before, &blob)?;
+        }
+    }
+    Ok(bytes)
+}
+
+/// What a blob adds to a repository that needs it, and to the scope. It counts for the scope with its first repository there.
+fn shares(
+    records: &dyn Records,
+    scope: &ResolvedScope,
+    name: &RepositoryName,
+    blob: &Digest,
+) -> Result<[Space; 2], RecordsError> {
+    let size = links::size_of(records, blob)?;
+    let (own, shared) = (Space { own: size, shared: 0 }, Space { own: 0, shared: size });
+    Ok(if first_user(records, blob, "", &|other| other != name)?.is_none() {
+        [own, own]
+    } else if first_user(records, blob, &scope.prefix, &|other| scope.has(other))?.as_ref() != Some(name) {
+        [shared, Space::default()]
+    } else if first_user(records, blob, "", &|other| !scope.has(other))?.is_none() {
+        [shared, own]
+    } else {
+        [shared, shared]
+    })
+}
+
+impl Query for GetSpace {
+    type Answer = AuthorizedAnswer<SpacePage>;
+    const NAME: &'static str = "get_space";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let scope = match ResolvedScope::of(records, &self.scope)? {
+            Ok(scope) => scope,
+            Err(denial) => return Ok(Err(denial)),
+        };
+        let names = scope.candidates::<IgnoredAny>(
+            records,
+            (Table::Repositories, &[]),
+            self.last.as_ref().map(|(name, _)| name),
+        )?;
+        let next = names.get(REPOSITORIES_PER_QUERY - 1).map(|(name, _)| (name.clone(), None));
+        let (mut page, mut examined) = (SpacePage::default(), 0);
+        let unfinished = self.last.clone().filter(|(_, blob)| blob.is_some());
+        let all = unfinished.into_iter().chain(names.into_iter().map(|(name, _)| (name, None)));
+        for (name, last) in all.filter(|(name, _)| scope.has(name)) {
+            let (prefix, mut space) = (keys::repository(&name), Space::default());
+            let from = last.map_or_else(|| prefix.clone(), |last| keys::successor(&keys::in_repository(&name, &last)));
+            try_scan(records, Table::Links, (&from, &prefix_end(&prefix)), false, |key, value| {
+                let blob = keys::digest_at(&key[prefix.len()..]).ok_or_else(|| no_digest(Table::Links))?;
+                if decode::<Link>(Table::Links, value)?.references > 0 {
+                    let [of_repository, of_scope] = shares(records, &scope, &name, &blob)?;
+                    space.add(of_repository);
+                    page.total.add(of_scope);
+                }
+                examined += 1;
+                page.next = (examined == BLOBS_PER_QUERY).then(|| (name.clone(), Some(blob)));
+                Ok(go_on_if(page.next.is_none()))
+            })?;
+            page.repositories.push((name, space));
+            if page.next.is_some() {
+                return Ok(Ok(page));
+            }
+        }
+        Ok(Ok(SpacePage { next, ..page }))
+    }
+}
+
+impl Query for GetFreed {
+    type Answer = Freed;
+    const NAME: &'static str = "get_freed";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let mut named: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (name, reference) in &self.images {
+            let (digest, tag) = match reference {
+                Reference::Digest(digest) => (Some(*digest), None),
+                Reference::Tag(tag) => (tags::get(records, name, tag)?.map(|record| record.digest), Some(tag)),
+            };
+            if let Some(digest) = digest {
+                named.entry((name, digest)).or_default().extend(tag);
+            }
+        }
+        trial(records, |transaction, entry| {
+            for ((name, digest), going) in &named {
+                if transaction.changes_since_savepoint() > MAX_TRIAL_CHANGES {
+                    return Ok(Freed { bytes: freed(records, transaction)?, partial: true });
+                }
+                for tag in going {
+                    // The tag of an attachment may have gone with its image.
+                    if tags::get(transaction, name, tag)?.is_some() {
+                        tags::remove(transaction, entry, name, tag, digest)?;
+                    }
+                }
+                if going.is_empty() || is_untagged(transaction, name, digest)? {
+                    // What cannot be deleted frees nothing.
+                    drop(images::delete_image(transaction, |_| *entry, name, digest, &mut Changed::default())?);
+                }
+            }
+            Ok(Freed { bytes: freed(records, transaction)?, partial: false })
+        })
+    }
+}

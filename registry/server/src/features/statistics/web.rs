@@ -1,0 +1,118 @@
+//! The page "Usage" of a repository, a team or the registry: pulls and size by day, and own and shared bytes.
+
+use askama::Template;
+use axum::extract::{Path, Query};
+use axum::routing::get;
+use axum::{Extension, Router};
+use serde::Deserialize;
+
+use super::api::date;
+use super::plot::Plot;
+use crate::display_size::display_size;
+use crate::web::forms::given;
+use crate::web::frame::{Frame, query};
+use crate::web::texts::Texts;
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, not_found, page};
+use roadstead_api::parameters::Limit;
+use roadstead_api::statistics::{
+    GetSpace, GetStatistics, ListTagPulls, SpaceBody, StatisticsBody, StatisticsOrder, TagPulls,
+};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::statistics::{Period, STATISTICS_DAYS};
+
+const PERIODS: [u64; 3] = [7, 30, STATISTICS_DAYS];
+
+pub fn routes() -> Router {
+    Router::new().route("/-/usage", get(show)).route("/-/usage/{*pattern}", get(show))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct UsageParameters {
+    days: String,
+    sort: String,
+    /// The tag whose pulls are plotted instead of those of the repository.
+    tag: String,
+}
+
+#[derive(Template)]
+#[template(path = "statistics/usage.html")]
+struct UsagePage<'p> {
+    frame: Frame,
+    t: &'static Texts,
+    pattern: &'p str,
+    days: u64,
+    sort: &'static str,
+    tag: &'p str,
+    found: &'p StatisticsBody,
+    space: SpaceBody,
+    /// `None` if the page is not about one repository.
+    tags: Option<&'p [TagPulls]>,
+    plots: [Plot<'p>; 2],
+}
+
+impl UsagePage<'_> {
+    fn link(days: u64, sort: &str, tag: &str) -> String {
+        query([("days", &days.to_string()), ("sort", sort), ("tag", tag)])
+    }
+
+    fn pulls(&self) -> u64 {
+        self.found.days.iter().map(|day| day.pulls).sum()
+    }
+
+    /// The own and the shared bytes of a repository, if it was measured to its end.
+    fn space_of(&self, name: &str) -> [String; 2] {
+        let unfinished = self.space.next.as_ref().and(self.space.repositories.keys().next_back());
+        let space = self.space.repositories.get(name).filter(|_| unfinished.is_none_or(|last| last != name));
+        space.map_or_else(|| ["–"; 2].map(String::from), |space| [space.own, space.shared].map(display_size))
+    }
+}
+
+/// Such as `12,345`, as both languages write it.
+fn grouped(number: u64) -> String {
+    if number < 1000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1000), number % 1000) }
+}
+
+async fn show(
+    Extension(context): PageExtension,
+    path: Option<Path<String>>,
+    Query(wanted): Query<UsageParameters>,
+) -> PageResult {
+    let text = path.as_ref().map_or("**", |path| path.trim_end_matches('/'));
+    let pattern: Pattern = text.parse().map_err(|_| not_found())?;
+    let (length, order) =
+        (wanted.days.parse().unwrap_or(STATISTICS_DAYS), wanted.sort.parse::<StatisticsOrder>().unwrap_or_default());
+    let (days, limit, tag) = (Some(length), Limit(PAGE_ROWS), given(&wanted.tag).filter(|tag| !tag.contains('*')));
+    let tags = match text.parse() {
+        Ok(repository) => {
+            Some(context.call(ListTagPulls { repository, tag: tag.map(str::to_owned), days, limit }).await?.tags)
+        }
+        Err(_) => None,
+    };
+    let found =
+        context.call(GetStatistics { repository: [pattern.clone()].into(), days, sort: Some(order), limit }).await?;
+    let space = context.call(GetSpace { repository: [pattern].into(), last: None }).await?;
+    let frame = Frame::for_pattern(&context, text).await?;
+    let t = frame.language.texts();
+    let dates: Vec<_> = Period { now: context.api().index.time(), length }.days().map(date).collect();
+    let on = |date: &str| found.days.iter().find(|day| day.day == date);
+    let pulls = match tag.zip(tags.as_ref()) {
+        Some((tag, tags)) => {
+            Plot::new(tag, &dates, |date| Some(tags.iter().filter_map(|tag| tag.days.get(date)).sum()), grouped)
+        }
+        None => Plot::new(t.pulls_by_day, &dates, |date| Some(on(date)?.pulls), grouped),
+    };
+    let plots = [pulls, Plot::new(t.size_by_day, &dates, |date| Some(on(date)?.bytes), display_size)];
+    page(&UsagePage {
+        frame,
+        t,
+        pattern: text,
+        days: length,
+        sort: order.into_str(),
+        tag: tag.unwrap_or_default(),
+        found: &found,
+        space,
+        tags: tags.as_deref(),
+        plots,
+    })
+}
