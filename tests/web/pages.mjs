@@ -176,6 +176,7 @@ async function journey(page, { press, type }, robot, inspect) {
   await find("team/app:latest");
   await press("main a[href^='/-/history/']");
   await inspect(page, "history");
+  await page.waitForSelector("td strong >> text=1.4");
   const before = digest("team/app:latest");
   await press("tbody .actions button");
   check(digest("team/app:latest") !== before, "the tag was not moved");

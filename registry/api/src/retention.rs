@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::parameters::{Parameter, ParameterError, ParameterInfo, Parameters, optional};
 use crate::resource::{RepositoryAdminAccess, Resource};
-pub use report::{ExceededLimitBody, NamedRetention, ReportItem, RetentionDecisionBody, RetentionReport};
+pub use report::{
+    ExceededLimitBody, FreedByRetention, NamedRetention, ReportItem, RetentionDecisionBody, RetentionReport,
+};
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
 use roadstead_protocol::access::pattern::Pattern;

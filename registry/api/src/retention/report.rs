@@ -158,10 +158,20 @@ pub struct ReportItem {
 pub struct RetentionReport {
     pub items: Vec<ReportItem>,
     pub warnings: Vec<String>,
-    /// What is freed once the expiring items of this page and their images are deleted. Absent in a replay, and below feature level 11.
+    /// Of the whole report, on its first page. Absent in a replay, and below feature level 11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub freed: Option<Freed>,
+    pub freed: Option<FreedByRetention>,
     /// The value of `last` for the next page. Absent: this is the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+}
+
+/// What is freed once expiring tags and their images are deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FreedByRetention {
+    /// By those that expire within `warnFor`.
+    pub due: Freed,
+    /// By all, if none of them is used until it expires.
+    pub if_unused: Freed,
 }

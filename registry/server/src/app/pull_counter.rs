@@ -75,10 +75,16 @@ impl PullCounter {
         }
     }
 
+    /// Takes back a download by digest when the manifest is pushed with a tag. That is how Helm tags what it has pushed.
+    pub fn uncount(&self, repository: &RepositoryName, digest: &Digest) {
+        let key = self.hasher.hash_one((repository, digest.raw(), None::<&Tag>));
+        self.pending().counts.entry(key).and_modify(|count| count.pulls = count.pulls.saturating_sub(1));
+    }
+
     /// Sorted, so that an entry changes few repositories.
     fn take(&self) -> Vec<PullCount> {
         let taken = std::mem::take(&mut self.pending().counts);
-        let mut counts: Vec<_> = taken.into_values().collect();
+        let mut counts: Vec<_> = taken.into_values().filter(|count| count.pulls > 0).collect();
         counts.sort_unstable_by(|a, b| (&a.repository, &a.tag, a.digest).cmp(&(&b.repository, &b.tag, b.digest)));
         counts
     }
@@ -158,6 +164,14 @@ mod tests {
         }
         let counts: Vec<_> = counter.take().into_iter().map(|count| (count.tag, count.pulls)).collect();
         assert_eq!(counts, [(None, 4), (Some(stable), 2)]);
+    }
+
+    #[test]
+    fn a_download_for_a_push_is_no_pull() {
+        let (counter, app, digest) = (PullCounter::default(), "app".parse().unwrap(), Digest::of(b""));
+        counter.count(&app, &digest, None, [127, 0, 0, 1].into());
+        (0..2).for_each(|_| counter.uncount(&app, &digest));
+        assert_eq!(counter.take(), []);
     }
 
     #[test]

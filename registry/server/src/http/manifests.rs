@@ -160,6 +160,9 @@ pub async fn put(
             token.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_disconnected)??
         }
     };
+    if !push.tags.is_empty() {
+        call.context.app.pull_counts.uncount(&push.repository, &digest);
+    }
     let mut builder = response::created(format!("/v2/{}/manifests/{digest}", push.repository), &digest);
     if !flaws.is_empty() {
         builder = builder.header(WARNING, format!("299 - \"{flaws}\""));

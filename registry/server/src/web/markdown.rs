@@ -1,10 +1,15 @@
 //! Renders the Markdown of strangers. Raw HTML is shown as text, and pictures become links, so a page loads nothing from elsewhere.
 
-use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd, html};
+use linkify::{LinkFinder, LinkKind};
+use pulldown_cmark::{
+    CodeBlockKind, Event, HeadingLevel, LinkType, Options, Parser, Tag, TagEnd, TextMergeStream, html,
+};
 
 const MAX_SUMMARY_CHARS: usize = 160;
 /// A text with more is shown as it is. Each of its bytes could become an element.
 const MAX_EVENTS: usize = 200_000;
+/// A longer line is not searched for URLs.
+const MAX_LINKED_BYTES: usize = 2000;
 
 /// The parser fills short rows with empty cells. This is at least the number of all cells, since an empty line ends a table.
 fn most_cells(text: &str) -> usize {
@@ -22,12 +27,33 @@ fn parse(text: &str) -> Parser<'_> {
     Parser::new_ext(text.trim_start_matches('\u{feff}'), options)
 }
 
+/// Turns the bare URLs in a text into links, as GitHub does.
+fn with_links<'t>(text: &str) -> Vec<Event<'t>> {
+    let mut events = Vec::new();
+    for span in LinkFinder::new().kinds(&[LinkKind::Url]).spans(text) {
+        let part = || span.as_str().to_owned().into();
+        let link = || Tag::Link { link_type: LinkType::Autolink, dest_url: part(), title: "".into(), id: "".into() };
+        events.extend(span.kind().map(|_| Event::Start(link())));
+        events.push(Event::Text(part()));
+        events.extend(span.kind().map(|_| Event::End(TagEnd::Link)));
+    }
+    events
+}
+
 pub fn to_html(text: &str) -> String {
     // For each open link or picture, whether it has become a link.
     let mut open: Vec<bool> = Vec::new();
     // The page has the first level.
     let lower = |level| HeadingLevel::try_from(level as usize + 1).unwrap_or(HeadingLevel::H6);
-    let mut events = parse(text).filter_map(|event| match event {
+    let mut is_code = false;
+    let linked = TextMergeStream::new(parse(text)).flat_map(|event| {
+        is_code ^= matches!(event, Event::Start(Tag::CodeBlock(_)) | Event::End(TagEnd::CodeBlock));
+        match event {
+            Event::Text(text) if !is_code && text.len() <= MAX_LINKED_BYTES => with_links(&text),
+            other => vec![other],
+        }
+    });
+    let mut events = linked.filter_map(|event| match event {
         Event::Html(text) | Event::InlineHtml(text) => Some(Event::Text(text)),
         Event::Start(Tag::HtmlBlock) => Some(Event::Start(Tag::Paragraph)),
         Event::End(TagEnd::HtmlBlock) => Some(Event::End(TagEnd::Paragraph)),
@@ -103,6 +129,16 @@ mod tests {
             );
             assert_eq!(summary(&text), "Takes money.");
         }
+    }
+
+    #[test]
+    fn a_bare_url_becomes_a_link_except_in_code_and_in_links() {
+        assert_eq!(
+            to_html("(https://a.example/b_c)."),
+            "<p>(<a href=\"https://a.example/b_c\">https://a.example/b_c</a>).</p>\n"
+        );
+        let others = to_html("[https://a.example](https://b.example) javascript://a.example\n\n    https://c.example");
+        assert_eq!(others.matches("<a ").count(), 1, "{others}");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use axum::extract::DefaultBodyLimit;
-use axum::response::{Html, IntoResponse};
+use axum::response::{Html, IntoResponse, Redirect};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use bytes::Bytes;
@@ -172,6 +172,7 @@ pub fn router(features: Router) -> Router {
     features
         .merge(login::routes())
         .route("/-/display", post(forms::display))
+        .route("/-/help", get(async || Redirect::to(&help::address("/"))))
         .route("/-/help/{*guide}", get(help::show))
         .route("/-/page.css", get(assets::style))
         .route("/-/page.js", get(assets::script))

@@ -166,12 +166,14 @@ pub struct Texts {
     pub no_pulls: &'static str,
     pub days_as_table: &'static str,
     pub day: &'static str,
-    pub frees_with_images: &'static str,
     pub last_deliveries: &'static str,
     pub answer: &'static str,
     pub duration: &'static str,
     pub help: &'static str,
     pub help_language: &'static str,
+
+    pub frees_due: &'static str,
+    pub frees_unused: &'static str,
 
     pub changes: &'static str,
     pub no_changes: &'static str,

@@ -54,6 +54,7 @@ struct AccountRow {
     details: String,
     badges: Vec<&'static str>,
     created: Moment,
+    expires: Option<String>,
 }
 
 #[derive(Template)]
@@ -110,6 +111,7 @@ async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }:
             name: account.name,
             description: account.description,
             created: account.created.into(),
+            expires: account.expires,
         }
     };
     let is_user = kind == AccountKind::User;

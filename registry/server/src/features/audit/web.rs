@@ -5,6 +5,7 @@ use axum::extract::Query;
 use axum::routing::get;
 use axum::{Extension, Router};
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::display_size::display_size;
 use crate::features::policies::web::access::rule_text;
@@ -150,14 +151,28 @@ fn object(record: &AuditRecord) -> String {
     }
 }
 
-/// The lines that describe a change. The API returns policies and quotas as JSON.
+/// The lines that describe a change. The API returns documents as JSON.
 fn details(t: &Texts, action: &str, detail: String) -> Vec<String> {
     let lines = match action {
         "put_policy" => serde_json::from_str(&detail).ok().map(|policy| policy_lines(t, &policy)),
         "put_quota" => serde_json::from_str(&detail).ok().map(|quota| vec![quota_line(t, quota)]),
-        _ => None,
+        _ => serde_json::from_str(&detail).ok().map(|value| field_lines(&value)),
     };
     lines.unwrap_or_else(|| vec![detail])
+}
+
+/// A line for each field of a document of any kind.
+fn field_lines(value: &Value) -> Vec<String> {
+    let inline = |value: &Value| {
+        let text = field_lines(value).join(", ");
+        if value.is_object() { format!("({text})") } else { text }
+    };
+    match value {
+        Value::Object(fields) => fields.iter().map(|(key, value)| format!("{key}: {}", inline(value))).collect(),
+        Value::Array(items) => items.iter().map(inline).collect(),
+        Value::String(text) => vec![text.clone()],
+        other => vec![other.to_string()],
+    }
 }
 
 fn policy_lines(t: &Texts, policy: &Policy) -> Vec<String> {

@@ -19,6 +19,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::GetImage;
 use roadstead_protocol::changes::EventOrder;
 use roadstead_protocol::query::TagHistory;
+use roadstead_protocol::retention::version_key;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
 use roadstead_types::time::rfc3339;
@@ -101,7 +102,23 @@ async fn may_change(context: &PageContext, repository: &str) -> Result<bool, Api
 /// The images whose tags are looked up for one page.
 const MAX_NAMED_IMAGES: usize = 60;
 
-/// The first tag of each image in some events, besides the tags of the events themselves.
+/// The tag by which people know an image. One that stays says more than one that moves, and a version more than a word.
+async fn best_tag(
+    context: &PageContext,
+    repository: &str,
+    digest: &str,
+    moves: impl Fn(&String) -> bool,
+) -> Option<String> {
+    let query = GetImage {
+        repository: repository.parse().ok()?,
+        reference: Reference::Digest(digest.parse().ok()?),
+        platform: None,
+    };
+    let image = context.request.query(query).await.ok()?.into_option()?;
+    image.tags.iter().rev().map(ToString::to_string).max_by_key(|tag| (!moves(tag), version_key(tag)))
+}
+
+/// The best tag of each image in some events.
 async fn tag_names(context: &PageContext, events: &[EventBody]) -> BTreeMap<(String, String), String> {
     let digests = |event: &EventBody| event.before.clone().into_iter().chain(event.digest.clone()).collect::<Vec<_>>();
     let moves = events.iter().filter(|event| event.tag.is_some() && event.before.is_some());
@@ -113,12 +130,7 @@ async fn tag_names(context: &PageContext, events: &[EventBody]) -> BTreeMap<(Str
     let names = images.into_iter().map(|(repository, digest)| {
         let moved = &moved;
         async move {
-            let reference = Reference::Digest(digest.parse().ok()?);
-            let query = GetImage { repository: repository.parse().ok()?, reference, platform: None };
-            let image = context.request.query(query).await.ok()?.into_option()?;
-            let tags: Vec<String> = image.tags.iter().map(ToString::to_string).collect();
-            // A tag that stays says more than one that moves.
-            let name = tags.iter().find(|tag| !moved.contains(&(&repository, *tag))).or(tags.first())?.clone();
+            let name = best_tag(context, &repository, &digest, |tag| moved.contains(&(&repository, tag))).await?;
             Some(((repository, digest), name))
         }
     });
@@ -197,6 +209,8 @@ struct HistoryRow {
     time: Moment,
     digest: Option<String>,
     short: String,
+    /// Another tag of the image.
+    known_as: Option<String>,
     who: String,
     cause: Option<String>,
     is_current: bool,
@@ -220,11 +234,18 @@ pub async fn history(Extension(context): PageExtension, Path(text): Path<String>
         digest: change.digest.map(|digest| digest.to_string()),
         who: person(&context, t, change.who.filter(|_| !hides_names)),
         cause: change.cause.map(|cause| cause_text(t, cause)),
+        known_as: None,
         is_current: number == 0,
         can_return: change.digest.is_some() && change.digest != current && rights.has(needed),
     });
+    let mut rows: Vec<_> = rows.collect();
+    for row in rows.iter_mut().take(MAX_NAMED_IMAGES) {
+        let is_own = |other: &String| other == tag.as_str();
+        let best = best_tag(&context, repository.as_str(), row.digest.as_deref().unwrap_or_default(), is_own).await;
+        row.known_as = best.filter(|best| !is_own(best));
+    }
     page(&HistoryPage {
-        rows: rows.collect(),
+        rows,
         current: current.map_or_else(|| "none".to_owned(), |digest| digest.to_string()),
         repository_address: repository_address(&repository),
         name: repository.to_string(),

@@ -22,7 +22,6 @@ use roadstead_api::retention::{
 };
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::retention::Mode;
-use roadstead_protocol::statistics::Freed;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -166,7 +165,6 @@ async fn fetch<E: Endpoint<Response = RetentionReport>>(
         let page = client.send(request(report.next), body).await?;
         report.items.extend(page.items);
         report.warnings.extend(page.warnings);
-        report.freed = report.freed.zip(page.freed).map(|(sum, more)| Freed { bytes: sum.bytes + more.bytes, ..sum });
         report.next = page.next;
     }
     Ok(report)
@@ -213,7 +211,10 @@ fn print_report(mut report: RetentionReport, is_json: bool, shown: Shown) -> any
     let count = |is_counted: fn(&ReportItem) -> bool| report.items.iter().filter(|item| is_counted(item)).count();
     let (expiring, reported) = (count(|item| item.decision.expires.is_some()), count(|item| item.decision.report_only));
     if let Some(freed) = report.freed.filter(|_| expiring > 0) {
-        print_line(&format!("freed once the images are deleted: {}", display_freed(freed)));
+        let [due, all] = [freed.due, freed.if_unused].map(display_freed);
+        print_line(&format!(
+            "freed once the images are deleted: {due} by what is due; {all} by all, if they stay unused"
+        ));
     }
     print_line(&match shown {
         Shown::Replay => {

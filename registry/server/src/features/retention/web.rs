@@ -90,7 +90,8 @@ struct Report {
     is_trial: bool,
     /// What goes and what stays, each with its title.
     parts: [(&'static str, Vec<ReportRow>); 2],
-    freed: Option<String>,
+    /// By what is due, and by all.
+    freed: Option<(String, String)>,
     is_partial: bool,
     next: Option<String>,
 }
@@ -113,7 +114,7 @@ fn render_report(frame: &Frame, report: RetentionReport, is_trial: bool) -> Resu
         (frame.language.texts(), report.items.into_iter().map(row).partition(|row| row.expires.is_some()));
     render(&Report {
         parts: [(t.to_delete, going), (t.kept, staying)],
-        freed: report.freed.map(display_freed),
+        freed: report.freed.map(|freed| (display_freed(freed.due), display_freed(freed.if_unused))),
         is_partial: report.next.is_some(),
         next: report.next.filter(|_| !is_trial).map(|last| query([("last", &last)])),
         warnings: report.warnings,

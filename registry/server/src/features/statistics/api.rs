@@ -99,6 +99,7 @@ impl Handler for api::ListTagPulls {
 
 impl Handler for api::GetSpace {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<SpaceBody> {
+        context.check_level(DRAFT_LEVEL).await?;
         let last = self.last.map(|text| text.parse::<ImageName>().map(|name| (name.repository, name.digest)));
         let mut last = last.transpose().map_err(|_| bad_request("last is not the next of a page"))?;
         let (scope, began, mut body) = (scope(context, self.repository)?, Instant::now(), SpaceBody::default());

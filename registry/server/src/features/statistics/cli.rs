@@ -10,7 +10,7 @@ use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient};
 use crate::cli::table::Align::{Left, Right};
 use crate::cli::table::print_table;
-use crate::cli::terminal::{Progress, print_line};
+use crate::cli::terminal::Progress;
 use crate::display_size::display_size;
 use roadstead_api::parameters::Limit;
 use roadstead_api::statistics::{GetSpace, GetStatistics, ListTagPulls, SpaceBody, StatisticsBody, TagPullList};
@@ -30,7 +30,7 @@ pub(crate) struct PullsArgs {
     /// Only this repository and those below it, such as payments. With a tag or a pattern, such as 'payments/api:*', list tags.
     path: Option<String>,
     /// How many days to count, today included.
-    #[arg(long, value_name = "N", default_value_t = STATISTICS_DAYS)]
+    #[arg(long, value_name = "N", default_value_t = STATISTICS_DAYS, value_parser = |text: &str| text.trim_end_matches('d').parse::<u64>())]
     days: u64,
     /// List the days instead, in UTC.
     #[arg(long)]
@@ -82,12 +82,23 @@ fn print_space(SpaceBody { total, repositories, .. }: &SpaceBody) {
 pub(crate) fn pulls(PullsArgs { path, days, by_day, limit, api }: &PullsArgs) -> Result<(), Failure> {
     api.run(|client| async move {
         let (path, days) = (typed(&client, path.as_deref()), Some(*days));
+        ensure!(!path.contains('@'), "pulls are counted by tag; name a tag instead of a digest");
         if let Some((repository, tag)) = path.rsplit_once(':') {
-            ensure!(!tag.contains('/'), "{path:?} begins with the host of another registry; use --url");
+            ensure!(
+                !tag.contains('/'),
+                "{path:?} begins with a URL or the host of another registry; give that with --url"
+            );
             let limit = Limit(if *by_day { usize::MAX } else { *limit });
             let found = client
-                .call(ListTagPulls { repository: repository.parse()?, tag: Some(tag.to_owned()), days, limit })
+                .call(ListTagPulls { repository: repository.parse()?, tag: Some(tag.replace('+', "_")), days, limit })
                 .await?;
+            if found.tags.is_empty() {
+                eprintln!(
+                    "no tag that matches {tag:?} was pulled; `roadstead tag list {repository}` shows which exist"
+                );
+            } else if found.tags.len() == limit.0 {
+                eprintln!("these are the first {}; --limit lists more", limit.0);
+            }
             return api.print(&found, |found| print_tags(found, *by_day));
         }
         let found = client
@@ -118,6 +129,6 @@ fn print_repositories(StatisticsBody { days, repositories, matching }: &Statisti
     };
     print_table([(heading, Left), ("PULLS", Right), ("SIZE", Right)], &rows);
     if !by_day && *matching > rows.len() as u64 {
-        print_line(&format!("these are {} of {matching}; --limit lists more", rows.len()));
+        eprintln!("these are {} of {matching}; --limit lists more", rows.len());
     }
 }

@@ -57,7 +57,10 @@ impl UsagePage<'_> {
     }
 
     fn pulls(&self) -> u64 {
-        self.found.days.iter().map(|day| day.pulls).sum()
+        match self.tags.filter(|_| !self.tag.is_empty()) {
+            Some(tags) => tags.iter().map(|tag| tag.pulls).sum(),
+            None => self.found.days.iter().map(|day| day.pulls).sum(),
+        }
     }
 
     /// The own and the shared bytes of a repository, if it was measured to its end.
@@ -97,9 +100,12 @@ async fn show(
     let dates: Vec<_> = Period { now: context.api().index.time(), length }.days().map(date).collect();
     let on = |date: &str| found.days.iter().find(|day| day.day == date);
     let pulls = match tag.zip(tags.as_ref()) {
-        Some((tag, tags)) => {
-            Plot::new(tag, &dates, |date| Some(tags.iter().filter_map(|tag| tag.days.get(date)).sum()), grouped)
-        }
+        Some((tag, tags)) => Plot::new(
+            tag,
+            &dates,
+            |date| on(date).map(|_| tags.iter().filter_map(|tag| tag.days.get(date)).sum()),
+            grouped,
+        ),
         None => Plot::new(t.pulls_by_day, &dates, |date| Some(on(date)?.pulls), grouped),
     };
     let plots = [pulls, Plot::new(t.size_by_day, &dates, |date| Some(on(date)?.bytes), display_size)];

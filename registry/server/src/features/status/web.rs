@@ -1,21 +1,15 @@
 //! The registry as a whole: what is stored, and how its processes are.
 
-use std::cmp::Reverse;
-
 use askama::Template;
 use axum::routing::get;
 use axum::{Extension, Router};
 
 use crate::display_size::display_size;
-use crate::web::frame::{Frame, Moment, repository_address};
+use crate::web::frame::{Frame, Moment};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
-use roadstead_api::browse::{ListQuery, RepositoryBody};
-use roadstead_api::parameters::Limit;
+use crate::web::{PageExtension, PageResult, page};
 use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
 use roadstead_config::{Config, StorageKind};
-use roadstead_protocol::browse::ListOrder;
-use roadstead_protocol::browse::RepositoryScope;
 use roadstead_store::disk_space::free_bytes;
 
 pub fn routes() -> Router {
@@ -45,34 +39,8 @@ struct RegistryPage {
     facts: Vec<(&'static str, String)>,
     nodes: Vec<NodeRow>,
     backups: Vec<BackupRow>,
-    /// Name, address and size.
-    largest: Vec<(String, String, String)>,
-}
-
-/// How many repositories are compared by size, and how many are shown.
-const MAX_COMPARED_REPOSITORIES: usize = 20_000;
-const LARGEST_REPOSITORIES: usize = 10;
-
-/// The largest repositories, the largest first.
-async fn largest(context: &PageContext) -> Result<Vec<(String, String, String)>, PageError> {
-    let (mut all, mut compared, mut last) = (Vec::new(), 0, None);
-    while compared < MAX_COMPARED_REPOSITORIES {
-        let list = ListQuery { contains: String::new(), order: ListOrder::Name, last, limit: Limit(1000) };
-        let found = context.api().repositories(list, RepositoryScope::default()).await?;
-        compared += found.items.len();
-        all.extend(found.items);
-        all.sort_by_key(|repository| Reverse(repository.bytes));
-        all.truncate(LARGEST_REPOSITORIES);
-        last = found.next;
-        if last.is_none() {
-            break;
-        }
-    }
-    let row = |repository: RepositoryBody| {
-        let address = repository.name.parse().as_ref().map(repository_address).unwrap_or_default();
-        (repository.name, address, display_size(repository.bytes))
-    };
-    Ok(all.into_iter().map(row).collect())
+    version: String,
+    level: u32,
 }
 
 /// The free space of a store that is a directory. Buckets have no limit.
@@ -95,8 +63,6 @@ async fn show(Extension(context): PageExtension) -> PageResult {
         (t.blobs, storage.blobs.to_string()),
         (t.set_aside, display_size(storage.deleted_bytes)),
         (t.reclaimed, fill(t.objects, &storage.reclaimable_objects.to_string())),
-        (t.version, status.version.clone()),
-        (t.level, status.level.to_string()),
     ];
     let node = |node: NodeBody| NodeRow {
         state: match node.behind {
@@ -115,7 +81,8 @@ async fn show(Extension(context): PageExtension) -> PageResult {
         expires: backup.expires.map(Moment::from),
     };
     page(&RegistryPage {
-        largest: largest(&context).await?,
+        version: status.version,
+        level: status.level,
         facts,
         nodes: status.nodes.into_iter().map(node).collect(),
         backups: status.backups.into_iter().map(backup).collect(),

@@ -30,17 +30,21 @@ pub(super) async fn read(mut response: reqwest::Response, secrets: &Secrets) -> 
 
 fn redacted(text: &str, is_whole: bool, Secrets { url, secret, authorization }: &Secrets) -> String {
     let is_of_token = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-    // The beginning of a secret would not be recognized.
-    let text = if is_whole { text.to_owned() } else { format!("{}…", text.trim_end_matches(is_of_token)) };
     let path = url.split_once("://").and_then(|(_, rest)| rest.get(rest.find(['/', '?'])?..)).unwrap_or_default();
     let (decoded, authorization) =
         (percent_decode_str(path).decode_utf8_lossy(), authorization.as_deref().unwrap_or_default());
-    let whole = [path, &decoded, secret, authorization.rsplit(' ').next().unwrap_or_default()];
+    let (without_query, query) = path.split_once('?').unwrap_or_default();
+    let credentials = authorization.split_once(' ').unwrap_or_default().1;
+    let whole = [path, &decoded, without_query, query, secret, authorization, credentials];
     // Escaping, as in JSON and HTML, leaves these as they are.
     let parts =
         whole.iter().flat_map(|text| text.split(|c| !is_of_token(c))).filter(|part| part.len() >= MIN_SECRET_BYTES);
     let mut all: Vec<_> = parts.chain(whole).filter(|text| text.len() > 1).collect();
     all.sort_by_key(|text| Reverse(text.len()));
+    // A text that was cut can end with the beginning of a secret.
+    let cut_secret =
+        text.char_indices().find(|(at, _)| !is_whole && all.iter().any(|secret| secret.starts_with(&text[*at..])));
+    let text = text[..cut_secret.map_or(text.len(), |(at, _)| at)].to_owned() + if is_whole { "" } else { "…" };
     all.into_iter().fold(text, |text, secret| text.replace(secret, "***")).trim().to_owned()
 }
 
@@ -51,7 +55,8 @@ mod tests {
     #[test]
     fn secrets_are_removed_however_the_receiver_repeats_them() {
         let url = "https://chat.example/hooks/T0K3N-1234?key=abc%2Bdefghijkl".into();
-        let secrets = Secrets { url, secret: "whsec_c2VjcmV0".into(), authorization: Some("Bearer hunter2".into()) };
+        let secrets =
+            Secrets { url, secret: "whsec_c2VjcmV0".into(), authorization: Some("Token a=hunter2, b=c".into()) };
         for (text, is_whole, expected) in [
             ("channel_not_found\n", true, "channel_not_found"),
             ("Cannot POST /hooks/T0K3N-1234?key=abc%2Bdefghijkl", true, "Cannot POST ***"),
@@ -60,8 +65,10 @@ mod tests {
                 true,
                 r#"{"path":"\/hooks\/***","key":"abc+***"}"#,
             ),
-            ("hunter2 is not whsec_c2VjcmV0", true, "*** is not ***"),
-            ("Cannot POST /hooks/T0K3N-12", false, "Cannot POST /hooks/…"),
+            ("a=hunter2, b=c is not whsec_c2VjcmV0", true, "*** is not ***"),
+            ("Cannot POST /hooks/T0K3N-12", false, "Cannot POST …"),
+            ("Cannot POST /hooks/T0K3N-1234", true, "Cannot POST ***"),
+            ("got Token a=hunter2, b", false, "got …"),
         ] {
             assert_eq!(redacted(text, is_whole, &secrets), expected);
         }

@@ -157,12 +157,14 @@ pub static TEXTS: Texts = Texts {
     no_pulls: "No pulls in this period.",
     days_as_table: "The days as a table",
     day: "Day (UTC)",
-    frees_with_images: "Space freed once the images are deleted",
     last_deliveries: "Last deliveries",
     answer: "Answer",
     duration: "Duration",
     help: "Help",
     help_language: "",
+
+    frees_due: "Once the images that are due are deleted",
+    frees_unused: "Later, if the others stay unused too",
 
     changes: "Changes",
     no_changes: "Nothing has changed in the last days.",

@@ -157,12 +157,14 @@ pub static TEXTS: Texts = Texts {
     no_pulls: "這段期間沒有拉取。",
     days_as_table: "以表格顯示每日數據",
     day: "日期（UTC）",
-    frees_with_images: "映像檔刪除後釋出的空間",
     last_deliveries: "最近的傳送",
     answer: "回應",
     duration: "耗時",
     help: "說明",
     help_language: "說明文件目前只有英文版。",
+
+    frees_due: "已到期的映像檔刪除之後",
+    frees_unused: "若其餘映像檔之後也未被使用",
 
     changes: "變更",
     no_changes: "最近幾天沒有變更。",

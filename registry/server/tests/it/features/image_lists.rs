@@ -56,6 +56,9 @@ async fn more_tags_than_one_step_takes_are_deleted_in_several() {
             numbers.map(|number| json!({ "tag": format!("app:pr-{number}"), "to": "app:v1" })).collect();
         api(server.client(), "POST", "moves", &json!({ "moves": moves })).await.expect(200);
     }
+    cli(&server, "retention apply idle -", "{repositories: [app], remove: [{tags: ['*'], idleFor: 9d}]}").unwrap();
+    let freed = &json(&server, "retention report idle")["freed"]["ifUnused"]["bytes"];
+    assert_eq!(*freed, json(&server, "du")["total"]["own"], "the tags of the image are on two pages of the report");
     let listed = &json(&server, "image list app")[0];
     assert_eq!((&listed["tags"][0]["name"], &listed["moreTags"]), (&json!("v1"), &json!(true)));
     assert_eq!(json(&server, "tag delete app:pr-*")["positions"].as_array().unwrap().len(), 2);
@@ -144,7 +147,7 @@ async fn shared_layers_are_neither_downloaded_for_an_update_nor_freed() {
     cli(&server, "retention apply idle -", rules).unwrap();
     assert_eq!(
         json(&server, "retention report idle")["freed"],
-        json!({ "bytes": space["total"]["own"], "partial": false })
+        json!({ "due": { "bytes": 0, "partial": false }, "ifUnused": { "bytes": space["total"]["own"], "partial": false } })
     );
     for name in ["team/b", "team/b:1"] {
         assert_has(

@@ -22,6 +22,7 @@ async fn downloads_count_for_their_tags_and_survive_a_restart() {
         server.client().get(&path(&digest.to_string())).await.expect(200);
     }
     eventually("the pulls are counted", async || json(&server, "pulls")["repositories"][0]["pulls"] == 3).await;
+    server.kill();
     server.restart().await;
     assert_eq!(cli(&server, "pulls team/app:*", "").unwrap(), "TAG     PULLS\nstable      2\nv1          1\n");
     assert_eq!(json(&server, "pulls team/")["repositories"][1]["pulls"], 0);

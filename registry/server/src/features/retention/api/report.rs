@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::TryFutureExt;
+use tokio::time::Instant;
 
 use crate::api::{ApiContext, RequestOrigin};
 use crate::api_error::{ApiError, bad_request};
-use roadstead_api::retention::{ReportItem, RetentionDecisionBody, RetentionReport};
+use roadstead_api::retention::{FreedByRetention, ReportItem, RetentionDecisionBody, RetentionReport};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -27,6 +29,9 @@ const LISTED_REPOSITORIES: usize = 5000;
 const MAX_WARNINGS_PER_PAGE: usize = 20;
 /// How long a change of a retention policy looks for what to warn of.
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long and how far a report looks for what it frees.
+const FREED_SCAN_TIME: Duration = Duration::from_secs(2);
+const MAX_MEASURED_ITEMS: usize = 10_000;
 
 /// Follows a cursor inside a repository. The basis of the scan comes after it, so that the next page need not read all tags again.
 const BASIS_SEPARATOR: char = '~';
@@ -43,8 +48,8 @@ pub struct Reporter<'r> {
     since: Option<Time>,
     report: RetentionReport,
     queries: usize,
-    /// The items of the report that expire.
-    going: Vec<(RepositoryName, Reference)>,
+    /// The items of the report that expire, and when.
+    going: Vec<(Time, (RepositoryName, Reference))>,
     /// The basis of the repository whose scan is unfinished. A forged one changes only the report of its sender.
     basis: Option<ScanBasis>,
 }
@@ -100,6 +105,34 @@ impl<'r> Reporter<'r> {
     }
 
     pub async fn page(mut self, last: Option<&str>) -> Result<RetentionReport, ApiError> {
+        let mut report = self.read_page(last).await?;
+        if last.is_none() && self.since.is_none() && self.index.level().await? >= DRAFT_LEVEL {
+            report.freed = Some(self.freed(report.next.clone()).await?);
+        }
+        Ok(report)
+    }
+
+    /// Reads the other pages too, since the tags of one image and the images of one layer can be on any.
+    async fn freed(mut self, mut next: Option<String>) -> Result<FreedByRetention, ApiError> {
+        let began = Instant::now();
+        while next.is_some() && began.elapsed() < FREED_SCAN_TIME && self.going.len() < MAX_MEASURED_ITEMS {
+            next = self.read_page(next.as_deref()).await?.next;
+        }
+        let (index, is_unfinished) = (self.index, next.is_some());
+        let measure = |until: Time| {
+            let images = self.going.iter().filter(|(at, _)| *at <= until).map(|(_, image)| image.clone()).collect();
+            index
+                .query(GetFreed { images })
+                .map_ok(move |freed| Freed { partial: freed.partial || is_unfinished, ..freed })
+        };
+        let announced_until = index.time().after(self.proposed.1.warn_for);
+        let due = measure(announced_until).await?;
+        let is_all_due = self.going.iter().all(|(at, _)| *at <= announced_until);
+        Ok(FreedByRetention { due, if_unused: if is_all_due { due } else { measure(Time(u64::MAX)).await? } })
+    }
+
+    async fn read_page(&mut self, last: Option<&str>) -> Result<RetentionReport, ApiError> {
+        self.queries = 0;
         let (last, basis) = match last.and_then(|last| last.split_once(BASIS_SEPARATOR)) {
             Some((last, basis)) => (Some(last), URL_SAFE_NO_PAD.decode(basis).ok()),
             None => (last, None),
@@ -133,7 +166,7 @@ impl<'r> Reporter<'r> {
             };
             if self.is_full() {
                 let next = cursor_text(&name, rest.as_ref()) + self.basis_text().await?.as_str();
-                return self.finish(is_first, Some(next)).await;
+                return Ok(RetentionReport { next: Some(next), ..std::mem::take(&mut self.report) });
             }
         }
         if is_first && end.is_none() && self.queries == 0 {
@@ -141,16 +174,7 @@ impl<'r> Reporter<'r> {
                 .warnings
                 .push("the patterns match no repository; team/** matches all that are below team".into());
         }
-        self.finish(is_first, end).await
-    }
-
-    async fn finish(mut self, is_first: bool, next: Option<String>) -> Result<RetentionReport, ApiError> {
-        if self.since.is_none() && self.index.level().await? >= DRAFT_LEVEL {
-            let Freed { bytes, partial } = self.index.query(GetFreed { images: self.going }).await?;
-            // Images on different pages can share a layer, which counts on none of them.
-            self.report.freed = Some(Freed { bytes, partial: partial || !is_first || next.is_some() });
-        }
-        Ok(RetentionReport { next, ..self.report })
+        Ok(RetentionReport { next: end, ..std::mem::take(&mut self.report) })
     }
 
     async fn basis_text(&self) -> Result<String, IndexError> {
@@ -215,7 +239,9 @@ impl<'r> Reporter<'r> {
                 };
                 let decision = RetentionDecisionBody::of(&evaluated.decision)
                     .with_pause(page.pause_reason.as_ref(), page.exceeded_limit.is_some());
-                self.going.extend(decision.expires.is_some().then(|| (name.clone(), reference)));
+                if let RetentionDecision::Expires(removal) = &evaluated.decision {
+                    self.going.push((removal.at, (name.clone(), reference)));
+                }
                 self.report.items.push(ReportItem { image, decision, used_later: None });
             }
             self.basis = page.next.is_some().then_some(page.basis);
