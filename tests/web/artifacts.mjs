@@ -27,8 +27,8 @@ await test("a chart shows its README and values, and Helm accepts its commands",
   await page.waitForSelector(".markdown strong >> text=cart");
   const [install, pull] = await page.locator(".command code").allTextContents();
   // It takes the same arguments, and needs no cluster.
-  check(run(`${install.replace("install", "template")} --plain-http`).includes("kind: Deployment"), install);
-  run(`${pull} --plain-http`);
+  check(run(install.replace("install", "template")).includes("kind: Deployment"), install);
+  run(pull);
   await mouse(page).press(".tabs >> text=Values");
   await page.waitForSelector("pre >> text=replicaCount");
   await page.context().close();
@@ -39,7 +39,7 @@ await test("the files of a model come with its command, and with a click", async
   run(`oras push --plain-http ${host}/ml/sorter:1 --artifact-type application/vnd.cncf.model.manifest.v1+json README.md`);
   const page = await open();
   await logIn(page, "/ml/sorter:1");
-  for (const command of await page.locator(".command code").allTextContents()) run(`${command} --from-plain-http`);
+  for (const command of await page.locator(".command code").allTextContents()) run(command);
   run("grep -r Sorter sorter/blobs");
   const [download] = await Promise.all([page.waitForEvent("download"), page.click("a[download]")]);
   check(download.suggestedFilename() === "README.md", download.suggestedFilename());
@@ -58,6 +58,6 @@ await test("a package is found in two clicks", async () => {
   check((await page.textContent("tbody")).trim() === "log4j-core2.14.1", "other packages are listed");
   await mouse(page).press(".tabs >> text=Overview");
   await mouse(page).press("a >> text=SBOM");
-  check(run(`${await page.textContent(".command code")} --plain-http`).includes("sbom.json"), "oras has pulled no file");
+  check(run(await page.textContent(".command code")).includes("sbom.json"), "oras has pulled no file");
   await page.context().close();
 });

@@ -94,7 +94,7 @@ impl PullCounter {
         *earlier = std::mem::take(current);
     }
 
-    /// Returns how many counts it has sent. They are sent again only if they surely had no effect, so no pull counts twice.
+    /// Returns how many new counts it has sent, after those in `unsent`.
     async fn send(&self, index: &Index, unsent: &mut Vec<PullCount>) -> Result<u32, IndexError> {
         if unsent.is_empty() && self.pending().counts.is_empty() {
             return Ok(0);
@@ -103,23 +103,10 @@ impl PullCounter {
         if index.query(GetStatus).await?.level < DRAFT_LEVEL {
             self.pending().counts.clear();
         }
-        let mut sent = 0;
-        for is_new in [false, true] {
-            if is_new {
-                *unsent = self.take();
-            }
-            while !unsent.is_empty() {
-                let counts = unsent.split_off(unsent.len().saturating_sub(MAX_PULL_COUNTS));
-                sent += counts.len() as u32;
-                let command = Command::Worker(Box::new(WorkerCommand::AddPullCounts(counts.clone())));
-                index.submit(None, command).await.inspect_err(|error| {
-                    if error.had_no_effect() {
-                        unsent.extend(counts);
-                    }
-                })?;
-            }
-        }
-        Ok(sent)
+        submit(index, unsent).await?;
+        *unsent = self.take();
+        let sent = unsent.len() as u32;
+        submit(index, unsent).await.map(|()| sent)
     }
 
     /// Sends the counts from time to time, and a last time at `stop`.
@@ -143,6 +130,19 @@ impl PullCounter {
             tracing::warn!("could not add the last counts of pulls before the process stops");
         }
     }
+}
+
+/// After a failure, counts stay in `unsent` only if they surely had no effect, so no pull counts twice.
+async fn submit(index: &Index, unsent: &mut Vec<PullCount>) -> Result<(), IndexError> {
+    while !unsent.is_empty() {
+        let counts = unsent.split_off(unsent.len().saturating_sub(MAX_PULL_COUNTS));
+        let result = index.submit(None, Command::Worker(Box::new(WorkerCommand::AddPullCounts(counts.clone())))).await;
+        if result.as_ref().is_err_and(IndexError::had_no_effect) {
+            unsent.extend(counts);
+        }
+        result?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use super::forms::own_path;
 use super::texts::{Language, fill};
 use super::{PageContext, PageError, assets};
 use crate::api::open_registry::CLOSING_SETTING;
+use crate::origin::Origin;
 use roadstead_api::StoredKinds;
 use roadstead_api::stored::KindList;
 use roadstead_protocol::access::pattern::Pattern;
@@ -29,6 +30,7 @@ const MAX_WARNING_BYTES: usize = 600;
 pub struct Frame {
     pub language: Language,
     pub theme: Option<&'static str>,
+    pub origin: Origin,
     pub host: String,
     /// Who is logged in, for people.
     pub person: Option<String>,
@@ -143,6 +145,7 @@ impl Frame {
             address,
             language,
             theme: cookie(headers, THEME_COOKIE).and_then(theme),
+            origin: context.page.origin.clone(),
             host: context.page.origin.host().to_string(),
             person: context
                 .request

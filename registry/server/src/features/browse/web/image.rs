@@ -80,15 +80,15 @@ impl ImagePage<'_> {
     }
 
     fn commands(&self) -> Vec<String> {
-        let (host, repository) = (&self.frame.host, &self.name.repository);
+        let (origin, repository) = (&self.frame.origin, &self.name.repository);
         let by_tag = self.name.tag.iter().map(|tag| format!("{repository}:{tag}"));
         let names: Vec<_> = by_tag.chain([format!("{repository}@{}", self.image.summary.digest)]).collect();
         let platform =
             given(&self.wanted.platform).filter(|_| self.image.selected.is_some() && !self.image.images.is_empty());
-        let install = (kind_of(&self.image) == Kind::Chart).then(|| install_command(host, &names[0]));
+        let install = (kind_of(&self.image) == Kind::Chart).then(|| install_command(origin, &names[0]));
         install
             .into_iter()
-            .chain(names.iter().map(|name| pull_command(host, name, &self.image.summary, platform)))
+            .chain(names.iter().map(|name| pull_command(origin, name, &self.image.summary, platform)))
             .take(2)
             .collect()
     }

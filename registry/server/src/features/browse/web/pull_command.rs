@@ -1,36 +1,48 @@
 //! The command with which people pull an artifact.
 
 use crate::features::browse::image_kind::{Kind, is_container_image};
+use crate::origin::Origin;
 use roadstead_api::browse::SummaryBody;
 
 /// The longest name of a release of Helm.
 const MAX_RELEASE_NAME: usize = 53;
 
 /// The command for the type of the artifact: helm, oras or docker. `platform` is the one that the reader chose.
-pub fn pull_command(host: &str, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
+pub fn pull_command(origin: &Origin, image: &str, summary: &SummaryBody, platform: Option<&str>) -> String {
+    let host = origin.host();
     match (Kind::of(summary.artifact_type.as_deref()), platform.filter(|platform| is_word(platform))) {
-        (Kind::Chart, _) => format!("helm pull {}", chart(host, image)),
+        (Kind::Chart, _) => format!("helm pull {}", chart(origin, image)),
         (_, Some(platform)) if is_container_image(summary) => {
             format!("docker pull --platform {platform} {host}/{image}")
         }
         _ if is_container_image(summary) => format!("docker pull {host}/{image}"),
         // `oras pull` skips the layers of a model, which have no titles.
-        (Kind::Model, _) => format!("oras cp {host}/{image} --to-oci-layout {}", local_name(image)),
-        _ => format!("oras pull {host}/{image}"),
+        (Kind::Model, _) => format!(
+            "oras cp {host}/{image} --to-oci-layout {}{}",
+            local_name(image),
+            if_plain(origin, " --from-plain-http")
+        ),
+        _ => format!("oras pull {host}/{image}{}", if_plain(origin, " --plain-http")),
     }
 }
 
-pub fn install_command(host: &str, image: &str) -> String {
-    format!("helm install {} {}", local_name(image), chart(host, image))
+pub fn install_command(origin: &Origin, image: &str) -> String {
+    format!("helm install {} {}", local_name(image), chart(origin, image))
+}
+
+/// Only for this machine. Another address may have TLS at a proxy of which the registry does not know.
+fn if_plain(origin: &Origin, flag: &'static str) -> &'static str {
+    if !origin.is_https() && origin.host().is_loopback() { flag } else { "" }
 }
 
 /// A tag cannot have the `+` of a version, so Helm pushes `_` (`newReference` in its `pkg/registry/reference.go`).
-fn chart(host: &str, image: &str) -> String {
+fn chart(origin: &Origin, image: &str) -> String {
+    let (host, flag) = (origin.host(), if_plain(origin, " --plain-http"));
     match image.split_once(':') {
         Some((chart, tag)) if !image.contains('@') => {
-            format!("oci://{host}/{chart} --version {}", tag.replace('_', "+"))
+            format!("oci://{host}/{chart} --version {}{flag}", tag.replace('_', "+"))
         }
-        _ => format!("oci://{host}/{image}"),
+        _ => format!("oci://{host}/{image}{flag}"),
     }
 }
 
@@ -46,6 +58,7 @@ fn is_word(text: &str) -> bool {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
@@ -62,7 +75,7 @@ mod tests {
             platforms: Vec::new(),
             signed: false,
         };
-        pull_command("r:5000", image, &summary, platform)
+        pull_command(&Origin::parse("http://r:5000").unwrap(), image, &summary, platform)
     }
 
     #[test]

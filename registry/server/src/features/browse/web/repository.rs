@@ -89,7 +89,7 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
     let t = frame.language.texts();
     let command = |image: &ListedImageBody, tag: Option<&str>| {
         let reference = tag.map_or_else(|| format!("{name}@{}", image.summary.digest), |tag| format!("{name}:{tag}"));
-        pull_command(&frame.host, &reference, &image.summary, None)
+        pull_command(&context.page.origin, &reference, &image.summary, None)
     };
     let rows = found.images.iter().map(|image| {
         let (tag, short) = (image.tags.first().map(|tag| tag.name.as_str()), short(&image.summary.digest));
