@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::query::Query;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Reply};
+use roadstead_protocol::statistics::day_of;
 use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
-use roadstead_types::object_key::DAY_MILLIS;
 use roadstead_types::time::Time;
 
 const TRAFFIC_KEY: &[u8] = b"cache-traffic";
@@ -20,7 +20,7 @@ struct Days {
 }
 
 fn days(records: &dyn Records, now: Time) -> Result<Days, RecordsError> {
-    let (stored, day) = (load::<Days>(records, Table::Settings, TRAFFIC_KEY)?.unwrap_or_default(), now.0 / DAY_MILLIS);
+    let (stored, day) = (load::<Days>(records, Table::Settings, TRAFFIC_KEY)?.unwrap_or_default(), day_of(now));
     Ok(match day.saturating_sub(stored.day) {
         0 => stored,
         1 => Days { day, previous: stored.current, ..Days::default() },

@@ -3,7 +3,7 @@
 //! containerd and Docker resolve a tag with HEAD, and then download by digest. As on Docker Hub, only the download is a pull
 //! (docs.docker.com/docker-hub/usage/pulls, "Pull definition"). It counts for the tag that the same address has just resolved.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -41,6 +41,8 @@ struct Pending {
     counts: HashMap<u64, PullCount>,
     /// By image and client, in this interval and in the one before.
     resolved: [HashMap<u64, Tag>; 2],
+    /// By image and client: the downloads in `counts` that have no tag.
+    by_digest: HashSet<u64>,
 }
 
 impl PullCounter {
@@ -59,10 +61,14 @@ impl PullCounter {
 
     /// Counts a download by a tag, or else by digest.
     pub fn count(&self, repository: &RepositoryName, digest: &Digest, tag: Option<&Tag>, client: IpAddr) {
-        let Pending { counts, resolved } = &mut *self.pending();
+        let Pending { counts, resolved, by_digest } = &mut *self.pending();
         let tag = tag.or_else(|| {
             let key = self.hasher.hash_one((repository, digest.raw(), client));
-            resolved.iter().find_map(|resolved| resolved.get(&key))
+            let tag = resolved.iter().find_map(|resolved| resolved.get(&key));
+            if tag.is_none() && by_digest.len() < MAX_PENDING_COUNTS {
+                by_digest.insert(key);
+            }
+            tag
         });
         let key = self.hasher.hash_one((repository, digest.raw(), tag));
         if let Some(count) = counts.get_mut(&key) {
@@ -75,15 +81,19 @@ impl PullCounter {
         }
     }
 
-    /// Takes back a download by digest when the manifest is pushed with a tag. That is how Helm tags what it has pushed.
-    pub fn uncount(&self, repository: &RepositoryName, digest: &Digest) {
-        let key = self.hasher.hash_one((repository, digest.raw(), None::<&Tag>));
-        self.pending().counts.entry(key).and_modify(|count| count.pulls = count.pulls.saturating_sub(1));
+    /// Takes back a download by digest when its client pushes the manifest with a tag. That is how Helm tags what it has pushed.
+    pub fn uncount(&self, repository: &RepositoryName, digest: &Digest, client: IpAddr) {
+        let Pending { counts, by_digest, .. } = &mut *self.pending();
+        if by_digest.remove(&self.hasher.hash_one((repository, digest.raw(), client))) {
+            let key = self.hasher.hash_one((repository, digest.raw(), None::<&Tag>));
+            counts.entry(key).and_modify(|count| count.pulls = count.pulls.saturating_sub(1));
+        }
     }
 
     /// Sorted, so that an entry changes few repositories.
     fn take(&self) -> Vec<PullCount> {
         let taken = std::mem::take(&mut self.pending().counts);
+        self.pending().by_digest.clear();
         let mut counts: Vec<_> = taken.into_values().filter(|count| count.pulls > 0).collect();
         counts.sort_unstable_by(|a, b| (&a.repository, &a.tag, a.digest).cmp(&(&b.repository, &b.tag, b.digest)));
         counts
@@ -101,7 +111,8 @@ impl PullCounter {
         }
         // This read also fails without a quorum, when a command would end with an unknown result.
         if index.query(GetStatus).await?.level < DRAFT_LEVEL {
-            self.pending().counts.clear();
+            self.take();
+            return Ok(0);
         }
         submit(index, unsent).await?;
         *unsent = self.take();
@@ -167,11 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn a_download_for_a_push_is_no_pull() {
+    fn a_push_takes_back_only_the_download_of_its_own_client() {
         let (counter, app, digest) = (PullCounter::default(), "app".parse().unwrap(), Digest::of(b""));
-        counter.count(&app, &digest, None, [127, 0, 0, 1].into());
-        (0..2).for_each(|_| counter.uncount(&app, &digest));
-        assert_eq!(counter.take(), []);
+        let [helm, node, other]: [IpAddr; 3] = [1, 2, 3].map(|last| [127, 0, 0, last].into());
+        counter.count(&app, &digest, None, helm);
+        counter.count(&app, &digest, None, node);
+        for client in [helm, helm, other] {
+            counter.uncount(&app, &digest, client);
+        }
+        assert_eq!(counter.take()[0].pulls, 1);
     }
 
     #[test]

@@ -161,7 +161,7 @@ pub async fn put(
         }
     };
     if !push.tags.is_empty() {
-        call.context.app.pull_counts.uncount(&push.repository, &digest);
+        call.context.app.pull_counts.uncount(&push.repository, &digest, call.context.client_address());
     }
     let mut builder = response::created(format!("/v2/{}/manifests/{digest}", push.repository), &digest);
     if !flaws.is_empty() {

@@ -123,8 +123,10 @@ fn counted(
     if manifests::parent(records, name, digest)?.is_some() || List::of(records, name, digest, &record)?.is_none() {
         return Ok(Counted::Nothing);
     }
-    let version = ranks::get(records, name, digest)?.and_then(|rank| rank.version);
-    Ok(version.or(tags::tags_of(records, name, digest, 1)?.pop()).map_or(Counted::Repository, Counted::Tag))
+    if let Some(version) = ranks::get(records, name, digest)?.and_then(|rank| rank.version) {
+        return Ok(Counted::Tag(version));
+    }
+    Ok(tags::tags_of(records, name, digest, 1)?.pop().map_or(Counted::Repository, Counted::Tag))
 }
 
 pub fn add_pulls(transaction: &mut Transaction<'_>, now: Time, counts: &[PullCount]) -> Result<Reply, RecordsError> {

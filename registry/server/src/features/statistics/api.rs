@@ -105,9 +105,12 @@ impl Handler for api::GetSpace {
         let (scope, began, mut body) = (scope(context, self.repository)?, Instant::now(), SpaceBody::default());
         loop {
             let page = context.index.query(GetSpace { scope: scope.clone(), last }).await?.map_err(denied)?;
+            let next = page.next.as_ref().and_then(|cursor| match cursor {
+                (name, Some(blob)) => Some(format!("{name}@{blob}")),
+                // This repository may be hidden from the caller.
+                (_, None) => page.repositories.last().map(|(name, _)| name.to_string()),
+            });
             let repositories = page.repositories.into_iter().map(|(name, space)| (name.to_string(), space)).collect();
-            // Only a cursor with a blob names a repository that the caller can see.
-            let next = page.next.as_ref().and_then(|(name, blob)| Some(format!("{name}@{}", (*blob)?)));
             body.add(SpaceBody { total: page.total, repositories, next });
             last = page.next;
             if last.is_none() || (body.next.is_some() && began.elapsed() > SPACE_PAGE_TIME) {
