@@ -59,6 +59,11 @@ annotations:
       name: registrywebhooks.roadstead.dev
       displayName: Registry webhook
       description: Sends pushes and deletions to a receiver
+    - kind: RegistryReplication
+      version: v1alpha1
+      name: registryreplications.roadstead.dev
+      displayName: Registry replication
+      description: Copies the repositories of another registry
     - kind: RegistryRelease
       version: v1alpha1
       name: registryreleases.roadstead.dev

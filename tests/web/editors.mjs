@@ -5,10 +5,13 @@ import { createServer } from "node:http";
 import { check, mouse, open, url } from "./browser.mjs";
 import { logIn, test } from "./runner.mjs";
 
-export const pages = ["/-/retentions/newest", "/-/webhooks/chat", "/-/mirrors/hub"];
+export const pages = ["/-/retentions/newest", "/-/webhooks/chat", "/-/mirrors/hub", "/-/replications/old"];
 
-// It has the root of a registry, and refuses everything else.
-const other = createServer((request, response) => response.writeHead(request.url === "/v2/" ? 200 : 403).end(request.method === "POST" ? "<b>channel_is_archived</b>" : ""));
+// It has the root and the catalog of a registry, and refuses everything else.
+const other = createServer((request, response) => {
+  if (request.url.startsWith("/v2/_catalog")) return response.end('{"repositories": ["legacy/app"]}');
+  return response.writeHead(request.url === "/v2/" ? 200 : 403).end(request.method === "POST" ? "<b>channel_is_archived</b>" : "");
+});
 await once(other.listen(0, "127.0.0.1"), "listening");
 const otherUrl = `http://127.0.0.1:${other.address().port}`;
 const page = await open({ javaScriptEnabled: false });
@@ -37,6 +40,20 @@ await test("a mirror is checked and added in five clicks", async () => {
   await page.waitForSelector("text=The test has passed");
   await press("button.main");
   await page.waitForSelector(`tbody >> text=${new URL(url).host}/hub/`);
+});
+
+await test("a replication is checked and added, and its page names what keeps it from finishing", async () => {
+  await press(".sections >> text=Replications");
+  await type("[name='spec.from.url']", otherUrl);
+  await type("[name='spec.repositories']", "legacy/**");
+  await press("text=Check connection");
+  await page.waitForSelector("text=The test has passed");
+  for (const button of ["button.main", "summary >> text=Finish", "button[value=finish]"]) await press(button);
+  const deadline = Date.now() + 60_000;
+  while (!(await page.isVisible("tr:has-text('legacy/app') >> text=denies access"))) {
+    check(Date.now() < deadline, "the page does not name the repository");
+    await page.reload();
+  }
 });
 
 await test("a test says why a webhook would fail, and two clicks why it does, in the words of its receiver", async () => {

@@ -285,6 +285,7 @@ const pages = [
   "/-/mirrors",
   "/-/retentions",
   "/-/webhooks",
+  "/-/replications",
   "/-/notes/team/app",
   "/-/audit",
   "/-/overview",

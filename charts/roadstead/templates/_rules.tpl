@@ -8,11 +8,11 @@
 # Reconcile the objects, and set their finalizer, which holds a deleted object until its registry is updated. Nothing else is
 # patched.
 - apiGroups: [roadstead.dev]
-  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases]
+  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications]
   verbs: [get, list, watch, patch]
 # Update the status.
 - apiGroups: [roadstead.dev]
-  resources: [registries/status, registrybackups/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status]
+  resources: [registries/status, registrybackups/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status]
   verbs: [patch]
 # Set owner references with blockOwnerDeletion. Where OwnerReferencesPermissionEnforcement is enabled, as in OpenShift, this needs
 # the permission to update the finalizers of the owner.
@@ -191,5 +191,5 @@
 {{- end -}}
 {{/* All custom resources. */}}
 {{- define "roadstead.kinds" -}}
-registries registrybackups registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases
+registries registrybackups registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications
 {{- end -}}

@@ -77,6 +77,13 @@ pub fn refused(why: impl Into<String>) -> ReconcileError {
     ReconcileError::new("Refused", why)
 }
 
+pub fn check_level(admin_client: &AdminClient, needed: u32) -> Result<(), ReconcileError> {
+    if admin_client.level >= needed {
+        return Ok(());
+    }
+    Err(refused(format!("this needs feature level {needed}; upgrade the Registry, and see spec.index.featureLevel")))
+}
+
 /// Parses a spec, without the fields that only the object has. Pure.
 pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]) -> Result<T, ReconcileError> {
     let mut value = serde_json::to_value(spec).map_err(|error| refused(error.to_string()))?;

@@ -1,5 +1,5 @@
 //! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retention policies,
-//! webhooks, releases and the stored kinds.
+//! webhooks, releases, replications and the stored kinds.
 //! There is one controller for each custom resource. The differences are in one file for each, behind the trait
 //! [`AccessResource`].
 
@@ -13,6 +13,7 @@ pub mod pull_secret;
 mod quota;
 pub mod reconcile;
 mod release;
+mod replication;
 mod retention;
 pub mod robot;
 mod stored;
@@ -40,8 +41,8 @@ use serde::de::DeserializeOwned;
 
 use crate::crd::access::Applied;
 use crate::crd::{
-    RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryRetention, RegistryRobot, RegistryUser,
-    RegistryWebhook,
+    RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryReplication, RegistryRetention,
+    RegistryRobot, RegistryUser, RegistryWebhook,
 };
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::{ACCESS_FINALIZER, ROBOT_LABEL};
@@ -234,6 +235,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
         Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryWebhook>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryRelease>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<RegistryReplication>(&context, namespace.as_ref(), identity)),
         <StoredKinds as stored::Controlled>::run(&context, namespace.as_ref()),
     );
 }

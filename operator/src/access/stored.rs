@@ -5,7 +5,7 @@ use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Stored, StoredKind};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
-use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, read_spec, refused};
+use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, check_level, read_spec, refused};
 use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{Context, ReconcileError, Reconciled, run_controller};
@@ -18,12 +18,7 @@ impl<K: StoredKind> ReconciledKind for Stored<K> {
     ) -> Result<Reconciled, ReconcileError> {
         let (name, wanted) = (reconciliation.object.name_any(), read_spec::<K>(&reconciliation.object.spec, &[])?);
         wanted.validate().map_err(refused)?;
-        if admin_client.level < DRAFT_LEVEL {
-            let why = format!(
-                "this needs feature level {DRAFT_LEVEL}; upgrade the Registry, and see spec.index.featureLevel"
-            );
-            return Err(refused(why));
-        }
+        check_level(admin_client, DRAFT_LEVEL)?;
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.spec), &wanted);
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;

@@ -1,8 +1,9 @@
-//! Where the custom resources of policies, quotas, issuers, retention policies and webhooks differ from their specs in the API.
+//! Where the custom resources of documents differ from their specs in the API.
 
 use roadstead_api::issuers::Issuers;
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
+use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
 use roadstead_api::webhooks::Webhooks;
 use serde_json::{Value, json};
@@ -131,6 +132,24 @@ impl DocumentKind for Webhooks {
             "registryUrl": { "description": "The URL of the registry in the messages. The default is `https://` and its host name." },
             "events": { "maxItems": 5 },
             "successCodes": { "maxItems": 50 },
+        })
+    }
+}
+
+impl DocumentKind for Replications {
+    const KIND: &str = "RegistryReplication";
+    const SHORT_NAMES: &[&str] = &["rsdrep"];
+
+    fn columns() -> [Vec<Value>; 2] {
+        [vec![column("From", ".spec.from.url")], Vec::new()]
+    }
+
+    fn schema_changes() -> Value {
+        json!({
+            "": {
+                "description": "Copies the repositories of another registry. Its account is in `spec.credentialsSecrets` of the \
+                                Registry. A new value of the annotation `roadstead.dev/finish` finishes it, if nothing is missing.",
+            },
         })
     }
 }

@@ -10,6 +10,7 @@ use roadstead_api::StoredKinds;
 use roadstead_api::issuers::Issuers;
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
+use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
 use roadstead_api::stored::{Stored, StoredKind};
 use roadstead_api::webhooks::Webhooks;
@@ -50,6 +51,7 @@ pub use user::{RegistryUser, RegistryUserSpec, RegistryUserStatus};
 pub type RegistryIssuer = Document<Issuers>;
 pub type RegistryPolicy = Document<Policies>;
 pub type RegistryQuota = Document<Quotas>;
+pub type RegistryReplication = Document<Replications>;
 pub type RegistryRetention = Document<Retentions>;
 pub type RegistryWebhook = Document<Webhooks>;
 
@@ -74,6 +76,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         of_document::<Retentions>(),
         of_document::<Webhooks>(),
         RegistryRelease::crd(),
+        of_document::<Replications>(),
     ];
     own.into_iter().chain(StoredKinds::definitions()).collect()
 }

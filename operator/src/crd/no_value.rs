@@ -33,6 +33,7 @@ pub fn conditions(kind: &str) -> &'static [&'static str] {
         "RegistryIssuer" => &["rules.*.claims.*"],
         "RegistryQuota" => &["bytes", "tags"],
         "RegistryWebhook" => &["tags"],
+        "RegistryReplication" => &["repositories", "tags", "into"],
         "RegistryBackup" => &["retention.count", "retention.days"],
         "RegistryUser" | "RegistryRobot" | "RegistryPolicy" => &[],
         _ => &[ALL_FIELDS],

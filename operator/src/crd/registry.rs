@@ -106,6 +106,13 @@ pub struct RegistrySpec {
     #[schemars(length(max = 100))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub mirrors: Vec<Mirror>,
+    /// Secrets with the accounts at the sources of replications, in the form of `mirrors[].credentialsSecret`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = 100),
+        inner(length(min = 1, max = 253), regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$"))
+    )]
+    pub credentials_secrets: Vec<String>,
     /// Configures the container runtimes of the Kubernetes nodes to pull from this registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,

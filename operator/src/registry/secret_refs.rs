@@ -73,6 +73,9 @@ pub fn references(spec: &RegistrySpec) -> Vec<SecretRef<'_>> {
     for name in spec.mirrors.iter().filter_map(|mirror| mirror.credentials_secret.as_ref()) {
         add(Purpose::UpstreamCredentials, "spec.mirrors.credentialsSecret", name, vec![DOCKER_CONFIG_KEY]);
     }
+    for name in &spec.credentials_secrets {
+        add(Purpose::UpstreamCredentials, "spec.credentialsSecrets", name, vec![DOCKER_CONFIG_KEY]);
+    }
     if let Some(name) = &spec.tls.secret_name {
         add(Purpose::ClientCertificate, "spec.tls.secretName", name, vec!["tls.crt", "tls.key"]);
     }

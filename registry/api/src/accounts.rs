@@ -26,6 +26,10 @@ endpoints! {
         name "api_take_first", needs Public, status CREATED,
         404 "The token is wrong or has expired", 409 "The registry already has an administrator";
 
+    /// Creates a user who keeps the password of an htpasswd file.
+    ImportUser { name: String } = POST "users/{name}/import" (ImportedPassword) -> Account,
+        name "api_import_user", needs Administrator, about name, status CREATED, 409 "An account has this name";
+
     /// Lists users or robots, sorted by name.
     ListAccounts { kind: AccountKind, last: Option<String>, limit: Limit } = GET "{kind}" () -> AccountPage,
         name "api_list_accounts", needs Administrator, repository_admins *kind == AccountKind::Robot;
@@ -141,6 +145,13 @@ pub struct Account {
     /// What an administrator should know after this request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImportedPassword {
+    /// A hash that begins with `$2y$`, `$2b$` or `$2a$`.
+    pub bcrypt: String,
 }
 
 /// A new user or robot.

@@ -26,6 +26,7 @@ pub mod policies;
 pub mod preview;
 pub mod quotas;
 pub mod releases;
+pub mod replications;
 pub mod resource;
 pub mod retention;
 pub mod selection;
@@ -61,6 +62,7 @@ pub type AllEndpoints = endpoint::list![
     policies::Endpoints,
     preview::Endpoints,
     releases::Endpoints,
+    replications::Endpoints,
     retention::Endpoints,
     selection::Endpoints,
     statistics::Endpoints,
@@ -72,6 +74,7 @@ pub type AllEndpoints = endpoint::list![
     resource::Endpoints<mirrors::Mirrors>,
     resource::Endpoints<policies::Policies>,
     resource::Endpoints<quotas::Quotas>,
+    resource::Endpoints<replications::Replications>,
     resource::Endpoints<retention::Retentions>,
     resource::Endpoints<webhooks::Webhooks>,
     <StoredKinds as stored::KindList>::Endpoints,

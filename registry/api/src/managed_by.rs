@@ -39,7 +39,8 @@ impl Value for ManagedKind {
     }
 
     fn choices() -> Vec<&'static str> {
-        let own = ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases"];
+        let own =
+            ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases", "replications"];
         own.into_iter().chain(StoredKinds::titles().into_iter().map(|(plural, _)| plural)).collect()
     }
 }

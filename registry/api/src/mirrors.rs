@@ -317,7 +317,7 @@ impl MirrorBody {
 }
 
 impl SourceBody {
-    fn parse(&self) -> Result<MirrorSource, String> {
+    pub(crate) fn parse(&self) -> Result<MirrorSource, String> {
         let ca = self.ca.as_deref().map(pem::inline_certificates).transpose();
         let realms = self.realms.iter().map(|realm| address::host(realm)).collect::<Result<_, _>>();
         Ok(MirrorSource {

@@ -35,6 +35,7 @@ pub enum FindingKind {
     OpenAccess,
     FailingWebhook,
     FailingMirror,
+    IncompleteReplication,
     FullQuota,
     WaitingRetention,
     ExpiringRobot,

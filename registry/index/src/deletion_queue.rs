@@ -55,6 +55,7 @@ impl CommandKind {
             | Command::ReportImageUsage(_)
             | Command::ForgetImageUsage(_)
             | Command::Mirror(_)
+            | Command::Replication(_)
             | Command::Worker(_) => Self::Other,
             #[cfg(feature = "next-level")]
             Command::UpgradeProbe(_) => Self::Other,

@@ -20,6 +20,7 @@ pub use super::refusal::Refusal;
 use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
 use super::worker::WorkerCommand;
 use crate::image_list::DeleteSelected;
+use crate::replication::ReplicationCommand;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::Tag;
@@ -206,6 +207,7 @@ pub enum Command {
     Mirror(Box<MirrorCommand>),
     #[serde(rename = "Upkeep")]
     Worker(Box<WorkerCommand>),
+    Replication(Box<ReplicationCommand>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     #[serde(rename = "Note")]

@@ -12,6 +12,7 @@ pub mod mirror;
 pub mod notes;
 pub mod query;
 pub mod refusal;
+pub mod replication;
 pub mod resource;
 pub mod retention;
 pub mod rpc;

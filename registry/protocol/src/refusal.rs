@@ -129,4 +129,8 @@ pub enum Refusal {
     WebhookUnknown { name: String },
     #[error("{name} does not exist")]
     ResourceUnknown { name: String },
+    #[error(
+        "the replication {replication} fills this repository, and refuses pushes; push to its source, or ask a registry administrator"
+    )]
+    Replicated { replication: String },
 }

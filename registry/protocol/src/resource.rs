@@ -1,4 +1,4 @@
-//! The commands with which users change retention policies, webhooks, notes and stored resources.
+//! The commands with which users change retention policies, webhooks, notes, replications and stored resources.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
 //! [`crate::feature_level::RETENTION_LEVEL`] at least.
@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::policy::Grant;
 use crate::follower::{DeliveryState, Resend};
+use crate::replication::{Replication, Task};
 use crate::retention::Retention;
 use crate::webhook::Webhook;
 use roadstead_types::repository_name::RepositoryName;
@@ -61,6 +62,17 @@ pub enum ResourceChange {
     DeleteResource {
         name: String,
     },
+    Replication {
+        name: String,
+        change: ReplicationChange,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReplicationChange {
+    Put(Box<Replication>),
+    Delete,
+    Request { task: Task, accepts_missing: bool },
 }
 
 impl ResourceChange {
@@ -75,11 +87,12 @@ impl ResourceChange {
             | Self::DeleteWebhook { .. }
             | Self::ResendWebhook { .. }
             | Self::PutResource { .. }
-            | Self::DeleteResource { .. } => None,
+            | Self::DeleteResource { .. }
+            | Self::Replication { .. } => None,
         }
     }
 
-    /// The name of the retention, the webhook or the stored resource.
+    /// The name of the object.
     pub const fn subject(&self) -> Option<&String> {
         match self {
             Self::PutRetention { name, .. }
@@ -89,7 +102,8 @@ impl ResourceChange {
             | Self::DeleteWebhook { name }
             | Self::ResendWebhook { name, .. }
             | Self::PutResource { name, .. }
-            | Self::DeleteResource { name } => Some(name),
+            | Self::DeleteResource { name }
+            | Self::Replication { name, .. } => Some(name),
             Self::Describe { .. } | Self::Deprecate { .. } => None,
         }
     }

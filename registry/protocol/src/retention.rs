@@ -17,7 +17,10 @@ use serde::{Deserialize, Serialize};
 use crate::access::pattern::{Pattern, PatternVariables};
 use crate::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 pub use deletion_limit::{Allowance, ExceededLimit};
-pub use evaluate::{Action, KeepReason, Removal, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment};
+pub use evaluate::{
+    Action, KeepReason, PushOrder, Removal, RetentionDecision, Rules, TagFacts, TagPush, Usage, attached_to,
+    is_attachment,
+};
 pub use ranking::{Newest, Ranking};
 pub use replay::{Replayed, TagLife, replay};
 use roadstead_types::time::{self, Time};

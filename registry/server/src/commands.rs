@@ -15,8 +15,8 @@ use crate::cli::api::ApiArgs;
 use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
-    accounts, audit, backups, browse, cluster, events, images, mirrors, notes, overview, policies, quotas, retention,
-    statistics, status, stored, uses, webhooks,
+    accounts, audit, backups, browse, cluster, events, images, mirrors, notes, overview, policies, quotas,
+    replications, retention, statistics, status, stored, uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
@@ -94,6 +94,11 @@ enum CliCommand {
     /// Send pushes and deletions to other programs.
     #[command(subcommand)]
     Webhook(webhooks::cli::WebhookCommand),
+    /// Copy the repositories of another registry, and serve them meanwhile.
+    #[command(subcommand)]
+    Replication(replications::cli::ReplicationCommand),
+    /// Copy the images in the storage directory of distribution (`registry:2`, `registry:3`).
+    Import(replications::import::ImportArgs),
     /// List the repositories.
     #[command(subcommand)]
     Repository(browse::cli::RepositoryCommand),
@@ -207,6 +212,8 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Note(arguments) => notes::cli::run(arguments),
         CliCommand::Retention(verb) => retention::cli::run(verb),
         CliCommand::Webhook(verb) => webhooks::cli::run(verb),
+        CliCommand::Replication(verb) => replications::cli::run(&verb),
+        CliCommand::Import(arguments) => replications::import::run(&arguments),
         CliCommand::Undo(arguments) => images::cli::undo::run(arguments),
         CliCommand::Events(arguments) => events::cli::run(arguments),
         CliCommand::Uses(arguments) => uses::cli::run(arguments),

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::login::authenticate::CONFIRMED_PERMISSION_TTL;
 use crate::app::App;
+use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
 use roadstead_index::state::query::{Query, RepositoryQuery};
@@ -35,6 +36,8 @@ pub struct RequestContext {
     pub is_strict: bool,
     /// The feature level in force; 0 until it is known.
     level: AtomicU32,
+    /// See [`Self::internal`].
+    is_internal: bool,
 }
 
 /// The error for a denied request.
@@ -44,14 +47,21 @@ pub fn denied(denial: Denial) -> IndexError {
 
 impl RequestContext {
     pub fn new(app: Arc<App>, caller: Caller, is_strict: bool) -> Self {
-        Self { app, caller, is_strict, level: AtomicU32::new(0) }
+        Self { app, caller, is_strict, level: AtomicU32::new(0), is_internal: false }
+    }
+
+    /// For work of the registry itself that takes the path of a push. [`Self::query`] and [`Self::submit`] need no permission.
+    pub fn internal(app: Arc<App>, subject: String) -> Self {
+        let caller =
+            Caller { subject: Some(subject), ..Caller::anonymous(AnonymousAccess::Nothing, None, app.index.time()) };
+        Self { is_internal: true, ..Self::new(app, caller, false) }
     }
 
     /// A copy for work that continues after the client has disconnected.
     #[must_use]
     pub fn fork(&self) -> Self {
         let level = AtomicU32::new(self.level.load(Ordering::Relaxed));
-        Self { app: Arc::clone(&self.app), caller: self.caller.clone(), is_strict: self.is_strict, level }
+        Self { app: Arc::clone(&self.app), caller: self.caller.clone(), level, ..*self }
     }
 
     /// Whether the caller has fewer permissions than anonymous callers usually have, because of the host name in the request.
@@ -71,6 +81,9 @@ impl RequestContext {
 
     /// Queries a repository. The index denies the query if the caller lacks the permission.
     pub async fn query<Q: RepositoryQuery>(&self, query: Q) -> Result<Q::Answer, IndexError> {
+        if self.is_internal {
+            return Box::pin(self.app.index.query(query)).await;
+        }
         self.query_authorized(AuthorizedQuery { caller: self.caller.clone(), is_strict: self.is_strict, query }).await
     }
 
@@ -156,6 +169,9 @@ impl RequestContext {
 
     /// Submits a command. It is applied only if the caller has the permission at that moment.
     pub async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
+        if self.is_internal {
+            return self.app.index.submit(self.subject(), command).await;
+        }
         let level = self.level().await?;
         // Below that level, entries have no caller, and only the handler has authorized the request.
         let command = if level < feature_level::ACCESS_LEVEL {

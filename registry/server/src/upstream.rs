@@ -14,6 +14,7 @@ mod error;
 mod lists;
 mod login;
 pub(crate) mod proxies;
+mod push_times;
 mod retry;
 #[cfg(feature = "simulation")]
 pub mod simulated;
@@ -23,7 +24,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, LOCATION};
-use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use reqwest::{Response, Url};
 use tokio::time::Instant;
 
@@ -41,6 +42,11 @@ const RETRIES_BEFORE_ACCOUNT: usize = 3;
 /// How long an upstream counts as busy after a 429.
 const BUSY_TIME: Duration = Duration::from_secs(5);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Marks the requests of a replication. Its value names the registry that sends them.
+pub const REPLICATION_HEADER: HeaderName = HeaderName::from_static("roadstead-replication");
+/// Stands for a repository in requests for the list of all.
+const CATALOG: &str = "_catalog";
 
 /// As whom a request is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -63,6 +69,8 @@ pub struct Upstream {
     transport: Transport,
     login: Login,
     last_refusal: Mutex<Option<Instant>>,
+    /// Are sent with each request for content.
+    pub headers: HeaderMap,
 }
 
 impl Upstream {
@@ -78,7 +86,7 @@ impl Upstream {
         root.set_path(&format!("{before}/v2/"));
         let login = Login::new(&root, source, network.credentials.clone());
         let transport = Transport::new(network, source.ca.clone(), observer);
-        Ok(Self { root, prefix, transport, login, last_refusal: Mutex::default() })
+        Ok(Self { root, prefix, transport, login, last_refusal: Mutex::default(), headers: HeaderMap::new() })
     }
 
     /// Whether credentials are configured for a repository of this upstream.
@@ -111,6 +119,8 @@ impl Upstream {
             Identity::Anonymous if has_account => &RETRY_DELAYS_MS[..RETRIES_BEFORE_ACCOUNT],
             Identity::Anonymous | Identity::Account => &RETRY_DELAYS_MS,
         };
+        let mut headers = headers.clone();
+        headers.extend(self.headers.clone());
         let request = Request {
             sender: RetryingSender { transport: &self.transport, delays_ms, last_refusal: &self.last_refusal },
             method,
@@ -208,7 +218,7 @@ impl Upstream {
 struct Request<'r> {
     sender: RetryingSender<'r>,
     method: Method,
-    headers: &'r HeaderMap,
+    headers: HeaderMap,
     /// With the prefix of the upstream.
     repository: String,
     identity: Identity,

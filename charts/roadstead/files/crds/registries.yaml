@@ -302,6 +302,17 @@ spec:
                         type: string
                     type: object
                 type: object
+              credentialsSecrets:
+                description: >-
+                  Secrets with the accounts at the sources of replications, in the form of
+                  `mirrors[].credentialsSecret`.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                  type: string
+                maxItems: 100
+                type: array
               deletionProtection:
                 default: false
                 description: "Protects the Registry from deletion: the API server rejects requests to delete it."

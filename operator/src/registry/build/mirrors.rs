@@ -1,4 +1,5 @@
-//! Gives the mirrors of a Registry to the pods that serve clients. They are files, so a changed definition or password needs no rollout.
+//! Gives the mirrors of a Registry, and its accounts at other registries, to the pods that serve clients. They are files, so a changed
+//! definition or password needs no rollout.
 
 use std::collections::BTreeSet;
 
@@ -29,15 +30,15 @@ pub(super) fn keys(context: &BuildContext<'_>) -> Vec<(&'static str, String)> {
 }
 
 pub(super) fn mount(context: &BuildContext<'_>) -> Option<Value> {
-    mirrors(context).map(|_| json!({ "name": "mirrors", "mountPath": DIRECTORY, "readOnly": true }))
+    volume(context).map(|_| json!({ "name": "mirrors", "mountPath": DIRECTORY, "readOnly": true }))
 }
 
 pub(super) fn volume(context: &BuildContext<'_>) -> Option<Value> {
-    mirrors(context)?;
     let secret = |name: &String| json!({ "secret": { "name": name, "items": [{ "key": DOCKER_CONFIG_KEY, "path": path_of(name) }] } });
-    let mut sources = vec![json!({ "configMap": { "name": context.names.mirrors_config_map() } })];
-    sources.extend(secrets(context).into_iter().map(secret));
-    Some(json!({ "name": "mirrors", "projected": { "sources": sources, "defaultMode": 0o440 } }))
+    let definitions = mirrors(context).map(|_| json!({ "configMap": { "name": context.names.mirrors_config_map() } }));
+    let sources: Vec<_> = definitions.into_iter().chain(secrets(context).into_iter().map(secret)).collect();
+    (!sources.is_empty())
+        .then(|| json!({ "name": "mirrors", "projected": { "sources": sources, "defaultMode": 0o440 } }))
 }
 
 fn mirrors<'c>(context: &BuildContext<'c>) -> Option<&'c [Mirror]> {
@@ -46,7 +47,12 @@ fn mirrors<'c>(context: &BuildContext<'c>) -> Option<&'c [Mirror]> {
 
 /// Sorted, so that another order of the mirrors does not replace the pods.
 fn secrets<'c>(context: &BuildContext<'c>) -> BTreeSet<&'c String> {
-    context.registry.spec.mirrors.iter().filter_map(|mirror| mirror.credentials_secret.as_ref()).collect()
+    let spec = &context.registry.spec;
+    spec.mirrors
+        .iter()
+        .filter_map(|mirror| mirror.credentials_secret.as_ref())
+        .chain(&spec.credentials_secrets)
+        .collect()
 }
 
 fn path_of(secret: &str) -> String {

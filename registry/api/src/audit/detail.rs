@@ -4,12 +4,13 @@
 use crate::grants::GrantBody;
 use crate::mirrors::MirrorBody;
 use crate::quotas::QuotaBody;
+use crate::replications::ReplicationBody;
 use crate::retention::RetentionBody;
 use crate::webhooks::WebhookBody;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
 use roadstead_protocol::access::policy::Grant;
-use roadstead_protocol::resource::ResourceChange;
+use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::time;
 use roadstead_types::time::Time;
 
@@ -73,6 +74,12 @@ fn resource(change: &ResourceChange) -> Option<String> {
         ResourceChange::Describe { text, .. } => Some(format!("{text:?}")),
         ResourceChange::Deprecate { tags, text, .. } => Some(format!("{tags}: {text:?}")),
         ResourceChange::PutResource { resource, .. } => Some(resource.spec.clone()),
+        ResourceChange::Replication { change, .. } => match change {
+            ReplicationChange::Put(replication) => Some(json(&ReplicationBody::of(replication))),
+            ReplicationChange::Request { task, accepts_missing: true } => Some(format!("{task} --accept-missing")),
+            ReplicationChange::Request { task, .. } => Some(task.to_string()),
+            ReplicationChange::Delete => None,
+        },
         ResourceChange::DeleteRetention { .. }
         | ResourceChange::DeleteResource { .. }
         | ResourceChange::DeleteWebhook { .. }

@@ -49,4 +49,5 @@ pub enum Table {
     Resources = 43,
     ImageRanks = 44,
     Statistics = 45,
+    Replications = 46,
 }

@@ -6,7 +6,8 @@ use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
 use roadstead_protocol::{
-    browse, changes, follower, image_list, mirror, notes, query, resource, retention, statistics, uses, webhook, worker,
+    browse, changes, follower, image_list, mirror, notes, query, replication, resource, retention, statistics, uses,
+    webhook, worker,
 };
 
 macro_rules! queries {
@@ -46,6 +47,7 @@ queries! {
         query::ListReferrers,
         query::ListTags,
         query::TagHistory,
+        replication::GetCopies,
         statistics::ListTagPulls,
         uses::GetImageUsage,
     ]
@@ -97,6 +99,9 @@ queries! {
         query::ListBackups,
         query::ListBlobs,
         query::ListRepositories,
+        replication::GetBacklog,
+        replication::ListDifferences,
+        replication::ListReplications,
         resource::ListStored,
         retention::ListRetentions,
         retention::ReplayRetention,

@@ -279,12 +279,12 @@ impl Query for ListTagDetails {
                         part.limit = part.found;
                     }
                     part.visit(&cursor, || {
-                        if !is_wanted(&cursor.name) {
+                        if !is_wanted(cursor.tag()) {
                             return Ok(false);
                         }
-                        let key = [keys::repository(name).as_slice(), cursor.name.as_bytes()].concat();
+                        let key = [keys::repository(name).as_slice(), cursor.tag().as_bytes()].concat();
                         let Some(value) = records.get(Table::Tags, &key)? else { return Ok(false) };
-                        items.extend(tag_details(&mut reader, &cursor.name, &value)?);
+                        items.extend(tag_details(&mut reader, cursor.tag(), &value)?);
                         Ok(true)
                     })
                 })
@@ -323,7 +323,8 @@ impl Query for ListTagDetails {
 
 fn tag_details(reader: &mut ManifestReader<'_>, tag: &str, value: &[u8]) -> Result<Option<TagDetails>, RecordsError> {
     let tag: Tag = queries::parse_key_text(Table::Tags, tag.as_bytes())?;
-    let TagRecord { digest, position, time, who, .. } = decode(Table::Tags, value)?;
+    let record: TagRecord = decode(Table::Tags, value)?;
+    let (time, TagRecord { digest, position, who, .. }) = (record.pushed(), record);
     Ok(reader.summarize(&digest)?.map(|image| TagDetails { tag, position, time, who, image }))
 }
 

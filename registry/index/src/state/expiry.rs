@@ -4,8 +4,8 @@
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
 use super::{
-    Entry, deleted, image_list, latest, links, manifests, mirrors, referrers, settings, statistics, tag_history,
-    uploads,
+    Entry, deleted, image_list, latest, links, manifests, mirrors, referrers, replications, settings, statistics,
+    tag_history, uploads,
 };
 use crate::db::records::{RecordsError, Transaction};
 use roadstead_protocol::command::{Expire, Outcome, Reply};
@@ -53,6 +53,9 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::ExternalUser { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
             Item::RankImages { has_tags, from } => image_list::ranks::step(transaction, entry.time, *has_tags, from)?,
+            Item::ForgetDeletions { created } => {
+                replications::local_changes::forget(transaction, entry.time, *created)?;
+            }
             Item::Statistics { repository, tag } => {
                 statistics::expire(transaction, entry.time, repository, tag.as_ref())?;
             }

@@ -47,9 +47,9 @@ pub fn sort_step(transaction: &mut Transaction<'_>, now: Time, after: &Bytes) ->
     for (key, value) in &found {
         let damaged = || RecordsError::Damaged { table: Table::Tags, reason: "not a tag".into() };
         let (name, tag) = keys::after_repository(key).ok_or_else(damaged)?;
-        let TagRecord { position, time, .. } = decode(Table::Tags, value)?;
-        transaction.put(Table::TagsByPush, &tag_key(&name, position, tag), Bytes::new());
-        update_repository(transaction, &name, position, time)?;
+        let record: TagRecord = decode(Table::Tags, value)?;
+        transaction.put(Table::TagsByPush, &tag_key(&name, &record, tag), Bytes::new());
+        update_repository(transaction, &name, record.position, record.time)?;
     }
     match found.pop() {
         Some((last, _)) if found.len() + 1 == TAGS_PER_STEP => {
@@ -60,8 +60,13 @@ pub fn sort_step(transaction: &mut Transaction<'_>, now: Time, after: &Bytes) ->
     Ok(())
 }
 
-fn tag_key(name: &RepositoryName, position: u64, tag: &[u8]) -> Vec<u8> {
-    [keys::repository(name).as_slice(), &keys::position(position), tag].concat()
+/// Copies arrive in any order. They have the position 0, and their time stands before their name.
+fn tag_key(name: &RepositoryName, record: &TagRecord, tag: &[u8]) -> Vec<u8> {
+    let (position, time) = match record.copied {
+        Some(_) => (0, format!("{:016x}/", record.pushed().0)),
+        None => (record.position, String::new()),
+    };
+    [keys::repository(name).as_slice(), &keys::position(position), time.as_bytes(), tag].concat()
 }
 
 fn repository_key(position: u64, name: &RepositoryName) -> Vec<u8> {
@@ -75,15 +80,20 @@ pub fn add_tag(
     name: &RepositoryName,
     tag: &Tag,
     before: Option<&TagRecord>,
+    new: &TagRecord,
 ) -> Result<(), RecordsError> {
     if entry.level < SESSIONS_LEVEL {
         return Ok(());
     }
     if let Some(before) = before {
-        transaction.remove(Table::TagsByPush, &tag_key(name, before.position, tag.as_str().as_bytes()));
+        transaction.remove(Table::TagsByPush, &tag_key(name, before, tag.as_str().as_bytes()));
     }
-    let key = tag_key(name, entry.position, tag.as_str().as_bytes());
-    transaction.put_new(Table::TagsByPush, &key, Bytes::new());
+    let key = tag_key(name, new, tag.as_str().as_bytes());
+    if new.copied.is_some() {
+        transaction.put(Table::TagsByPush, &key, Bytes::new());
+    } else {
+        transaction.put_new(Table::TagsByPush, &key, Bytes::new());
+    }
     update_repository(transaction, name, entry.position, entry.time)
 }
 
@@ -95,7 +105,7 @@ pub fn remove_tag(
     before: &TagRecord,
 ) {
     if entry.level >= SESSIONS_LEVEL {
-        transaction.remove(Table::TagsByPush, &tag_key(name, before.position, tag.as_str().as_bytes()));
+        transaction.remove(Table::TagsByPush, &tag_key(name, before, tag.as_str().as_bytes()));
     }
 }
 
@@ -132,6 +142,11 @@ pub struct PushCursor {
 }
 
 impl PushCursor {
+    /// In a list of tags.
+    pub fn tag(&self) -> &str {
+        self.name.rsplit('/').next().unwrap_or_default()
+    }
+
     pub fn parse(text: &str) -> Option<Self> {
         let (position, name) = text.split_once(':')?;
         Some(Self { position: position.parse().ok()?, name: name.to_owned() })

@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
-use super::{Entry, blobs, deleted, events, links, mirrors, pulls, referrers, repositories, retention, settings, tags};
+use super::{
+    Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, settings,
+    tags,
+};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
@@ -261,6 +264,7 @@ pub fn remove(
         tags::remove(transaction, entry, name, &tag, digest)?;
     }
     transaction.remove(Table::Manifests, &keys::in_repository(name, digest));
+    replications::local_changes::remove_manifest(transaction, entry, name, digest)?;
     retention::forget_untagged(transaction, name, digest)?;
     quotas::remove_digest_usage(transaction, Phase::Manifests, name, digest, record.size)?;
     let is_fetched = mirrors::fetched::used(transaction, name, digest)?.is_some();

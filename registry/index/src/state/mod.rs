@@ -33,6 +33,7 @@ pub mod queries;
 pub mod query;
 mod queue;
 mod referrers;
+mod replications;
 mod repositories;
 mod resources;
 mod retention;
@@ -58,6 +59,7 @@ pub use settings::{draft, level};
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
 use roadstead_protocol::query::Cluster;
+use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 /// The context in which a command is applied: log position, index time, caller, the settings and the feature level in force.
@@ -167,7 +169,9 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     if needed > entry.level {
         return Ok(Err(Refusal::LevelNotInForce { needed, in_force: entry.level }));
     }
-    if let Some(refusal) = mirrors::definitions::command_refusal(transaction, command)? {
+    if let Some(repository) = pushed_repository(command)
+        && let Some(refusal) = push_refusal(transaction, entry, repository)?
+    {
         return Ok(Err(refusal));
     }
     match command {
@@ -208,7 +212,61 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::ForgetImageUsage(forget) => uses::forget(transaction, entry, forget),
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
         Command::Worker(command) => resources::apply(transaction, entry, command),
+        Command::Replication(command) => replications::commands::apply(transaction, entry, command),
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(note) => Ok(settings::upgrade_probe(transaction, note)),
+    }
+}
+
+/// Mirrors refuse pushes, and replications those of clients.
+fn push_refusal(
+    records: &dyn Records,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+) -> Result<Option<Refusal>, RecordsError> {
+    match mirrors::definitions::push_refusal(records, name)? {
+        None if entry.caller.is_some() => replications::local_changes::push_refusal(records, entry, name),
+        refusal => Ok(refusal),
+    }
+}
+
+/// The repository to which a command adds content. Moves of tags and undos check each of their steps instead.
+fn pushed_repository(command: &Command) -> Option<&RepositoryName> {
+    match command {
+        Command::RecordUpload(record) => Some(&record.repository),
+        Command::CommitBlob(commit) => Some(&commit.repository),
+        Command::MountBlob(mount) => Some(&mount.repository),
+        Command::PutManifest(put) => Some(&put.repository),
+        Command::MountManifest(mount) => Some(&mount.repository),
+        Command::Bootstrap(_)
+        | Command::SetGcSettings(_)
+        | Command::CancelUpload(_)
+        | Command::RenewLink(_)
+        | Command::DeleteBlob(_)
+        | Command::DeleteTag(_)
+        | Command::DeleteManifest(_)
+        | Command::Expire(_)
+        | Command::CloseDay(_)
+        | Command::ForgetObjects(_)
+        | Command::MarkDamaged(_)
+        | Command::ReplaceSegments(_)
+        | Command::PinBackup(_)
+        | Command::ForgetBackup(_)
+        | Command::RaiseLevel(_)
+        | Command::Access(_)
+        | Command::OnBehalf(_)
+        | Command::MoveTags(_)
+        | Command::Promote(_)
+        | Command::DeleteImages(_)
+        | Command::DeleteSelected(_)
+        | Command::Undo(_)
+        | Command::RecordPulls(_)
+        | Command::ReportImageUsage(_)
+        | Command::ForgetImageUsage(_)
+        | Command::Mirror(_)
+        | Command::Worker(_)
+        | Command::Replication(_) => None,
+        #[cfg(feature = "next-level")]
+        Command::UpgradeProbe(_) => None,
     }
 }

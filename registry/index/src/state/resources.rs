@@ -7,7 +7,7 @@ use super::access::guard::ResolvedCaller;
 use super::access::invalid;
 use super::query::Query;
 use super::retention::{self, deletions, knowledge};
-use super::{Entry, cache_traffic, notes, settings, statistics, stored, webhooks};
+use super::{Entry, cache_traffic, notes, replications, settings, statistics, stored, webhooks};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::pattern::Pattern;
@@ -73,6 +73,7 @@ pub fn change(
             stored::put(transaction, entry, name, resource, *expected)
         }
         ResourceChange::DeleteResource { name } => stored::delete(transaction, entry, name),
+        ResourceChange::Replication { name, change } => replications::change(transaction, entry, name, change),
     }
 }
 
@@ -117,6 +118,7 @@ pub fn authorize(
             return authorize_stored(records, caller, name, Some(resource));
         }
         ResourceChange::DeleteResource { name } => return authorize_stored(records, caller, name, None),
+        ResourceChange::Replication { .. } => return Ok(caller.check_administrator()),
     };
     Ok(check_managed(caller, before.iter().flatten().chain(after)))
 }

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas;
 use super::queue::{self, Item};
-use super::{Entry, latest, manifests, queries, repositories, retention, settings, tag_history, undo};
+use super::{Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::mirror::TagCheck;
-use roadstead_protocol::retention::Notice;
+use roadstead_protocol::retention::{Notice, PushOrder};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -36,6 +36,31 @@ pub struct TagRecord {
     /// It displaces none of the newest tags: see [`is_restoring`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_restored: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied: Option<Copied>,
+}
+
+/// The origin of a tag that was copied from another registry, and has not been set here since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Copied {
+    /// `None` for an import.
+    pub replication: Option<String>,
+    pub pushed: Option<Time>,
+}
+
+impl TagRecord {
+    /// When it was pushed, here or at its source. If that is unknown, when it arrived.
+    pub fn pushed(&self) -> Time {
+        self.copied.as_ref().and_then(|copied| copied.pushed).unwrap_or(self.time)
+    }
+
+    pub const fn order(&self, level: u32) -> PushOrder {
+        match &self.copied {
+            _ if level < DRAFT_LEVEL => PushOrder::Position,
+            Some(copied) if !self.is_restored => PushOrder::Copied(copied.pushed),
+            _ => PushOrder::Pushed(self.time),
+        }
+    }
 }
 
 pub fn get(records: &dyn Records, name: &RepositoryName, tag: &Tag) -> Result<Option<TagRecord>, RecordsError> {
@@ -88,10 +113,22 @@ pub fn set(
     tag: &Tag,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
+    let copied = replications::local_changes::set_tag(transaction, entry, name, tag, digest)?;
+    set_with_origin(transaction, entry, (name, tag), digest, copied)
+}
+
+pub fn set_with_origin(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    (name, tag): (&RepositoryName, &Tag),
+    digest: &Digest,
+    copied: Option<Copied>,
+) -> Result<(), RecordsError> {
     let before = get(transaction, name, tag)?;
     let is_restored = is_restoring(transaction, entry, (name, tag), digest, before.as_ref())?;
     let left = before.as_ref().map(|before| before.digest).filter(|before| before != digest);
-    if (is_restored && before.is_some()) || (left.is_some() && retention::counts_images(transaction, name)?) {
+    let may_lose_its_place = before.is_some() && (is_restored || copied.is_some());
+    if may_lose_its_place || (left.is_some() && retention::counts_images(transaction, name)?) {
         retention::count_deletion(transaction, entry, name)?;
     }
     if let Some(left) = &left {
@@ -105,9 +142,10 @@ pub fn set(
         check: None,
         notice: None,
         is_restored,
+        copied,
     };
     transaction.save(Table::Tags, &keys::tag(name, tag), &new);
-    latest::add_tag(transaction, entry, name, tag, before.as_ref())?;
+    latest::add_tag(transaction, entry, name, tag, before.as_ref(), &new)?;
     let before = before.map(|record| record.digest);
     match before {
         Some(old) if old == *digest => return Ok(()), // the tag already points at this manifest
@@ -135,6 +173,7 @@ pub fn remove(
 ) -> Result<(), RecordsError> {
     if let Some(before) = get(transaction, name, tag)? {
         latest::remove_tag(transaction, entry, name, tag, &before);
+        replications::local_changes::remove_tag(transaction, entry, name, tag, &before)?;
     }
     retention::count_deletion(transaction, entry, name)?;
     retention::usage::record_untagging(transaction, entry, name, tag, digest)?;

@@ -16,6 +16,7 @@ mod mirrors;
 mod pushing;
 mod quotas;
 mod refusals;
+mod replications;
 mod repository_admins;
 mod requests;
 mod restoring;

@@ -50,6 +50,7 @@ mod delegation;
 mod managed_by;
 mod mirrors;
 mod people;
+mod replications;
 mod resources;
 mod sessions;
 

@@ -51,6 +51,19 @@ pub struct PasswordHash {
     pub lanes: u32,
     pub salt: Bytes,
     pub hash: Bytes,
+    /// For an imported password: Argon2id has hashed its bcrypt hash, which has this cost and the same salt. Needs
+    /// [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bcrypt: Option<u32>,
+}
+
+/// Each step doubles the time of a login, which is about a second at this cost.
+const MAX_BCRYPT_COST: u32 = 14;
+
+/// Parses a hash of `htpasswd -B`.
+pub fn parse_bcrypt(text: &str) -> Result<bcrypt::HashParts, SecretError> {
+    let parts = text.parse::<bcrypt::HashParts>().ok();
+    parts.filter(|parts| (4..=MAX_BCRYPT_COST).contains(&parts.get_cost())).ok_or(SecretError::Bcrypt)
 }
 
 impl fmt::Debug for PasswordHash {
@@ -64,6 +77,8 @@ impl fmt::Debug for PasswordHash {
 pub enum SecretError {
     #[error("a password must have {MIN_PASSWORD_BYTES} to {MAX_PASSWORD_BYTES} bytes")]
     Length,
+    #[error("the hash is not bcrypt with a cost of 4 to {MAX_BCRYPT_COST}; make it with htpasswd -B")]
+    Bcrypt,
     #[error(transparent)]
     Random(#[from] RandomError),
     #[error("could not hash the password: {0}")]
@@ -78,13 +93,18 @@ impl PasswordHash {
         }
         let mut salt = [0; PASSWORD_SALT_BYTES];
         random::fill(&mut salt)?;
-        let blank = Self {
-            memory_kib: ARGON2_MEMORY_KIB,
-            passes: ARGON2_PASSES,
-            lanes: ARGON2_LANES,
-            salt: Bytes::copy_from_slice(&salt),
-            hash: Bytes::new(),
-        };
+        Self::with_salt(password, &salt)
+    }
+
+    /// Protects a bcrypt hash, so that its password still matches. As slow as [`Self::new`].
+    pub fn of_bcrypt(text: &str) -> Result<Self, SecretError> {
+        let parts = parse_bcrypt(text)?;
+        let outer = Self::with_salt(&parts.format_for_version(bcrypt::Version::TwoB), &parts.get_salt_raw())?;
+        Ok(Self { bcrypt: Some(parts.get_cost()), ..outer })
+    }
+
+    fn with_salt(password: &str, salt: &[u8]) -> Result<Self, SecretError> {
+        let blank = Self { salt: Bytes::copy_from_slice(salt), ..Self::unmatchable() };
         let hash = blank.compute(password)?;
         Ok(Self { hash: Bytes::copy_from_slice(&hash), ..blank })
     }
@@ -103,6 +123,7 @@ impl PasswordHash {
             lanes: ARGON2_LANES,
             salt: Bytes::from_static(&[0; PASSWORD_SALT_BYTES]),
             hash: Bytes::new(),
+            bcrypt: None,
         }
     }
 
@@ -127,7 +148,10 @@ impl PasswordHash {
     pub fn matches(&self, password: &str) -> bool {
         // Longer passwords are never accepted, so the rest need not be hashed.
         let password = password.get(..MAX_PASSWORD_BYTES + 1).unwrap_or(password);
-        self.compute(password).is_ok_and(|hash| self.hash.ct_eq(&hash).into())
+        let is_hashed = |text: &str| self.compute(text).is_ok_and(|hash| self.hash.ct_eq(&hash).into());
+        let Some(cost) = self.bcrypt else { return is_hashed(password) };
+        let inner = self.salt[..].try_into().ok().and_then(|salt| bcrypt::hash_with_salt(password, cost, salt).ok());
+        inner.is_some_and(|inner| is_hashed(&inner.format_for_version(bcrypt::Version::TwoB)))
     }
 
     /// Identifies this hash, even among hashes of the same password. Reveals nothing about the password.

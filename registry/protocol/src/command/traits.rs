@@ -16,7 +16,8 @@ use crate::feature_level::{
     RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::mirror::MirrorCommand;
-use crate::resource::{ResourceChange, is_stored_name};
+use crate::replication::ReplicationCommand;
+use crate::resource::{ReplicationChange, ResourceChange, is_stored_name};
 use crate::worker::WorkerCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
@@ -137,6 +138,7 @@ impl Command {
             Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),
             Self::Mirror(command) => of_mirror(command),
             Self::Worker(command) => of_worker(command),
+            Self::Replication(command) => of_replication(command),
             #[cfg(feature = "next-level")]
             Self::UpgradeProbe(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
         }
@@ -167,6 +169,7 @@ fn of_access(change: &AccessChange) -> Traits {
     let grants = |grants: Option<&Vec<_>>| OVERHEAD_BYTES + 512 * grants.map_or(0, Vec::len);
     match change {
         AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
+            .raised_if(put.password.as_ref().is_some_and(|hash| hash.bcrypt.is_some()), DRAFT_LEVEL)
             .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
             .adding_data_if(put.is_new),
         AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
@@ -234,6 +237,28 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::Deprecate { .. } => row("deprecate", RETENTION_LEVEL, Caller),
         ResourceChange::PutResource { .. } => row("put_resource", DRAFT_LEVEL, Caller),
         ResourceChange::DeleteResource { .. } => row("delete_resource", DRAFT_LEVEL, Caller),
+        ResourceChange::Replication { change, .. } => match change {
+            ReplicationChange::Put(_) => row("put_replication", DRAFT_LEVEL, Caller),
+            ReplicationChange::Delete => row("delete_replication", DRAFT_LEVEL, Caller),
+            ReplicationChange::Request { .. } => row("run_replication", DRAFT_LEVEL, Caller),
+        },
+    }
+}
+
+fn of_replication(command: &ReplicationCommand) -> Traits {
+    match command {
+        ReplicationCommand::Claim { .. } => row("claim_replication", DRAFT_LEVEL, Registry),
+        ReplicationCommand::CopyTags { holder, tags, .. } => {
+            row("copy_tags", DRAFT_LEVEL, if holder.is_some() { Registry } else { Caller })
+                .with_content(512 * tags.len())
+                .adding_data()
+        }
+        ReplicationCommand::Report { differences, .. } => {
+            row("report_replication", DRAFT_LEVEL, Registry).with_content(1024 * differences.len())
+        }
+        ReplicationCommand::AddMiss { .. } => row("add_miss", DRAFT_LEVEL, Registry),
+        ReplicationCommand::SettleMiss { .. } => row("settle_miss", DRAFT_LEVEL, Registry),
+        ReplicationCommand::SetUpload { .. } => row("set_upload", DRAFT_LEVEL, Registry),
     }
 }
 

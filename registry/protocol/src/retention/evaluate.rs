@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Count, Mode, Newest, Notice, RemoveRule, Retention, matches_any};
+use super::{Count, Mode, Newest, Notice, OrderBy, RemoveRule, Retention, matches_any};
 use crate::access::pattern::matches_glob;
 use crate::feature_level::DRAFT_LEVEL;
 use crate::uses::end_of_day;
@@ -56,6 +56,17 @@ impl Usage {
     }
 }
 
+/// What tells that a tag is newer than another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PushOrder {
+    /// Below [`DRAFT_LEVEL`].
+    Position,
+    /// The time of the push here, and then its position.
+    Pushed(Time),
+    /// The time of the push at the registry from which it was copied, if that is known.
+    Copied(Option<Time>),
+}
+
 /// A tag as it was last pushed.
 #[derive(Clone, Debug)]
 pub struct TagPush {
@@ -63,6 +74,7 @@ pub struct TagPush {
     pub digest: Digest,
     /// The log position of the push.
     pub position: u64,
+    pub order: PushOrder,
     pub is_restored: bool,
     /// See [`is_attachment`].
     pub is_attachment: bool,
@@ -104,12 +116,13 @@ pub enum KeepReason {
         pattern: String,
         count: u32,
     },
-    /// This and the next one occur only from [`DRAFT_LEVEL`] on.
+    /// This and the next ones occur only from [`DRAFT_LEVEL`] on.
     NoVersion {
         by: String,
         pattern: String,
     },
     Unknown,
+    NoPushTime,
 }
 
 impl fmt::Display for KeepReason {
@@ -123,6 +136,7 @@ impl fmt::Display for KeepReason {
             Self::WriteOnce => write!(f, "it is write-once"),
             Self::Newest { by, pattern, count } => write!(f, "{by} keeps the newest {count} of {pattern}"),
             Self::NoVersion { by, pattern } => write!(f, "{by} orders {pattern} by version, and this tag has none"),
+            Self::NoPushTime => write!(f, "it was copied here, and the time of its push is unknown"),
             Self::Unknown => write!(f, "it has too many manifests or tags to tell whether it is used"),
         }
     }
@@ -163,9 +177,12 @@ impl Removal {
 /// Whether a tag such as `sha256-<hex>.sig` attaches something to an image, by the rules of a feature level. imgpkg and oc-mirror tag
 /// each image with its own digest, which attaches nothing.
 pub fn is_attachment(tag: &Tag, target: &Digest, level: u32) -> bool {
-    let stem = tag.as_str().split('.').next().unwrap_or_default();
-    stem.starts_with("sha")
-        && stem.replacen('-', ":", 1).parse::<Digest>().is_ok_and(|subject| level < DRAFT_LEVEL || subject != *target)
+    attached_to(tag).is_some_and(|subject| level < DRAFT_LEVEL || subject != *target)
+}
+
+/// The digest in such a tag.
+pub fn attached_to(tag: &Tag) -> Option<Digest> {
+    tag.as_str().split('.').next().filter(|stem| stem.starts_with("sha"))?.replacen('-', ":", 1).parse().ok()
 }
 
 impl<'r> Rules<'r> {
@@ -223,7 +240,10 @@ impl<'r> Rules<'r> {
                     && self.takes_a_place(sibling)
             };
             let Some(is_newest) = newest.includes(rule, pattern, facts.push) else {
-                return Some(KeepReason::NoVersion { by: by.to_owned(), pattern: pattern.clone() });
+                return Some(match rule.order_by {
+                    OrderBy::Version => KeepReason::NoVersion { by: by.to_owned(), pattern: pattern.clone() },
+                    OrderBy::Pushed => KeepReason::NoPushTime,
+                });
             };
             (is_newest || siblings.iter().any(is_kept)).then(|| KeepReason::Newest {
                 by: by.to_owned(),

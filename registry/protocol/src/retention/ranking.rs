@@ -7,28 +7,40 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::version::{Series, Version};
-use super::{Count, OrderBy, RemoveRule, Rules, TagPush};
+use super::{Count, OrderBy, PushOrder, RemoveRule, Rules, TagPush};
 use crate::access::pattern::matches_glob;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
+use roadstead_types::time::Time;
 
 /// The place of a tag. The newest one has the highest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 enum Rank {
     Pushed(u64),
     Version(Version),
+    /// It is above any `Pushed`, so a ranking from before the level was raised deletes nothing.
+    PushedAt(Time, u64),
 }
 
 impl Rank {
+    /// Copies arrive in any order, so those with one time have one rank.
+    fn by_push(push: &TagPush) -> Option<Self> {
+        match push.order {
+            PushOrder::Position => Some(Self::Pushed(push.position)),
+            PushOrder::Pushed(time) => Some(Self::PushedAt(time, push.position)),
+            PushOrder::Copied(time) => time.map(|time| Self::PushedAt(time, 0)),
+        }
+    }
+
     const fn series(&self) -> Option<Series> {
         match self {
-            Self::Pushed(_) => None,
+            Self::Pushed(_) | Self::PushedAt(..) => None,
             Self::Version(version) => Some(version.series),
         }
     }
 }
 
-/// A pattern, a number N, and the log position of the Nth newest tag. Rules that count images or order by version have the last field
+/// A pattern, a number N, and the log position of the Nth newest tag. Rules that count images, and all other ranks, have the last field
 /// instead of that position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Cutoff(String, u32, u64, #[serde(default, skip_serializing_if = "Option::is_none")] Option<(Count, Rank)>);
@@ -42,10 +54,10 @@ impl Newest {
         self.0.is_empty()
     }
 
-    /// Whether a tag is among the newest of a pattern of a rule. `None` if the rule orders by version, and the tag has none.
+    /// Whether a tag is among the newest of a pattern of a rule. `None` if the tag lacks the version or the time that the rule orders by.
     pub(super) fn includes(&self, rule: &RemoveRule, pattern: &str, push: &TagPush) -> Option<bool> {
         let rank = match rule.order_by {
-            OrderBy::Pushed => Rank::Pushed(push.position),
+            OrderBy::Pushed => Rank::by_push(push)?,
             OrderBy::Version => Rank::Version(Version::of(pattern, push.tag.as_str())?),
         };
         let is_included = |rank: &Rank| {
@@ -55,7 +67,7 @@ impl Newest {
             oldest.is_none_or(|(_, oldest)| *rank >= oldest)
         };
         // An old version that was restored would otherwise go again at once.
-        Some(is_included(&rank) || (push.is_restored && is_included(&Rank::Pushed(push.position))))
+        Some(is_included(&rank) || (push.is_restored && Rank::by_push(push).is_none_or(|rank| is_included(&rank))))
     }
 }
 
@@ -141,7 +153,7 @@ impl<'r> Ranking<'r> {
         for ranking in self.patterns.iter_mut().filter(|ranking| matches_glob(ranking.pattern, push.tag.as_str())) {
             let version = Version::of(ranking.pattern, push.tag.as_str());
             let by_version = version.as_ref().filter(|_| ranking.rule.order_by == OrderBy::Version);
-            for rank in by_version.cloned().map(Rank::Version).into_iter().chain([Rank::Pushed(push.position)]) {
+            for rank in by_version.cloned().map(Rank::Version).into_iter().chain(Rank::by_push(push)) {
                 let top = ranking.tops.entry(rank.series()).or_default();
                 top.add((rank, self.added), push.digest, ranking.rule.count, ranking.most);
             }

@@ -7,9 +7,9 @@ use crate::cli::ConfigArgs;
 /// The headings of the commands, with their names.
 const GROUPS: [(&str, &str); 6] = [
     ("Login commands", "login logout whoami"),
-    ("Image commands", "search repository tag image du pulls uses events note promote release undo"),
+    ("Image commands", "search repository tag image du pulls uses events note promote release undo import"),
     ("Access commands", "user robot group token session person policy issuer audit"),
-    (OF_STORED_KINDS, "retention webhook mirror quota"),
+    (OF_STORED_KINDS, "retention webhook mirror replication quota"),
     ("Server commands", "serve overview status config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
 ];
@@ -51,6 +51,11 @@ webhook failures chat
 webhook test chat webhook.yaml
 mirror apply docker.io
 mirror check docker.io
+replication apply old replication.yaml
+replication diff old
+replication finish old
+import /var/lib/registry --url registry.example.com
+user import htpasswd
 image packages team/app:1.4 openssl
 image values charts/app:1.0.0
 serve --data /var/lib/roadstead";

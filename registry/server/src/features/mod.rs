@@ -19,6 +19,7 @@ pub(crate) mod notes;
 pub(crate) mod overview;
 pub(crate) mod policies;
 pub(crate) mod quotas;
+pub mod replications;
 pub(crate) mod retention;
 mod selection;
 pub(crate) mod statistics;
@@ -52,6 +53,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         overview::web::routes(),
         policies::web::routes(),
         quotas::web::routes(),
+        replications::web::routes(),
         retention::web::routes(),
         selection::web::routes(),
         statistics::web::routes(),

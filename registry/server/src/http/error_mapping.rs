@@ -158,7 +158,7 @@ impl From<Refusal> for ApiError {
                 let detail = json!({ "quota": quota, "share": share, "what": what, "needed": needed, "most": most });
                 new(StatusCode::FORBIDDEN, Code::Denied, &refusal).detail(detail)
             }
-            Refusal::Mirrored { .. } => new(StatusCode::FORBIDDEN, Code::Denied, &refusal),
+            Refusal::Mirrored { .. } | Refusal::Replicated { .. } => new(StatusCode::FORBIDDEN, Code::Denied, &refusal),
             Refusal::AccountExists { .. }
             | Refusal::LastAdministrator
             | Refusal::AdministratorExists

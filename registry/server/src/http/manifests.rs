@@ -16,6 +16,7 @@ use super::{HandlerContext, announced_length, blobs, conditions, tags};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use crate::listener::ClientDisconnected;
 use crate::push::receive::RequestBody;
+use crate::upstream::REPLICATION_HEADER;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
 use roadstead_protocol::command::{Command, DeleteManifest, DeleteTag};
@@ -85,12 +86,13 @@ pub async fn respond(
     builder: Builder,
     (Asked { head, tag }, is_stale): (Asked<'_>, bool),
 ) -> HandlerResult {
+    let is_use = !call.headers.contains_key(REPLICATION_HEADER);
     // HEAD counts, too: a node that has the image sends nothing else.
-    if manifest.fetched.is_some() && !is_stale {
+    if is_use && manifest.fetched.is_some() && !is_stale {
         Box::pin(call.mirrors.record_use(repository, &manifest)).await;
     }
     // HEAD by digest is what clients send before a push.
-    if !head || tag.is_some() {
+    if is_use && (!head || tag.is_some()) {
         call.context.app.pulls.record(repository, &manifest.digest, call.context.subject());
     }
     let builder = manifest
@@ -103,9 +105,9 @@ pub async fn respond(
         return response::empty(builder.status(StatusCode::NOT_MODIFIED));
     }
     let (counts, client) = (&call.context.app.pull_counts, call.context.client_address());
-    if !head {
+    if is_use && !head {
         counts.count(repository, &manifest.digest, tag, client);
-    } else if let Some(tag) = tag {
+    } else if is_use && let Some(tag) = tag {
         counts.resolve(repository, &manifest.digest, tag, client);
     }
     let builder = builder.header(CONTENT_TYPE, manifest.media_type).header(CONTENT_LENGTH, manifest.size);

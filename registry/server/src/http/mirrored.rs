@@ -19,7 +19,7 @@ use crate::features::mirrors::manifests::{Fetched, Resolved};
 use crate::features::mirrors::metrics::Served;
 use crate::features::mirrors::{MirrorError, MirroredRepository};
 use crate::upstream::UpstreamError;
-use roadstead_protocol::query::{GetBlob, ListTags, Manifest, Page};
+use roadstead_protocol::query::{GetBlob, ListReferrers, ListTags, Page, Referrer};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 
@@ -119,19 +119,7 @@ async fn manifest(
             Served::Stale
         }
         Resolved::Fetched(Fetched::Passed(downloaded, _)) => {
-            let (media_type, size) = (downloaded.parsed.media_type.to_owned(), downloaded.bytes.len() as u64);
-            let (digest, bytes, time) =
-                (downloaded.digest, Some(downloaded.bytes.clone()), call.context.app.index.time());
-            found = Some(Manifest {
-                digest,
-                media_type,
-                size,
-                subject: None,
-                time,
-                bytes,
-                fetched: None,
-                warnings: Vec::new(),
-            });
+            found = Some(downloaded.as_stored(call.context.app.index.time()));
             Served::Passed
         }
         Resolved::Fetched(fetched) => {
@@ -175,26 +163,28 @@ async fn blob(
         return Ok((blobs::respond(call, repository.name.clone(), blob, answer.stale).await?, Served::Cached));
     }
     let range = call.headers.get(RANGE).filter(|_| conditions::range_applies(&call.headers, &digest));
-    let Some(BlobBody { content, length, part, is_passed }) =
-        repository.open_blob(digest, range).await.map_err(failed)?
-    else {
+    let Some(body) = repository.open_blob(digest, range).await.map_err(failed)? else {
         return Ok((blobs::get(call, repository.name.clone(), digest).await?, Served::Cached));
     };
+    let served = if body.is_passed { Served::Passed } else { Served::Fetched };
+    Ok((respond_with_blob(digest, body)?, served))
+}
+
+pub fn respond_with_blob(digest: Digest, BlobBody { content, length, part, .. }: BlobBody) -> HandlerResult {
     let mut builder =
         blobs::content(if part.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK }, &digest);
     if let Some((range, size)) = part {
         builder = builder.header(CONTENT_RANGE, format!("bytes {}-{}/{size}", range.start, range.end - 1));
     }
     let content = content.map_err(|error| BodyError::Read(error.into())).boxed();
-    let response = match length {
-        Some(length) => response::send(builder.header(CONTENT_LENGTH, length), Body::stream(content, length))?,
-        None => response::send(builder, Body::endless(content))?,
-    };
-    Ok((response, if is_passed { Served::Passed } else { Served::Fetched }))
+    match length {
+        Some(length) => response::send(builder.header(CONTENT_LENGTH, length), Body::stream(content, length)),
+        None => response::send(builder, Body::endless(content)),
+    }
 }
 
 /// Merges a page of cached items with the sorted items of the upstream that come after the previous page.
-fn merge<T: Clone, K: Ord>(
+pub fn merge<T: Clone, K: Ord>(
     cached: Page<T>,
     upstream: impl Iterator<Item = T>,
     limit: usize,
@@ -248,10 +238,14 @@ async fn list_referrers(
     if let (true, None, Some(error)) = (cached.items.is_empty(), &upstream.items, &upstream.error) {
         return Err(unavailable(&repository.mirror.defined.name, error));
     }
-    let listed = upstream.items.iter().flat_map(|items| items.iter()).filter(|referrer| {
+    let merged = merge_referrers(&query, cached, upstream.items.as_deref().unwrap_or_default());
+    referrers::respond(warn_if_outdated(Response::builder(), upstream.error.as_ref()), &query, merged)
+}
+
+pub fn merge_referrers(query: &ListReferrers, stored: Page<Referrer>, upstream: &[Referrer]) -> Page<Referrer> {
+    let listed = upstream.iter().filter(|referrer| {
         query.last.is_none_or(|last| referrer.digest > last)
             && (query.artifact_type.is_none() || query.artifact_type == referrer.artifact_type)
     });
-    let merged = merge(cached, listed.cloned(), query.limit, |referrer| referrer.digest);
-    referrers::respond(warn_if_outdated(Response::builder(), upstream.error.as_ref()), &query, merged)
+    merge(stored, listed.cloned(), query.limit, |referrer| referrer.digest)
 }

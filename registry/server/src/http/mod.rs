@@ -26,6 +26,7 @@ mod mirrored;
 mod pagination;
 mod permission;
 mod referrers;
+mod replicated;
 mod response;
 pub mod service;
 mod tags;
@@ -56,6 +57,7 @@ use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
 use crate::origin::{self, Origin, OriginFacts};
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
+use crate::upstream::REPLICATION_HEADER;
 use crate::web::{self, OpenedPage};
 use action::{Action, corrected_path};
 pub use body::{Body, BodyError};
@@ -361,8 +363,13 @@ fn empty() -> RequestBody {
 /// Every request reserves memory for the largest handler here, and moves it several times. The handlers
 /// that can submit a command are boxed, so that pulls of manifests do not pay for them.
 async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> HandlerResult {
-    if let Some(repository) = mirrored::repository(call, &action) {
+    // A replication gets only what is stored, so that no request can go in a circle.
+    if let Some(sender) = call.headers.get(REPLICATION_HEADER) {
+        replicated::refuse_own(call, sender)?;
+    } else if let Some(repository) = mirrored::repository(call, &action) {
         return Box::pin(mirrored::answer(call, repository, action)).await;
+    } else if let Some(repository) = replicated::repository(call, &action) {
+        return Box::pin(replicated::answer(call, repository, action)).await;
     }
     match action {
         Action::OpenPage(request) => {

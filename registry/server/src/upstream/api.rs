@@ -10,9 +10,11 @@ use reqwest::{Response, Url};
 use super::content::{self, read_document};
 use super::error::has_registry_headers;
 use super::{Identity, Upstream, UpstreamError};
+use roadstead_protocol::query;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{self, DOCKER_IMAGE, DOCKER_LIST, Manifest, ManifestError, OCI_IMAGE, OCI_INDEX};
 use roadstead_types::reference::Reference;
+use roadstead_types::time::Time;
 
 /// Docker Hub's limit of pulls, from `ratelimit-limit: 100;w=21600` and `ratelimit-remaining`
 /// (<https://docs.docker.com/docker-hub/usage/pulls/>). GET requests for manifests count, HEAD requests do not.
@@ -37,6 +39,22 @@ pub struct DownloadedManifest {
     pub bytes: Bytes,
     pub parsed: Manifest,
     pub limit: Option<RateLimit>,
+}
+
+impl DownloadedManifest {
+    /// As the index would return it, if it had been stored at this time.
+    pub fn as_stored(&self, time: Time) -> query::Manifest {
+        query::Manifest {
+            digest: self.digest,
+            media_type: self.parsed.media_type.to_owned(),
+            size: self.bytes.len() as u64,
+            subject: None,
+            time,
+            bytes: Some(self.bytes.clone()),
+            fetched: None,
+            warnings: Vec::new(),
+        }
+    }
 }
 
 pub(super) fn header_text<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {

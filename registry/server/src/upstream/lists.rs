@@ -1,4 +1,4 @@
-//! Reads the lists of tags and referrers of an upstream to their end ("Content Discovery" in the distribution specification).
+//! Reads the lists of repositories, tags and referrers of an upstream to their end ("Content Discovery" in the distribution specification).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::content::read_document;
-use super::{Identity, Upstream, UpstreamError};
+use super::{CATALOG, Identity, Upstream, UpstreamError};
 use roadstead_protocol::query::Referrer;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
@@ -22,6 +22,7 @@ const PAGE_SIZE_STEP: usize = 50;
 
 #[derive(Deserialize)]
 struct TagPage {
+    #[serde(alias = "repositories")]
     tags: Option<Vec<String>>,
 }
 
@@ -56,6 +57,7 @@ fn next_page(response: &Response, list: &Url) -> Option<Url> {
 }
 
 /// Reads the pages of one list.
+#[derive(Clone)]
 struct Pager<'p> {
     upstream: &'p Upstream,
     repository: &'p str,
@@ -108,7 +110,9 @@ impl Pager<'_> {
             let (page, before) = (page.tags.unwrap_or_default(), tags.len());
             let count = page.len();
             let is_cut = !has_links && count < TAGS_PER_PAGE && count.is_multiple_of(PAGE_SIZE_STEP);
-            let last = page.last().filter(|_| count == TAGS_PER_PAGE || is_cut);
+            // On S3, the catalog of distribution has ended early without a link (distribution/distribution#3678).
+            let may_go_on = |last: &String| self.repository == CATALOG && !tags.contains(last);
+            let last = page.last().filter(|last| count == TAGS_PER_PAGE || is_cut || may_go_on(last));
             let guess = last.map(|last| self.with_query(Some(count), Some(last)));
             tags.extend(page);
             // Some servers begin a page with `last` itself.
@@ -120,6 +124,18 @@ impl Pager<'_> {
             next = link.or(guess);
         }
         Ok((tags, false))
+    }
+
+    /// If the upstream cannot send them in pages, it is asked for the whole list.
+    async fn names(self) -> Result<BTreeSet<String>, UpstreamError> {
+        let (mut names, is_stuck) = match self.clone().tags(Some(TAGS_PER_PAGE)).await {
+            Err(UpstreamError::Rejected(_)) => (BTreeSet::new(), true),
+            listed => listed?,
+        };
+        if is_stuck {
+            names.extend(self.tags(None).await?.0);
+        }
+        Ok(names)
     }
 
     async fn referrers(&mut self) -> Result<Vec<Referrer>, UpstreamError> {
@@ -151,17 +167,36 @@ impl Upstream {
         Ok(Pager { upstream: self, repository, identity, list: self.url(repository, resource)?, pages: 0, bytes: 0 })
     }
 
-    /// The tags of a repository, sorted. If the upstream cannot send them in pages, it is asked for the whole list.
+    /// The tags of a repository, sorted.
     pub async fn list_tags(&self, repository: &str, identity: Identity) -> Result<Vec<Tag>, UpstreamError> {
-        let (mut tags, is_stuck) = match self.pager(repository, "tags/list", identity)?.tags(Some(TAGS_PER_PAGE)).await
-        {
-            Err(UpstreamError::Rejected(_)) => (BTreeSet::new(), true),
-            listed => listed?,
-        };
-        if is_stuck {
-            tags.extend(self.pager(repository, "tags/list", identity)?.tags(None).await?.0);
-        }
+        let tags = self.pager(repository, "tags/list", identity)?.names().await?;
         Ok(tags.into_iter().filter_map(|tag| tag.parse().ok()).collect())
+    }
+
+    /// The repositories that the account sees (distribution, `docs/content/spec/api.md`, "Listing Repositories"). Harbor has another
+    /// challenge for them than for content, so use this client for nothing else.
+    pub async fn list_repositories(&self) -> Result<Vec<String>, UpstreamError> {
+        let mut list = self.root.clone();
+        list.set_path(&format!("{}{CATALOG}", self.root.path()));
+        let pager =
+            Pager { upstream: self, repository: CATALOG, identity: Identity::Account, list, pages: 0, bytes: 0 };
+        Ok(pager.names().await?.iter().filter_map(|name| name.strip_prefix(&self.prefix)).map(str::to_owned).collect())
+    }
+
+    /// The referrers of a manifest by the API alone. `None` if the upstream lacks that API.
+    pub async fn list_referrers_by_api(
+        &self,
+        repository: &str,
+        subject: &Digest,
+    ) -> Result<Option<Vec<Referrer>>, UpstreamError> {
+        use UpstreamError::{Denied, NotFound, Rejected};
+        let mut api = self.pager(repository, &format!("referrers/{subject}"), Identity::Account)?;
+        match api.referrers().await {
+            Err(NotFound { is_certain: true }) => Ok(Some(Vec::new())),
+            Err(NotFound { .. } | Rejected(_)) if api.pages == 0 => Ok(None),
+            Err(Denied(_)) => self.list_referrers(repository, subject, Identity::Account).await.map(Some),
+            listed => listed.map(Some),
+        }
     }
 
     /// The referrers of a manifest, sorted by digest. Without the API they are in an image index under a tag ("Unavailable Referrers API").

@@ -17,7 +17,7 @@ use super::challenge::{Challenge, TokenService};
 use super::content::read_document;
 use super::credentials::{Account, Credential, CredentialFiles};
 use super::retry::RetryingSender;
-use super::{Identity, MAX_REDIRECTS, Reason, UpstreamError, redirect_target};
+use super::{CATALOG, Identity, MAX_REDIRECTS, Reason, UpstreamError, redirect_target};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::mirror::MirrorSource;
 
@@ -86,6 +86,9 @@ impl Login {
     }
 
     fn scopes(&self, repository: &str) -> Vec<String> {
+        if repository.rsplit('/').next() == Some(CATALOG) {
+            return vec!["registry:catalog:*".to_owned()];
+        }
         self.scopes.get(repository).unwrap_or_else(|| vec![format!("repository:{repository}:pull")])
     }
 
@@ -152,6 +155,14 @@ impl Login {
         Ok(Some(slot.insert(token?).header.clone()))
     }
 
+    /// The value of `Authorization` for another API of the same host, if the account has a password.
+    pub async fn password(&self, repository: &str) -> Result<Option<HeaderValue>, UpstreamError> {
+        match self.credential(repository, Identity::Account).await? {
+            Some(Credential::Password { user, secret }) => basic(&user, &secret).map(Some),
+            _ => Ok(None),
+        }
+    }
+
     /// An upstream could otherwise send the password anywhere (CVE-2020-15157).
     fn check_realm(&self, service: &TokenService) -> Result<(), UpstreamError> {
         let realm = realm_url(service)?;
@@ -163,7 +174,7 @@ impl Login {
             return Ok(());
         }
         Err(UpstreamError::Login(format!(
-            "the token service is at {host}; to send the credentials there, add it to `realms` in the definition of the mirror"
+            "the token service is at {host}; to send the credentials there, add it to `realms` in the definition"
         )))
     }
 

@@ -37,6 +37,8 @@ static GUIDES: &[Guide] = &[
     guide!("how-to/audit", "audit"),
     guide!("how-to/quotas", "quotas"),
     guide!("how-to/mirror-docker-hub", "mirrors"),
+    guide!("how-to/move-from-distribution", "replications"),
+    guide!("how-to/move-from-harbor"),
     guide!("how-to/retention", "retentions"),
     guide!("how-to/webhooks", "webhooks"),
     guide!("how-to/notes", "notes"),
@@ -50,6 +52,7 @@ static GUIDES: &[Guide] = &[
     guide!("reference/artifacts", "compare"),
     guide!("reference/delegation"),
     guide!("reference/mirrors"),
+    guide!("reference/replication"),
     guide!("reference/retention"),
     guide!("reference/webhooks"),
 ];

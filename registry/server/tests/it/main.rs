@@ -16,6 +16,7 @@ mod operations;
 mod protocol;
 mod pull;
 mod push;
+mod replications;
 mod security;
 mod storage;
 mod support;

@@ -13,6 +13,7 @@ use roadstead_protocol::changes::Promote;
 use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_protocol::mirror::MirrorCommand;
+use roadstead_protocol::replication::ReplicationCommand;
 use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::time::Time;
 
@@ -48,7 +49,7 @@ pub fn record_command(
     };
     let Some(mut audited) = audited(command, caller) else { return Ok(()) };
     // These commands do not say what they change, but their events do.
-    if matches!(command, Command::Undo(_) | Command::DeleteSelected(_) | Command::Worker(_)) {
+    if matches!(command, Command::Undo(_) | Command::DeleteSelected(_) | Command::Worker(_) | Command::Replication(_)) {
         for event in events::of_entry(transaction, &settings::clock(transaction)?, entry.position)? {
             audited.add_change(&event.repository, event.change.tag());
         }
@@ -141,6 +142,10 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.repository = Some(fetched.manifest.repository.clone());
             audited.tags = fetched.tag.iter().map(|asked| asked.tag.clone()).collect();
             audited.digest = Some(fetched.manifest.digest);
+        }
+        Command::Replication(command) => {
+            let ReplicationCommand::CopyTags { repository, .. } = &**command else { return None };
+            audited.repository = Some(repository.clone());
         }
         Command::Worker(command) if matches!(**command, WorkerCommand::ApplyRetention(_)) => {}
         Command::Access(change) => {

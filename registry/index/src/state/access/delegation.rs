@@ -87,7 +87,9 @@ pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
                 (Resource, name, Action::Define(resource.grants.clone()))
             }
             ResourceChange::DeleteResource { name } => (Resource, name, Action::Delete),
-            ResourceChange::Describe { .. } | ResourceChange::Deprecate { .. } => return None,
+            ResourceChange::Describe { .. } | ResourceChange::Deprecate { .. } | ResourceChange::Replication { .. } => {
+                return None;
+            }
         },
         AccessChange::SetPassword { .. }
         | AccessChange::RecordTokenUse { .. }

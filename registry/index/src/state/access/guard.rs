@@ -2,31 +2,26 @@
 //! view.
 
 pub mod bounds;
+mod commands;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use super::super::manifests::MAX_TAGS_PER_DELETION;
-use super::super::uses::{self, ClusterRecord};
-use super::super::{images, mirrors, resources, settings, tags, undo};
+use super::super::{mirrors, settings};
 use super::policies::PoliciesInForce;
-use super::{accounts, authors, delegation, issuers, managed, people, policies, sessions, tokens};
+use super::{accounts, authors, issuers, people, policies, sessions, tokens};
 use crate::db::records::{Records, RecordsError};
 use bounds::Bound;
+pub use commands::authorize_command;
 use roadstead_protocol::access::authorize::{Decision, DecisionReason, Principal, Rules, denial_for};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, Denial, TokenLimits};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::managed_area::ManagedArea;
-use roadstead_protocol::access::messages::{AccessChange, AccountKind, SessionIdentity, has_own_record};
+use roadstead_protocol::access::messages::{AccountKind, SessionIdentity, has_own_record};
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs, anonymous_verbs};
 use roadstead_protocol::access::visibility::VisiblePrefixes;
-use roadstead_protocol::changes::{DeleteImages, MAX_TAG_MOVES, MountManifest, MoveTags, TagMove, Undo};
-use roadstead_protocol::command::{Command, MountBlob, PutManifest};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, SESSIONS_LEVEL};
-use roadstead_protocol::uses::{ForgetImageUsage, ReportImageUsage};
-use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -262,238 +257,4 @@ pub fn authorize_query(
     repository: &RepositoryName,
 ) -> Result<Result<(), Denial>, RecordsError> {
     Ok(resolve_caller(records, caller)?.and_then(|resolved| resolved.check(verb, repository)))
-}
-
-/// Authorizes a command when it is applied. Returns the command, without mount sources that the caller cannot pull.
-pub fn authorize_command<'c>(
-    records: &dyn Records,
-    caller: &Caller,
-    command: &'c Command,
-) -> Result<Result<std::borrow::Cow<'c, Command>, Denial>, RecordsError> {
-    let resolved = match resolve_caller(records, caller)? {
-        Ok(resolved) => resolved,
-        Err(denial) => return Ok(Err(denial)),
-    };
-    let result = match command {
-        Command::RecordUpload(record) => resolved.check(Verb::Push, &record.repository),
-        Command::CancelUpload(cancel) => resolved.check(Verb::Push, &cancel.repository),
-        Command::CommitBlob(commit) => resolved.check(Verb::Push, &commit.repository),
-        // Sent for a HEAD request, or for a repeated push.
-        Command::RenewLink(link) => resolved
-            .check(Verb::Pull, &link.repository)
-            .or_else(|denial| resolved.check(Verb::Push, &link.repository).map_err(|_| denial)),
-        Command::DeleteBlob(link) => resolved.check(Verb::Delete, &link.repository),
-        Command::DeleteTag(delete) => resolved
-            .check(Verb::Delete, &delete.repository)
-            .and_then(|()| resolved.may_change(&delete.repository, [&delete.tag])),
-        Command::DeleteManifest(delete) => {
-            let (name, digest) = (&delete.repository, &delete.digest);
-            match resolved.check(Verb::Delete, name) {
-                Ok(()) if !resolved.policies.rules.has_write_once_tags() => Ok(()),
-                Ok(()) => resolved.may_change(name, &tags::tags_of(records, name, digest, MAX_TAGS_PER_DELETION)?),
-                Err(denial) => Err(denial),
-            }
-        }
-        Command::PutManifest(put) => may_put(records, &resolved, put)?,
-        Command::MountBlob(mount) => {
-            let readable = |name: &&RepositoryName| resolved.check(Verb::Pull, name).is_ok();
-            let from = mount.from.iter().filter(readable).cloned().collect();
-            let mount = MountBlob { from, ..mount.clone() };
-            let result = resolved.check(Verb::Push, &mount.repository);
-            return Ok(result.map(|()| std::borrow::Cow::Owned(Command::MountBlob(mount))));
-        }
-        Command::Access(change) => {
-            let result = may_change(records, &resolved, change)?;
-            let is_checked = result.is_ok() && settings::level(records)? >= DRAFT_LEVEL;
-            if is_checked && !delegation::allows(records, &resolved, change)? { Err(Denial::Denied) } else { result }
-        }
-        Command::MoveTags(moves) => may_move(records, &resolved, moves)?,
-        Command::MountManifest(mount) => may_mount(&resolved, mount),
-        Command::Promote(promote) => {
-            let mounts = promote.mounts.iter().try_for_each(|mount| may_mount(&resolved, mount));
-            mounts.and(may_move(records, &resolved, &promote.moves)?)
-        }
-        Command::DeleteImages(delete) => may_delete_images(records, &resolved, delete)?,
-        Command::DeleteSelected(delete) => resolved.check(Verb::Delete, &delete.repository),
-        Command::Undo(undo) => may_undo(records, &resolved, undo)?,
-        Command::ReportImageUsage(ReportImageUsage { cluster, .. })
-        | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => {
-            may_report(&resolved, uses::cluster(records, cluster)?)
-        }
-        // All other commands are internal and never have a caller.
-        Command::Bootstrap(_)
-        | Command::SetGcSettings(_)
-        | Command::Expire(_)
-        | Command::CloseDay(_)
-        | Command::ForgetObjects(_)
-        | Command::MarkDamaged(_)
-        | Command::ReplaceSegments(_)
-        | Command::PinBackup(_)
-        | Command::ForgetBackup(_)
-        | Command::RaiseLevel(_)
-        | Command::OnBehalf(_)
-        | Command::RecordPulls(_)
-        | Command::Mirror(_)
-        | Command::Worker(_) => Err(Denial::Denied),
-        #[cfg(feature = "next-level")]
-        Command::UpgradeProbe(_) => Err(Denial::Denied),
-    };
-    Ok(result.map(|()| std::borrow::Cow::Borrowed(command)))
-}
-
-/// Authorizes the push of a manifest, which needs `overwrite` as well if it moves a tag.
-fn may_put(
-    records: &dyn Records,
-    resolved: &ResolvedCaller,
-    put: &PutManifest,
-) -> Result<Result<(), Denial>, RecordsError> {
-    let name = &put.repository;
-    if let Err(denial) = resolved.check(Verb::Push, name) {
-        return Ok(Err(denial));
-    }
-    let may_move = resolved.check(Verb::Overwrite, name);
-    if may_move.is_ok() && !resolved.policies.rules.has_write_once_tags() {
-        return Ok(Ok(()));
-    }
-    for tag in &put.tags {
-        if tags::get(records, name, tag)?.is_some_and(|record| record.digest != put.digest) {
-            let result = may_move.and_then(|()| resolved.may_change(name, [tag]));
-            if result.is_err() {
-                return Ok(result);
-            }
-        }
-    }
-    Ok(Ok(()))
-}
-
-/// Authorizes that a tag is set or deleted. `to` is its new manifest.
-fn may_point(
-    records: &dyn Records,
-    resolved: &ResolvedCaller,
-    name: &RepositoryName,
-    tag: &Tag,
-    to: Option<&Digest>,
-) -> Result<Result<(), Denial>, RecordsError> {
-    let verb = match (to, tags::get(records, name, tag)?) {
-        (None, _) => Verb::Delete,
-        (Some(to), Some(record)) if record.digest != *to => Verb::Overwrite,
-        (Some(_), _) => return Ok(resolved.check(Verb::Push, name)),
-    };
-    let result = if verb == Verb::Overwrite { resolved.check(Verb::Push, name) } else { Ok(()) };
-    Ok(result.and_then(|()| resolved.check(verb, name)).and_then(|()| resolved.may_change(name, [tag])))
-}
-
-fn may_mount(resolved: &ResolvedCaller, mount: &MountManifest) -> Result<(), Denial> {
-    resolved.check(Verb::Pull, &mount.from).and_then(|()| resolved.check(Verb::Push, &mount.repository))
-}
-
-fn may_move(
-    records: &dyn Records,
-    resolved: &ResolvedCaller,
-    moves: &MoveTags,
-) -> Result<Result<(), Denial>, RecordsError> {
-    for TagMove { repository, tag, to, .. } in moves.moves.iter().take(MAX_TAG_MOVES) {
-        let result = may_point(records, resolved, repository, tag, to.as_ref())?;
-        if result.is_err() {
-            return Ok(result);
-        }
-    }
-    Ok(Ok(()))
-}
-
-fn may_delete_images(
-    records: &dyn Records,
-    resolved: &ResolvedCaller,
-    delete: &DeleteImages,
-) -> Result<Result<(), Denial>, RecordsError> {
-    let name = &delete.repository;
-    if let Err(denial) = resolved.check(Verb::Delete, name) {
-        return Ok(Err(denial));
-    }
-    if !resolved.policies.rules.has_write_once_tags() || resolved.check(Verb::Admin, name).is_ok() {
-        return Ok(Ok(()));
-    }
-    let tags = match &delete.digest {
-        Some(digest) => images::deleted_tags(records, name, digest, MAX_TAGS_PER_DELETION)?,
-        None => tags::all(records, name, MAX_TAGS_PER_DELETION)?,
-    };
-    // With so many tags, not all of them were examined.
-    if tags.len() >= MAX_TAGS_PER_DELETION {
-        return Ok(Err(Denial::WriteOnce));
-    }
-    Ok(resolved.may_change(name, &tags))
-}
-
-fn may_undo(records: &dyn Records, resolved: &ResolvedCaller, undo: &Undo) -> Result<Result<(), Denial>, RecordsError> {
-    let may_see = |name: &RepositoryName| resolved.check(Verb::Pull, name);
-    // Others must not learn whether something has changed there.
-    if let Some(Err(denial)) = undo.repository.as_ref().map(may_see) {
-        return Ok(Err(denial));
-    }
-    for undo::Step { repository, action } in undo::plan(records, undo)? {
-        if may_see(&repository).is_err() {
-            return Ok(Err(Denial::Absent));
-        }
-        let result = match &action {
-            undo::Action::RestoreManifest { .. } => resolved.check(Verb::Push, &repository),
-            undo::Action::PointTag { tag, to } => may_point(records, resolved, &repository, tag, to.as_ref())?,
-            undo::Action::Skip { .. } => Ok(()),
-        };
-        if result.is_err() {
-            return Ok(result);
-        }
-    }
-    Ok(Ok(()))
-}
-
-/// Authorizes a change of the images that a cluster uses. The list belongs to the caller that reported first.
-fn may_report(resolved: &ResolvedCaller, cluster: Option<ClusterRecord>) -> Result<(), Denial> {
-    let is_owner = cluster.is_none_or(|cluster| cluster.owner == resolved.subject);
-    if is_owner && resolved.subject.is_some() && resolved.limits.is_none() {
-        Ok(())
-    } else {
-        resolved.check_administrator()
-    }
-}
-
-fn may_change(
-    records: &dyn Records,
-    resolved: &ResolvedCaller,
-    change: &AccessChange,
-) -> Result<Result<(), Denial>, RecordsError> {
-    let result = match change {
-        AccessChange::SetPassword { account, .. } | AccessChange::DeleteToken { account, .. } => {
-            resolved.check_owner(account)
-        }
-        AccessChange::PutToken(put) => resolved.check_owner(&put.account),
-        AccessChange::PutAccount(_)
-        | AccessChange::DeleteAccount { .. }
-        | AccessChange::DeleteExternalUser { .. }
-        | AccessChange::ChangeGroup { .. }
-        | AccessChange::PutPolicy { .. }
-        | AccessChange::DeletePolicy { .. }
-        | AccessChange::EditPolicy(_)
-        | AccessChange::PutQuota { .. }
-        | AccessChange::DeleteQuota { .. }
-        | AccessChange::PutMirror { .. }
-        | AccessChange::DeleteMirror { .. }
-        | AccessChange::SetManagedBy(_)
-        | AccessChange::PutIssuer { .. }
-        | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
-        AccessChange::Resource(change) => return resources::authorize(records, resolved, change),
-        // Only processes submit these, without a caller.
-        AccessChange::RecordTokenUse { .. }
-        | AccessChange::PutKey { .. }
-        | AccessChange::CreateSetupToken { .. }
-        | AccessChange::CreateFirstAdmin { .. }
-        | AccessChange::PutSession(_)
-        | AccessChange::RenewSession { .. }
-        | AccessChange::DeleteSession { .. }
-        | AccessChange::SuspendExternalUser { .. } => Err(Denial::Denied),
-    };
-    let is_managed = result.is_err()
-        && resolved.limits.is_none()
-        && settings::level(records)? >= SESSIONS_LEVEL
-        && managed::allows(records, resolved, change)?;
-    Ok(if is_managed { Ok(()) } else { result })
 }

@@ -8,7 +8,7 @@ use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, SetManaged
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::resource::ResourceChange;
+use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 
 fn key(kind: &str, name: &str) -> Vec<u8> {
     format!("{kind}/{name}").into_bytes()
@@ -44,6 +44,9 @@ fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
             ResourceChange::DeleteRetention { name } => Some((vec!["retentions"], name)),
             ResourceChange::DeleteWebhook { name } => Some((vec!["webhooks"], name)),
             ResourceChange::DeleteResource { name } => name.split_once('/').map(|(kind, name)| (vec![kind], name)),
+            ResourceChange::Replication { name, change } => {
+                (*change == ReplicationChange::Delete).then(|| (vec!["replications"], name.as_str()))
+            }
             ResourceChange::PutRetention { .. }
             | ResourceChange::PutResource { .. }
             | ResourceChange::ConfirmRetention { .. }

@@ -48,10 +48,10 @@ impl<'d> Describer<'d> {
         let (records, mut artifact_type, mut examined) = (self.records, None, 0);
         latest::visit_tags(records, name, None, &mut |cursor| {
             examined += 1;
-            let is_skipped = is_of_attachment(&cursor.name);
+            let is_skipped = is_of_attachment(cursor.tag());
             if !is_skipped
                 && let Some(tag) =
-                    tags::get(records, name, &parse_key_text(Table::TagsByPush, cursor.name.as_bytes())?)?
+                    tags::get(records, name, &parse_key_text(Table::TagsByPush, cursor.tag().as_bytes())?)?
             {
                 artifact_type = manifests::get(records, name, &tag.digest)?.and_then(|manifest| manifest.artifact_type);
             }

@@ -156,7 +156,7 @@ fn candidates(records: &dyn Records, query: &PlanDeletion, matches: Matches) -> 
             found.push(Selected { digest, tag: None });
         }
         for tag in names {
-            let record = tags::get(records, name, &tag)?.filter(|record| is_old(record.time));
+            let record = tags::get(records, name, &tag)?.filter(|record| is_old(record.pushed()));
             found.extend(record.map(|record| Selected { digest, tag: Some((tag, record.position)) }));
         }
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::super::{Entry, repositories, settings};
 use super::{Kind, pins, restrictions, usage};
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
-use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror};
 use roadstead_types::repository_name::RepositoryName;
@@ -204,46 +204,6 @@ pub fn push_refusal(records: &dyn Records, repository: &RepositoryName) -> Resul
     let Some((name, _)) = split_mirror(repository) else { return Ok(None) };
     let is_mirrored = were_defined(records)? && get(records, name)?.is_some_and(|found| found.mirror.has_upstream());
     Ok(is_mirrored.then(|| Refusal::Mirrored { mirror: name.to_owned() }))
-}
-
-/// The same for a command of a client. Moves of tags and undos call [`refuse_push`] for each step instead.
-pub fn command_refusal(records: &dyn Records, command: &Command) -> Result<Option<Refusal>, RecordsError> {
-    match command {
-        Command::RecordUpload(record) => push_refusal(records, &record.repository),
-        Command::CommitBlob(commit) => push_refusal(records, &commit.repository),
-        Command::MountBlob(mount) => push_refusal(records, &mount.repository),
-        Command::PutManifest(put) => push_refusal(records, &put.repository),
-        Command::MountManifest(mount) => push_refusal(records, &mount.repository),
-        Command::Bootstrap(_)
-        | Command::SetGcSettings(_)
-        | Command::CancelUpload(_)
-        | Command::RenewLink(_)
-        | Command::DeleteBlob(_)
-        | Command::DeleteTag(_)
-        | Command::DeleteManifest(_)
-        | Command::Expire(_)
-        | Command::CloseDay(_)
-        | Command::ForgetObjects(_)
-        | Command::MarkDamaged(_)
-        | Command::ReplaceSegments(_)
-        | Command::PinBackup(_)
-        | Command::ForgetBackup(_)
-        | Command::RaiseLevel(_)
-        | Command::Access(_)
-        | Command::OnBehalf(_)
-        | Command::MoveTags(_)
-        | Command::Promote(_)
-        | Command::DeleteImages(_)
-        | Command::DeleteSelected(_)
-        | Command::Undo(_)
-        | Command::RecordPulls(_)
-        | Command::ReportImageUsage(_)
-        | Command::ForgetImageUsage(_)
-        | Command::Mirror(_)
-        | Command::Worker(_) => Ok(None),
-        #[cfg(feature = "next-level")]
-        Command::UpgradeProbe(_) => Ok(None),
-    }
 }
 
 /// Refuses the current entry if it adds something to a mirror.

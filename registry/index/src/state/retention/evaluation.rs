@@ -114,6 +114,7 @@ impl<'j> Evaluator<'j> {
             tag,
             digest: record.digest,
             position: record.position,
+            order: record.order(self.usage.level),
             is_restored: record.is_restored,
             is_attachment,
         }

@@ -11,7 +11,7 @@ use super::evaluation::Evaluator;
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::retention::{ReplayRetention, Replayed, TagLife, TagPush, is_attachment, replay};
+use roadstead_protocol::retention::{PushOrder, ReplayRetention, Replayed, TagLife, TagPush, is_attachment, replay};
 use roadstead_types::reference::Tag;
 
 /// The most changes in the history of a repository that are replayed.
@@ -48,7 +48,8 @@ impl Query for ReplayRetention {
             let mut pushes: Vec<_> = history.iter().map(push).collect();
             // A push of the same image again is not in the history.
             let last = pushes.last().map_or(0, |(position, ..)| *position);
-            let again = tags::get(records, name, &tag)?.filter(|record| record.position > last);
+            let current = tags::get(records, name, &tag)?;
+            let again = current.as_ref().filter(|record| record.position > last);
             pushes.extend(again.map(|record| (record.position, record.time, Some(record.digest), record.is_restored)));
             let (level, mut earlier) = (evaluator.usage.level, BTreeSet::new());
             for (number, &(position, pushed, digest, is_restored)) in pushes.iter().enumerate() {
@@ -56,7 +57,9 @@ impl Query for ReplayRetention {
                 let was_here = !earlier.insert(digest) && position <= last;
                 let is_restored = is_restored || (was_here && level >= DRAFT_LEVEL);
                 let is_attachment = is_attachment(&tag, &digest, level);
-                let push = TagPush { tag: tag.clone(), digest, position, is_restored, is_attachment };
+                let copied = current.as_ref().filter(|record| record.position == position && record.copied.is_some());
+                let order = copied.map_or(PushOrder::Pushed(pushed), |record| record.order(level));
+                let push = TagPush { tag: tag.clone(), digest, position, order, is_restored, is_attachment };
                 if evaluator.rules.kept_by_name(&push).is_some() {
                     continue;
                 }

@@ -16,7 +16,7 @@ fn hash() -> Bytes {
 }
 
 fn password() -> PasswordHash {
-    PasswordHash { memory_kib: 8, passes: 1, lanes: 1, salt: hash(), hash: hash() }
+    PasswordHash { bcrypt: None, memory_kib: 8, passes: 1, lanes: 1, salt: hash(), hash: hash() }
 }
 
 fn changes() -> Vec<AccessChange> {

@@ -18,6 +18,7 @@ fn access(change: AccessChange) -> Command {
 
 fn password(version: u8) -> PasswordHash {
     PasswordHash {
+        bcrypt: None,
         memory_kib: 8,
         passes: 1,
         lanes: 1,

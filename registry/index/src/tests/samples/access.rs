@@ -19,6 +19,7 @@ use roadstead_types::digest::Digest;
 pub fn access_commands() -> Vec<Command> {
     let grant = || Grant { repositories: "team/**".parse().unwrap(), verbs: Role::Push.verbs() };
     let password = || PasswordHash {
+        bcrypt: None,
         memory_kib: 19_456,
         passes: 2,
         lanes: 1,
@@ -166,6 +167,7 @@ pub fn issuer_commands() -> Vec<Command> {
 /// The commands of the fourth level: the address from which the first administrator is created, and audit records with the change.
 pub fn audit_commands() -> Vec<Command> {
     let password = PasswordHash {
+        bcrypt: None,
         memory_kib: 19_456,
         passes: 2,
         lanes: 1,

@@ -130,7 +130,14 @@ fn basis(retention: &Retention, tag: &str, first: u64) -> ScanBasis {
     let (name, tag, digest) = ("team".to_owned(), tag.parse().unwrap(), Digest::of(b""));
     let rules = Rules::of([(&name, retention)], "kept/app");
     let mut ranking = Ranking::new(&rules);
-    ranking.add(&TagPush { tag, digest, position: first + 2, is_restored: false, is_attachment: false });
+    ranking.add(&TagPush {
+        tag,
+        digest,
+        position: first + 2,
+        order: roadstead_protocol::retention::PushOrder::Position,
+        is_restored: false,
+        is_attachment: false,
+    });
     ScanBasis { revision: first + 6, deletions: 0, newest: ranking.newest() }
 }
 

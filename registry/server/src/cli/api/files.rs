@@ -13,7 +13,7 @@ use roadstead_config::input::{pem, text};
 const MAX_STDIN_BYTES: u64 = 16 << 20;
 
 /// Reads a file as text; `-` means stdin.
-fn read_text(file: &Path) -> anyhow::Result<String> {
+pub(crate) fn read_text(file: &Path) -> anyhow::Result<String> {
     if file.as_os_str() != "-" {
         return Ok(text::read(file)?);
     }

@@ -80,6 +80,18 @@ impl Remote {
         if self.refused_docker.is_completed() { &Credentials::None } else { &self.credentials }
     }
 
+    /// A request with the credentials.
+    pub fn request(&self, method: http::Method, url: &str) -> reqwest::RequestBuilder {
+        let request = self.client.request(method, url);
+        match self.credentials() {
+            Credentials::Token { token, .. } | Credentials::Stored(token) => request.bearer_auth(token),
+            Credentials::Password { user, password: secret, .. } | Credentials::Docker { user, secret } => {
+                request.basic_auth(user, Some(secret))
+            }
+            Credentials::None => request,
+        }
+    }
+
     /// Returns the status and the body of the response.
     pub(super) async fn exchange(&self, call: &ApiCall) -> anyhow::Result<(u16, Bytes)> {
         if self.is_default && call.method != "GET" {
@@ -87,14 +99,7 @@ impl Remote {
         }
         loop {
             let (credentials, request) =
-                (self.credentials(), self.client.request(call.method.parse()?, call::url(&self.url, call)));
-            let request = match credentials {
-                Credentials::Token { token, .. } | Credentials::Stored(token) => request.bearer_auth(token),
-                Credentials::Password { user, password: secret, .. } | Credentials::Docker { user, secret } => {
-                    request.basic_auth(user, Some(secret))
-                }
-                Credentials::None => request,
-            };
+                (self.credentials(), self.request(call.method.parse()?, &call::url(&self.url, call)));
             let request = request.header(http::header::CONTENT_TYPE, "application/json");
             let response = request.body(call.body.clone()).send().await.map_err(|error| {
                 let hint = trust_hint(&error);

@@ -22,7 +22,7 @@ use roadstead_protocol::access::messages::{
 };
 use roadstead_protocol::access::secret::{PasswordHash, SecretError, TokenSecret};
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::AUDIT_LEVEL;
+use roadstead_protocol::feature_level::{AUDIT_LEVEL, DRAFT_LEVEL};
 use roadstead_types::time;
 
 /// How long the one-time token for the first administrator is valid, in milliseconds.
@@ -119,6 +119,16 @@ impl Handler for api::CreateAccount {
     }
 }
 
+impl Handler for api::ImportUser {
+    async fn handle(self, context: ApiContext<'_>, imported: api::ImportedPassword) -> ApiResult<Account> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let password = Some(run_hash(context, move || PasswordHash::of_bcrypt(&imported.bcrypt)).await?);
+        let put = put(AccountKind::User, &self.name, true, &ChangeAccountFields::default())?;
+        context.change(AccessChange::PutAccount(PutAccount { password, ..put })).await?;
+        shown_account(context, AccountKind::User, &self.name).await
+    }
+}
+
 impl Handler for api::GetAccount {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Account> {
         shown_account(context, self.kind, &self.name).await
@@ -209,9 +219,16 @@ async fn hash(
     stored: Option<PasswordHash>,
 ) -> Result<PasswordHash, ApiError> {
     let hash = move || match stored {
-        Some(stored) if stored.matches(&password) => Ok(stored),
+        Some(stored) if stored.bcrypt.is_none() && stored.matches(&password) => Ok(stored),
         _ => PasswordHash::new(&password),
     };
+    run_hash(context, hash).await
+}
+
+async fn run_hash(
+    context: ApiContext<'_>,
+    hash: impl FnOnce() -> Result<PasswordHash, SecretError> + Send + 'static,
+) -> ApiResult<PasswordHash> {
     let hashed = match context.by {
         RequestOrigin::Client(request) => request.app.auth.run_password_hash(request.client_address(), hash).await?,
         RequestOrigin::HostAdministrator => {
@@ -219,7 +236,7 @@ async fn hash(
         }
     };
     hashed.map_err(|error| match error {
-        SecretError::Length => bad_request(error.to_string()),
+        SecretError::Length | SecretError::Bcrypt => bad_request(error.to_string()),
         error => internal_error().cause(error),
     })
 }

@@ -1,5 +1,6 @@
 //! `roadstead user`, `robot`, `group` and `token`: manages accounts through the administrators' API.
 
+mod htpasswd;
 mod output;
 pub(crate) mod people;
 pub(crate) mod sessions;
@@ -40,6 +41,8 @@ pub(crate) enum UserCommand {
         #[command(flatten)]
         api: ApiArgs,
     },
+    /// Create the users of an htpasswd file, who keep their passwords. Existing accounts stay as they are.
+    Import(htpasswd::ImportArgs),
     /// List users.
     List {
         #[command(flatten)]
@@ -295,6 +298,7 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
                 output::show(&client.send(CreateAccount { kind: User }, &new).await?, api.json)
             })
         }
+        UserCommand::Import(arguments) => htpasswd::import(&arguments),
         UserCommand::List { api } => api.run(|client| async move { list(&client, User, api.json).await }),
         UserCommand::Show { name, api } => show_account(&api, User, name),
         UserCommand::Change { name, fields, api } => change(&api, User, name, &fields.fields()),

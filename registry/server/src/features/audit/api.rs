@@ -88,6 +88,7 @@ fn is_managed_resource(context: ApiContext<'_>, change: &ResourceChange) -> bool
         | ResourceChange::ConfirmRetention { .. }
         | ResourceChange::DeleteWebhook { .. }
         | ResourceChange::ResendWebhook { .. }
+        | ResourceChange::Replication { .. }
         | ResourceChange::DeleteResource { .. } => Vec::new(),
     };
     !patterns.is_empty() && patterns.into_iter().all(|pattern| context.shows(pattern))

@@ -37,6 +37,7 @@ use anyhow::Context;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
+use super::replications::Replicator;
 use crate::app::App;
 use crate::upstream::transport::Network;
 use crate::upstream::{Reason, UpstreamError};
@@ -83,6 +84,8 @@ impl From<IndexError> for MirrorError {
 pub struct Mirrors {
     app: Arc<App>,
     pub definitions: Definitions,
+    /// They reach their sources as mirrors do, and also answer requests for what is missing.
+    pub replications: Replicator,
     manifests: manifests::ManifestFetches,
     lists: lists::UpstreamLists,
     prefetches: prefetch::Prefetches,
@@ -137,6 +140,8 @@ impl Mirrors {
             Duration::from_secs(app.config.mirrors.timeout_seconds).saturating_mul(TIMEOUTS_PER_FLIGHT);
         let flight_timeout = flight_timeout.clamp(Duration::from_mins(1), Duration::from_hours(24));
         Ok(Arc::new(Self {
+            replications: Replicator::new(&app, &network, registry)
+                .context("could not set up the metrics of replications")?,
             definitions: Definitions::load(app.index.clone(), network, metrics.clone()).await,
             manifests: manifests::ManifestFetches::new(flight_timeout),
             lists: lists::UpstreamLists::new(flight_timeout),

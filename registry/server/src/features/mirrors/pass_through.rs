@@ -5,6 +5,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use http::StatusCode;
 use prometheus::IntCounter;
+use reqwest::Response;
 
 use super::blob_request::BlobRequest;
 use super::blobs::BlobBody;
@@ -50,7 +51,20 @@ impl Verifier {
 impl MirroredRepository {
     /// The range is that of the client. The upstream may ignore it. `size` is that of the blob, if a manifest lists it.
     pub(super) async fn pass_through(&self, request: BlobRequest, size: Option<u64>) -> Result<BlobBody, MirrorError> {
-        let (digest, (mut response, _)) = (request.digest, self.request_blob(&request).await?);
+        let (digest, (response, _)) = (request.digest, self.request_blob(&request).await?);
+        let whole = async { Ok(self.request_blob(&BlobRequest { range: None, ..request }).await?.0) };
+        BlobBody::passed(response, whole, (digest, size), self.mirror.counters.upstream_bytes.clone()).await
+    }
+}
+
+impl BlobBody {
+    /// `whole` requests the blob without a range, if the first response is of no use.
+    pub async fn passed(
+        mut response: Response,
+        whole: impl Future<Output = Result<Response, MirrorError>>,
+        (digest, size): (Digest, Option<u64>),
+        received: IntCounter,
+    ) -> Result<Self, MirrorError> {
         let mut part = None;
         if response.status() != StatusCode::OK {
             match content_range(&response).zip(content_length(&response)) {
@@ -58,19 +72,18 @@ impl MirroredRepository {
                     part = Some((start..start.saturating_add(length), size));
                 }
                 // A server may answer any range with the whole content (RFC 9110 §14.2).
-                _ => response = self.request_blob(&BlobRequest { range: None, ..request }).await?.0,
+                _ => response = whole.await?,
             }
         }
         let content = Content::new(response, size);
         let is_whole = part.as_ref().is_none_or(|(range, size)| *range == (0..*size));
         let (length, hasher) = (content.length(), is_whole.then(|| Hasher::new(digest.algorithm())));
-        let received = self.mirror.counters.upstream_bytes.clone();
         let mut verifier = Verifier { content, hasher, digest, held: None, received };
         let first = verifier.next().await?;
         let rest = stream::try_unfold(verifier, |mut verifier| async move {
             Ok(verifier.next().await.map_err(MirrorError::from)?.map(|bytes| (bytes, verifier)))
         });
         let content: BoxStream<'static, Result<Bytes, TransferError>> = stream::iter(first.map(Ok)).chain(rest).boxed();
-        Ok(BlobBody { content, length, part, is_passed: true })
+        Ok(Self { content, length, part, is_passed: true })
     }
 }

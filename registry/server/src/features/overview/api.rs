@@ -8,12 +8,13 @@ use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
 use roadstead_api::quotas::Quotas;
+use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
 use roadstead_api::status::GetStatus;
 use roadstead_api::webhooks::Webhooks;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::messages::{AccountKind, AccountView, ListAccounts, ListTokens};
-use roadstead_protocol::feature_level::RETENTION_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::retention::DAY_MS;
 use roadstead_types::time::{self, rfc3339};
 
@@ -68,6 +69,13 @@ impl Handler for GetOverview {
             }
             for retention in Retentions::all(context).await? {
                 findings.extend(retention.problem().map(|why| finding(Kind::WaitingRetention, &retention.name, &why)));
+            }
+        }
+        if status.level >= DRAFT_LEVEL {
+            for replication in Replications::all(context).await? {
+                findings.extend(
+                    replication.problem().map(|why| finding(Kind::IncompleteReplication, &replication.name, &why)),
+                );
             }
         }
         let mirrors = status.mirrors.into_iter().filter(|mirror| !mirror.deleted && !partial);

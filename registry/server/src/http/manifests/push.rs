@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::StatusCode;
 
 use crate::api_error::{ApiError, Code};
-use crate::http::{HandlerContext, error_mapping};
+use crate::http::{HandlerContext, error_mapping, replicated};
 use crate::push::{fail_points, manifest_command};
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Denial;
@@ -60,6 +60,14 @@ impl ManifestPush {
                 Err(IndexError::Refused { refusal: Refusal::SizeMismatch { digest, claimed, actual }, .. }) => {
                     manifest.flaws.add(ManifestFlaw::WrongSize { digest, claimed, actual });
                     return Err(strict_rejection(&manifest.flaws));
+                }
+                Err(error @ IndexError::Refused { refusal: Refusal::PartsMissing { .. }, .. })
+                    if proposals < MAX_PROPOSALS =>
+                {
+                    if !Box::pin(replicated::copy_parts(call, &self.repository, &manifest)).await? {
+                        return Err(error.into());
+                    }
+                    proposals += 1;
                 }
                 Err(error) => return Err(convert_error(error)),
             }

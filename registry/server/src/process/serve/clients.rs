@@ -92,6 +92,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
             None => Box::pin(open::open_local(config, &process.registry, process.drain.clone())).await?,
         };
         let mirrors = Mirrors::open(Arc::clone(&opened.app), &process.registry).await?;
+        mirrors.replications.load().await;
         // If this fails, it is repeated in the background.
         let applying = tokio::time::timeout(MIRRORS_STARTUP_TIMEOUT, mirrors.apply_configured(&configured));
         let applied = matches!(applying.await, Ok(Ok(()))).then_some(configured);
@@ -149,7 +150,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let readiness = Arc::clone(&process.readiness);
     background.push(tokio::spawn(async move {
         let following = running.follow_configuration(applied, |problem| readiness.set_mirrors_problem(problem));
-        tokio::join!(running.run(&stop), stop.run_until_cancelled(following));
+        tokio::join!(running.run(&stop), stop.run_until_cancelled(following), running.replications.run(&stop));
     }));
     handler.set_app(mirrors);
     let _ = opened_now.send(()); // fails if the process accepts clients already

@@ -13,6 +13,7 @@ const MAX_ROWS: usize = 30;
 
 #[derive(Clone, Copy)]
 pub struct Field {
+    /// With dots, it is a field of an inner object.
     pub key: &'static str,
     pub label: Title,
     pub input: Input,
@@ -64,7 +65,7 @@ pub fn to_values(form: &[Field], path: &str, document: &Value) -> Vec<(String, S
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let mut values = Vec::new();
     for Field { key, input, .. } in form {
-        let Some(value) = document.get(key) else { continue };
+        let Some(value) = key.split('.').try_fold(document, |object, key| object.get(key)) else { continue };
         let (name, items) =
             (format!("{path}.{key}"), value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
         let texts = match input {
@@ -105,7 +106,7 @@ pub fn rows(name: &str, values: &Fields) -> (Vec<String>, Option<String>) {
 
 /// Numbers and flags stay texts, which the reader of documents accepts.
 pub fn to_document(form: &[Field], path: &str, values: &Fields) -> Result<Value, String> {
-    let mut document = Map::new();
+    let mut document = Value::from(Map::new());
     for Field { key, input, .. } in form {
         let name = format!("{path}.{key}");
         let text = values.one(&name);
@@ -126,9 +127,9 @@ pub fn to_document(form: &[Field], path: &str, values: &Fields) -> Result<Value,
             }
             Input::SomeOf(_) => values.all(&name).collect(),
         };
-        document.insert((*key).to_owned(), value);
+        *key.split('.').fold(&mut document, |object, key| &mut object[key]) = value;
     }
-    Ok(document.into())
+    Ok(document)
 }
 
 fn pairs(text: &str) -> Option<Value> {

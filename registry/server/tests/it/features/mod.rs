@@ -19,6 +19,7 @@ mod uses;
 
 use serde_json::Value;
 
+use crate::support::assert_has;
 use crate::support::cli::cli;
 use crate::support::receiver::Receiver;
 use crate::support::server::{Options, Server};
@@ -45,11 +46,4 @@ async fn push(server: &Server, images: &str) {
 fn hook(server: &Server, name: &str, receiver: &Receiver, more: &str) -> String {
     let definition = format!("url: {}/{name}?token=hidden\nrepositories: ['**']\n{more}", receiver.url);
     cli(server, &format!("webhook apply {name} -"), &definition).unwrap()
-}
-
-#[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "{part:?} is not in:\n{text}");
-    }
 }

@@ -30,7 +30,9 @@ async fn raising_the_level_of_the_second_release_ends_the_risks_that_status_list
     assert_eq!(unranked["images"][0]["tags"][0]["name"], "v1");
     assert!(admin(&server, &["tag", "delete", "team/app:*"], b"").text.contains("roadstead index raise"));
     assert!(admin(&server, &["pulls"], b"").text.contains("roadstead index raise"));
+    assert!(admin(&server, &["replication", "list"], b"").text.contains("roadstead index raise"));
     assert_eq!(admin(&server, &["index", "raise"], b"").code, Some(0));
+    assert_eq!(admin(&server, &["replication", "list"], b"").code, Some(0));
     let statistics = server.client().get("/api/v1/statistics?repository=team/app").await.expect(200).json();
     assert_eq!(statistics["days"][0]["bytes"], unranked["bytes"]);
     eventually("the images are ranked", async || images().await["tagged"] == 1).await;

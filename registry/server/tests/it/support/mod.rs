@@ -139,3 +139,10 @@ pub fn descriptor_of(manifest: &Value) -> Value {
 pub fn digest_of(manifest: &Value) -> Digest {
     Digest::of(&serde_json::to_vec(manifest).unwrap())
 }
+
+#[track_caller]
+pub fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in:\n{text}");
+    }
+}

@@ -77,6 +77,9 @@ pub async fn handle(shared: Shared, is_elsewhere: bool, request: Request<Incomin
         return Ok(state.token(&request, &body));
     }
     let rest = path.strip_prefix("/v2/").unwrap_or_default();
+    if rest == "_catalog" {
+        return Ok(state.catalog(&request));
+    }
     let mut parts = rest.rsplitn(3, '/');
     let [reference, kind, repository] = [(); 3].map(|()| parts.next().unwrap_or_default());
     if !is_elsewhere {
@@ -217,6 +220,18 @@ impl State {
             Some((Ok(Frame::data(chunk)), (shared, bytes, range)))
         });
         builder.body(StreamBody::new(chunks).boxed_unsync()).unwrap()
+    }
+
+    /// It wants the password and no token, as Harbor does. A page ends early and without a link, as that of distribution on S3 can.
+    fn catalog(&self, request: &Parts) -> Reply {
+        if self.habits.login != Login::None && self.has_password(request) != Some(true) {
+            return full(status(401).header("www-authenticate", "Basic realm=\"fake\""), "");
+        }
+        let last = parameter(request.uri.query().unwrap_or_default().as_bytes(), "last").unwrap_or_default();
+        let mut names: Vec<_> = self.manifests.keys().map(|(name, _)| name).filter(|name| **name > last).collect();
+        names.dedup();
+        names.truncate(2);
+        full(status(200), json!({ "repositories": names }).to_string())
     }
 
     fn tags(&self, request: &Parts, repository: &str) -> Reply {

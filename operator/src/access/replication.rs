@@ -1,0 +1,62 @@
+//! Reconciles a RegistryReplication: a replication with the same name in the registry. Its condition tells how far the copy has come.
+
+use std::time::Duration;
+
+use kube::ResourceExt;
+use roadstead_api::replications::{
+    NamedReplication, ReplicationBody, ReplicationState, Replications, RunReplication, TaskRequest,
+};
+use roadstead_api::resource::Resource;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::replication::Task;
+
+use super::document::{Found, ReconciledKind, check_level, read_spec, refused};
+use super::index_client::AdminClient;
+use super::reconcile::Reconciliation;
+use super::{ReconcileError, Reconciled};
+use crate::crd::RegistryReplication;
+
+const FINISH_ANNOTATION: &str = "roadstead.dev/finish";
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+impl ReconciledKind for Replications {
+    async fn apply(
+        reconciliation: &mut Reconciliation<'_, RegistryReplication>,
+        admin_client: &AdminClient,
+    ) -> Result<Reconciled, ReconcileError> {
+        let (name, written) =
+            (reconciliation.object.name_any(), read_spec::<ReplicationBody>(&reconciliation.object.spec, &[])?);
+        let wanted = ReplicationBody::of(&written.parse().map_err(refused)?);
+        check_level(admin_client, DRAFT_LEVEL)?;
+        let before = admin_client.call(Self::get(&name)).await?;
+        let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
+        reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
+        let Some(mut named) = before.filter(|_| found == Found::Same) else { return Ok(working(&name, "copying")) };
+        if reconciliation.take_request(FINISH_ANNOTATION).await? && named.state != ReplicationState::Finished {
+            admin_client
+                .send(RunReplication { name }, &TaskRequest { task: Task::Finish, accept_missing: false })
+                .await?;
+            named.pending.push(Task::Finish);
+        }
+        condition(&named)
+    }
+}
+
+fn working(name: &str, what: &str) -> Reconciled {
+    Reconciled { message: format!("the replication {name} is {what}"), requeue_after: PROGRESS_INTERVAL }
+}
+
+fn condition(named: &NamedReplication) -> Result<Reconciled, ReconcileError> {
+    let (name, last) = (&named.name, named.reports.iter().find(|report| report.task != Task::Diff));
+    match (named.state, last.and_then(|report| Some((report.problem()?, report.differences.first())))) {
+        (ReplicationState::Finished, _) => Ok(Reconciled::new(format!("the replication {name} is finished"))),
+        _ if named.pending.contains(&Task::Finish) => Ok(working(name, "finishing")),
+        (ReplicationState::Copying, _) => Ok(working(name, "copying")),
+        (_, Some((why, first))) => {
+            let example =
+                first.filter(|first| !first.conflict).map(|first| format!("; {}: {}", first.image, first.reason));
+            Err(ReconcileError::new("Incomplete", why + &example.unwrap_or_default()))
+        }
+        (_, None) => Ok(Reconciled::new(format!("the replication {name} is synced"))),
+    }
+}

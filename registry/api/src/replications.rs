@@ -1,0 +1,289 @@
+//! Replications as users write them in files, custom resources and requests, and as the API returns them. Pure.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::endpoint::endpoints;
+use crate::mirrors::SourceBody;
+use crate::resource::{ConnectionTest, RepositoryAdminAccess, Resource};
+use crate::retention::{repository_patterns, tag_patterns};
+use roadstead_config::input::document::{Definition, Kind, not_null};
+use roadstead_config::input::quantities::{format_bytes, format_milliseconds, parse_bytes, parse_milliseconds};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::mirror::MirrorSource;
+use roadstead_protocol::replication::{Difference, Replication, ReplicationRecord, TagCounts, Task};
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::{Time, rfc3339};
+
+#[derive(Clone, Debug)]
+pub struct Replications;
+
+impl Resource for Replications {
+    const NOUN: &str = "replication";
+    const PLURAL: &str = "replications";
+    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::None;
+    const PUT: &str = "Creates or changes a replication, which begins to copy at once.";
+    const DELETE: &str = "Deletes a replication. What it has copied stays.";
+
+    type Spec = ReplicationBody;
+    type Object = NamedReplication;
+
+    fn name(object: &NamedReplication) -> &str {
+        &object.name
+    }
+
+    fn spec(object: NamedReplication) -> ReplicationBody {
+        object.definition
+    }
+}
+
+endpoints! {
+    /// Logs in to the source of a definition, and lists its repositories. Changes nothing.
+    CheckReplication { name: String } = POST "replications/{name}/check" (ReplicationBody) -> ConnectionTest,
+        name "api_check_replication", needs Administrator, about name;
+
+    /// Starts a task. It is in `pending` of the replication until it has its report.
+    RunReplication { name: String } = POST "replications/{name}/tasks" (TaskRequest) -> (),
+        name "api_run_replication", needs Administrator, about name;
+
+    /// Sets up to 1,000 tags of pushed manifests, with the times of their pushes to another registry. It replaces only older imported tags.
+    ImportTags { repository: RepositoryName } = POST "tag-imports" (TagImport) -> ImportedTags,
+        name "api_import_tags", needs Index, about repository;
+}
+
+/// Copies the repositories of another registry, with unchanged digests, signatures and push times.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReplicationBody {
+    /// The source.
+    pub from: ReplicationSource,
+    /// Patterns of repositories at the source, such as `team/**`. The default is all. Only patterns with `*` need its catalog.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 255)))]
+    pub repositories: Option<Vec<String>>,
+    /// Patterns of tags; `*` matches any characters. The default is all. Signatures always follow their image.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 128)))]
+    pub tags: Option<Vec<String>>,
+    /// A prefix for the names of the repositories here. By default they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub into: Option<String>,
+    /// With `allow`, clients can push to these repositories, and their tags are never overwritten.
+    #[serde(default)]
+    pub pushes: Pushes,
+    /// With `fetch`, clients get from the source what is not copied yet.
+    #[serde(default)]
+    pub on_miss: OnMiss,
+    /// The pause between two comparisons with the source. The default is `15m`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+    /// The most bytes a second for all copies together, such as `20Mi`. The default is no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<String>,
+}
+
+impl Definition for ReplicationBody {
+    const KIND: Kind = Kind::Spec("RegistryReplication");
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicationSource {
+    /// `https://host`. A path is the prefix of the repositories, unless it contains `/v2`.
+    pub url: String,
+    /// CA certificates to trust, in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// Other hosts whose token service may get the credentials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub realms: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Pushes {
+    #[default]
+    #[serde(alias = "Refuse")]
+    Refuse,
+    #[serde(alias = "Allow")]
+    Allow,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum OnMiss {
+    #[default]
+    #[serde(alias = "Refuse")]
+    Refuse,
+    #[serde(alias = "Fetch")]
+    Fetch,
+}
+
+impl ReplicationBody {
+    /// The error names the field and says what to write.
+    pub fn parse(&self) -> Result<Replication, String> {
+        let ReplicationSource { url, ca, realms } = self.from.clone();
+        let into = self.into.as_deref().map(|text| text.trim().trim_matches('/')).filter(|text| !text.is_empty());
+        let interval = self.interval.as_deref().unwrap_or("15m");
+        let bandwidth = |text: &String| {
+            let bytes = parse_bytes(text.trim().trim_end_matches("/s")).filter(|bytes| *bytes >= 64 << 10);
+            bytes.ok_or_else(|| {
+                format!(
+                    "bandwidth: {text:?} is not a size of 64Ki or more; write the bytes of a second as 20Mi or 20MB"
+                )
+            })
+        };
+        Ok(Replication {
+            from: SourceBody { url, ca, realms, public: false }.parse()?,
+            repositories: self.repositories.as_deref().map_or_else(|| Ok(vec![Pattern::any()]), repository_patterns)?,
+            tags: self.tags.as_deref().map_or(Ok(Vec::new()), |tags| tag_patterns("tags", tags, 1))?,
+            into: into.map(str::parse).transpose().map_err(|why| format!("into: {why}"))?,
+            allows_pushes: self.pushes == Pushes::Allow,
+            fetches_misses: self.on_miss == OnMiss::Fetch,
+            interval_ms: parse_milliseconds(interval).filter(|milliseconds| *milliseconds >= 1000).ok_or_else(
+                || format!("interval: {interval:?} is not a duration of 1s or more; write it as 90s, 15m or 1d"),
+            )?,
+            bandwidth: self.bandwidth.as_ref().map(bandwidth).transpose()?,
+        })
+    }
+
+    pub fn of(replication: &Replication) -> Self {
+        let MirrorSource { url, ca, realms, .. } = replication.from.clone();
+        Self {
+            from: ReplicationSource { url, ca, realms },
+            repositories: Some(replication.repositories.iter().map(ToString::to_string).collect()),
+            tags: Some(replication.tags.clone()).filter(|tags| !tags.is_empty()),
+            into: replication.into.as_ref().map(ToString::to_string),
+            pushes: if replication.allows_pushes { Pushes::Allow } else { Pushes::Refuse },
+            on_miss: if replication.fetches_misses { OnMiss::Fetch } else { OnMiss::Refuse },
+            interval: Some(format_milliseconds(replication.interval_ms)),
+            bandwidth: replication.bandwidth.map(format_bytes),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TaskRequest {
+    pub task: Task,
+    /// Finishes although something is missing.
+    #[serde(default)]
+    pub accept_missing: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
+pub enum ReplicationState {
+    /// The first sync has not ended.
+    Copying,
+    Synced,
+    /// The last sync has failed, or has left something missing.
+    Incomplete,
+    Finished,
+}
+
+/// A replication with its status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedReplication {
+    pub name: String,
+    pub definition: ReplicationBody,
+    pub state: ReplicationState,
+    /// When the last sync began that has left nothing missing.
+    pub synced: Option<String>,
+    /// The tasks that were requested, and have not ended.
+    pub pending: Vec<Task>,
+    /// How far the running tasks have come, a few seconds ago.
+    pub running: BTreeMap<Task, TagCounts>,
+    /// The last report of each task, the newest first.
+    pub reports: Vec<TaskReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TaskReport {
+    pub task: Task,
+    pub ended: String,
+    pub counts: TagCounts,
+    /// Why it has not seen all of the source.
+    pub error: Option<String>,
+    /// At most 1,000, those that are missing first. Empty in the list of replications.
+    pub differences: Vec<Difference>,
+}
+
+impl TaskReport {
+    pub fn problem(&self) -> Option<String> {
+        self.error.clone().or_else(|| {
+            (self.counts.missing > 0).then(|| format!("the copy is incomplete: {} missing", self.counts.missing))
+        })
+    }
+}
+
+impl NamedReplication {
+    pub fn of(name: String, record: &ReplicationRecord, now: Time) -> Self {
+        let mut reports: Vec<_> = record.reports.iter().collect();
+        reports.sort_by_key(|(_, report)| report.ended);
+        let reports = reports.into_iter().rev().map(|(task, report)| TaskReport {
+            task: *task,
+            ended: rfc3339(report.ended),
+            counts: report.counts,
+            error: report.error.clone(),
+            differences: Vec::new(),
+        });
+        Self {
+            name,
+            definition: ReplicationBody::of(&record.replication),
+            state: match record.reports.get(&Task::Sync) {
+                _ if record.finished.is_some() => ReplicationState::Finished,
+                None => ReplicationState::Copying,
+                Some(report) if report.is_complete() => ReplicationState::Synced,
+                Some(_) => ReplicationState::Incomplete,
+            },
+            synced: record.synced.map(rfc3339),
+            pending: record.requests.keys().copied().collect(),
+            running: record.lease_at(now).map(|lease| lease.running.clone()).unwrap_or_default(),
+            reports: reports.collect(),
+        }
+    }
+
+    pub fn report(&self, task: Task) -> Option<&TaskReport> {
+        self.reports.iter().find(|report| report.task == task)
+    }
+
+    /// What is wrong, for people.
+    pub fn problem(&self) -> Option<String> {
+        self.report(Task::Sync).filter(|_| self.state == ReplicationState::Incomplete)?.problem()
+    }
+
+    /// Those of a running task, or else of the last one.
+    pub fn counts(&self) -> TagCounts {
+        self.running
+            .values()
+            .chain(self.reports.iter().map(|report| &report.counts))
+            .next()
+            .copied()
+            .unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TagImport {
+    /// By their names.
+    pub tags: BTreeMap<String, ImportedTag>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImportedTag {
+    pub digest: String,
+    /// In RFC 3339. Null if it is unknown.
+    pub pushed: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ImportedTags {
+    /// The number of tags that were set.
+    pub copied: u64,
+    /// The tags that stay as they were, although they differ.
+    pub conflicts: Vec<Difference>,
+}

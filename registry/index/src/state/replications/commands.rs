@@ -1,0 +1,197 @@
+//! Applies the work of replications and imports. Only the holder of the lease can set tags and report.
+
+use super::{BACKLOG_KIND, detach, differences_key, get, key, local_changes, save, scope_of};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction};
+use crate::state::manifests::{self, ManifestRecord};
+use crate::state::query::Query;
+use crate::state::tags::{self, Copied};
+use crate::state::{Entry, push_refusal};
+use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::replication::{
+    Backlog, CopiedTag, CopyState, Difference, GetBacklog, Lease, Miss, ReplicationCommand, ReplicationRecord, Report,
+    Task, subject_of,
+};
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+const MAX_MISSES: usize = 1000;
+/// More than run at once. The others were abandoned.
+const MAX_UPLOADS: usize = 256;
+
+pub fn apply(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    command: &ReplicationCommand,
+) -> Result<Reply, RecordsError> {
+    use ReplicationCommand::{AddMiss, Claim, CopyTags, SetUpload, SettleMiss};
+    let (name, needed_lease) = match command {
+        CopyTags { holder: None, repository, tags } => return copy_tags(transaction, entry, None, repository, tags),
+        CopyTags { holder: Some(holder), .. }
+        | ReplicationCommand::Report { holder, .. }
+        | SettleMiss { holder, .. } => (&holder.name, Some(holder.id)),
+        Claim { holder, .. } => (&holder.name, None),
+        AddMiss { name, .. } | SetUpload { name, .. } => (name, None),
+    };
+    let is_allowed = |record: &ReplicationRecord| {
+        record.finished.is_none()
+            && (needed_lease.is_none() || needed_lease == record.lease.as_ref().map(|lease| lease.holder))
+    };
+    let Some(mut record) = get(transaction, name)?.filter(is_allowed) else { return Ok(Err(Refusal::Outdated)) };
+    match command {
+        Claim { holder, revision, milliseconds, running } => {
+            if *revision != record.revision
+                || record.lease_at(entry.time).is_some_and(|lease| lease.holder != holder.id)
+            {
+                return Ok(Err(Refusal::Outdated));
+            }
+            let lease = Lease { holder: holder.id, until: entry.time.after(*milliseconds), running: running.clone() };
+            record.lease = (*milliseconds > 0).then_some(lease);
+        }
+        CopyTags { repository, tags, .. } => return copy_tags(transaction, entry, Some(name), repository, tags),
+        ReplicationCommand::Report { task, report, differences, .. } => {
+            return end_task(transaction, entry, (name, record), *task, report, differences);
+        }
+        AddMiss { repository, reference, .. } => {
+            record.misses = change_backlog(transaction, name, |Backlog { misses, .. }| {
+                if misses.len() < MAX_MISSES
+                    && !misses.iter().any(|miss| miss.repository == *repository && miss.reference == *reference)
+                {
+                    misses.push(Miss {
+                        repository: repository.clone(),
+                        reference: reference.clone(),
+                        has_failed: false,
+                    });
+                }
+            })?;
+        }
+        SettleMiss { miss, .. } => {
+            record.misses = change_backlog(transaction, name, |Backlog { misses, .. }| {
+                misses.retain(|other| other.repository != miss.repository || other.reference != miss.reference);
+                misses.extend(miss.has_failed.then(|| miss.clone()));
+            })?;
+        }
+        SetUpload { blob, id, .. } => {
+            change_backlog(transaction, name, |Backlog { uploads, .. }| {
+                uploads.remove(blob);
+                // IDs sort by the time of their start.
+                let oldest = uploads.values().min().filter(|_| uploads.len() >= MAX_UPLOADS).cloned();
+                uploads.retain(|_, other| oldest.as_ref() != Some(other));
+                uploads.extend(id.clone().map(|id| (blob.clone(), id)));
+            })?;
+        }
+    }
+    save(transaction, name, &record);
+    Ok(Ok(Outcome::Done))
+}
+
+/// Returns the number of misses that were not attempted yet.
+fn change_backlog(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    change: impl FnOnce(&mut Backlog),
+) -> Result<u64, RecordsError> {
+    let mut backlog = GetBacklog { name: name.to_owned() }.answer(transaction)?;
+    change(&mut backlog);
+    transaction.save(Table::Replications, &key(BACKLOG_KIND, name), &backlog);
+    Ok(backlog.misses.iter().filter(|miss| !miss.has_failed).count() as u64)
+}
+
+fn end_task(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    (name, mut record): (&str, ReplicationRecord),
+    task: Task,
+    report: &Report,
+    differences: &[Difference],
+) -> Result<Reply, RecordsError> {
+    // A request that came while the task ran is still open.
+    let is_answer = record.requests.get(&task) == report.request.as_ref() && record.requests.remove(&task).is_some();
+    let is_accepted = report.is_complete() || (report.error.is_none() && record.accepts_missing);
+    match task {
+        Task::Sync if report.is_complete() => (record.synced, record.failed_syncs) = (Some(report.began), 0),
+        Task::Sync => record.failed_syncs = record.failed_syncs.saturating_add(1),
+        Task::Finish if is_answer && is_accepted => {
+            // A client has just got something from the source. The task runs again.
+            if !record.accepts_missing && !(GetBacklog { name: name.to_owned() }).answer(transaction)?.misses.is_empty()
+            {
+                return Ok(Err(Refusal::Outdated));
+            }
+            detach(transaction, entry, name, record.created)?;
+            (record.finished, record.lease, record.misses) = (Some(entry.time), None, 0);
+            record.requests.clear();
+        }
+        Task::Finish | Task::Diff => {}
+    }
+    if let Some(lease) = &mut record.lease {
+        lease.running.remove(&task);
+    }
+    record.reports.insert(task, report.clone());
+    transaction.save(Table::Replications, &differences_key(name, task), &differences);
+    save(transaction, name, &record);
+    Ok(Ok(Outcome::Done))
+}
+
+/// An import sets new tags, and replaces only what an import of an earlier state has set.
+pub fn is_importable(records: &dyn Records, name: &RepositoryName, copy: &CopiedTag) -> Result<bool, RecordsError> {
+    Ok(
+        match local_changes::state(records, scope_of(records, name)?.as_ref(), name, &Reference::Tag(copy.tag.clone()))?
+        {
+            CopyState::Absent => true,
+            CopyState::Copied(digest) => {
+                let before = tags::get(records, name, &copy.tag)?.and_then(|record| record.copied);
+                digest != copy.digest
+                    && before.is_some_and(|before| before.replication.is_none() && before.pushed < copy.pushed)
+            }
+            CopyState::Deleted | CopyState::Own(_) | CopyState::WriteOnce(_) => false,
+        },
+    )
+}
+
+/// Leaves out the tags that were changed here.
+fn copy_tags(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    replication: Option<&String>,
+    name: &RepositoryName,
+    copies: &[CopiedTag],
+) -> Result<Reply, RecordsError> {
+    if copies.len() > MAX_TAG_MOVES {
+        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }));
+    }
+    if let Some(refusal) = push_refusal(transaction, entry, name)? {
+        return Ok(Err(refusal));
+    }
+    let (scope, cause) =
+        (scope_of(transaction, name)?, replication.map_or_else(|| "import".to_owned(), |name| subject_of(name)));
+    let (entry, mut changed) =
+        (Entry { cause: Some(&cause), ..*entry }, Changed { position: entry.position, ..Changed::default() });
+    for copy @ CopiedTag { tag, digest, pushed, before } in copies {
+        let is_wanted = match replication {
+            None => is_importable(transaction, name, copy)?,
+            Some(_) => {
+                local_changes::state(transaction, scope.as_ref(), name, &Reference::Tag(tag.clone()))?
+                    == before.map_or(CopyState::Absent, CopyState::Copied)
+            }
+        };
+        if !is_wanted {
+            continue;
+        }
+        let Some(manifest) = manifests::get(transaction, name, digest)? else {
+            return Ok(Err(Refusal::ManifestUnknown));
+        };
+        // Lists of images show the first push of a manifest.
+        if let Some(time) = pushed.filter(|time| *time < manifest.time && manifest.who.as_deref() == entry.who) {
+            transaction.save(
+                Table::Manifests,
+                &keys::in_repository(name, digest),
+                &ManifestRecord { time, ..manifest },
+            );
+        }
+        let copied = Copied { replication: replication.cloned(), pushed: pushed.map(|time| time.min(entry.time)) };
+        tags::set_with_origin(transaction, &entry, (name, tag), digest, Some(copied))?;
+        changed.tags += 1;
+    }
+    Ok(Ok(Outcome::Changed(changed)))
+}

@@ -1,0 +1,144 @@
+//! The table of replications, and the changes that administrators make to it.
+
+pub mod commands;
+pub mod local_changes;
+mod queries;
+
+use serde::{Deserialize, Serialize};
+
+use super::access::invalid;
+use super::{Entry, mirrors};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::unknown_names::is_account_name;
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::replication::{MAX_REPLICATIONS, Replication, ReplicationRecord, Task};
+use roadstead_protocol::resource::ReplicationChange;
+use roadstead_protocol::retention::matches_any;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The first byte of a key. The name of the replication follows, except for deletions.
+const RECORD_KIND: u8 = b'r';
+const BACKLOG_KIND: u8 = b'b';
+const DIFFERENCES_KIND: u8 = b'd';
+const DELETION_KIND: u8 = b'x';
+/// The key in [`Table::Settings`] of the list of [`Scope`]s.
+const SCOPES_KEY: &[u8] = b"replications";
+
+/// What pushes and deletions must know of an unfinished replication. It is a setting, so reading it costs no lookup.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Scope {
+    name: String,
+    created: u64,
+    repositories: Vec<Pattern>,
+    allows_pushes: bool,
+}
+
+fn key(kind: u8, name: &str) -> Vec<u8> {
+    [&[kind], name.as_bytes()].concat()
+}
+
+fn differences_key(name: &str, task: Task) -> Vec<u8> {
+    key(DIFFERENCES_KIND, &format!("{name}/{task}"))
+}
+
+fn get(records: &dyn Records, name: &str) -> Result<Option<ReplicationRecord>, RecordsError> {
+    load(records, Table::Replications, &key(RECORD_KIND, name))
+}
+
+fn save(transaction: &mut Transaction<'_>, name: &str, record: &ReplicationRecord) {
+    transaction.save(Table::Replications, &key(RECORD_KIND, name), record);
+}
+
+fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
+    let found = scan_prefix_decoded(records, Table::Replications, &[RECORD_KIND], usize::MAX)?;
+    Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key[1..]).into_owned(), record)).collect())
+}
+
+fn scopes(records: &dyn Records) -> Result<Vec<Scope>, RecordsError> {
+    Ok(load(records, Table::Settings, SCOPES_KEY)?.unwrap_or_default())
+}
+
+/// The repositories of a mirror with an upstream belong to no replication.
+fn scope_of(records: &dyn Records, name: &RepositoryName) -> Result<Option<Scope>, RecordsError> {
+    let scope = scopes(records)?.into_iter().find(|scope| matches_any(&scope.repositories, name.as_str()));
+    Ok(if scope.is_some() && mirrors::definitions::push_refusal(records, name)?.is_none() { scope } else { None })
+}
+
+pub fn change(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    change: &ReplicationChange,
+) -> Result<Reply, RecordsError> {
+    match (change, get(transaction, name)?) {
+        (ReplicationChange::Put(new), Some(before)) if before.replication == **new => {}
+        (ReplicationChange::Delete, Some(record)) => {
+            detach(transaction, entry, name, record.created)?;
+            for task in [Task::Sync, Task::Diff, Task::Finish] {
+                transaction.remove_existing(Table::Replications, &differences_key(name, task))?;
+            }
+            transaction.remove(Table::Replications, &key(RECORD_KIND, name));
+        }
+        (_, Some(ReplicationRecord { finished: Some(_), .. })) => {
+            return Ok(invalid(format!("the replication {name} is finished; to copy again, delete it and apply it")));
+        }
+        (ReplicationChange::Put(new), before) => return put(transaction, entry, name, new, before),
+        (&ReplicationChange::Request { task, accepts_missing }, Some(mut record)) => {
+            record.requests.insert(task, entry.position);
+            if task == Task::Finish {
+                record.accepts_missing = accepts_missing;
+            }
+            save(transaction, name, &record);
+        }
+        (_, None) => return Ok(Err(Refusal::ResourceUnknown { name: format!("the replication {name}") })),
+    }
+    Ok(Ok(Outcome::Done))
+}
+
+fn put(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    replication: &Replication,
+    before: Option<ReplicationRecord>,
+) -> Result<Reply, RecordsError> {
+    let Some(repositories) = replication.local_patterns().filter(|_| is_account_name(name)) else {
+        return Ok(invalid("the name or a pattern of the replication is not valid"));
+    };
+    if before.is_none() && all(transaction)?.len() >= MAX_REPLICATIONS {
+        return Ok(invalid(format!("there can be at most {MAX_REPLICATIONS} replications")));
+    }
+    let mut scopes = scopes(transaction)?;
+    scopes.retain(|scope| scope.name != name);
+    for Scope { name: other, repositories: taken, .. } in &scopes {
+        if let Some(taken) = taken.iter().find(|taken| repositories.iter().any(|own| own.overlaps(taken))) {
+            return Ok(invalid(format!(
+                "the replication {other} fills {taken} already; choose other repositories, or set `into`"
+            )));
+        }
+    }
+    // The lease and the reports were for the earlier definition.
+    let mut record = ReplicationRecord::new(replication.clone(), entry.position);
+    if let Some(ReplicationRecord { created, misses, .. }) = before {
+        record = ReplicationRecord { created, misses, ..record };
+    }
+    scopes.push(Scope {
+        name: name.to_owned(),
+        created: record.created,
+        repositories,
+        allows_pushes: replication.allows_pushes,
+    });
+    transaction.save(Table::Settings, SCOPES_KEY, &scopes);
+    save(transaction, name, &record);
+    Ok(Ok(Outcome::Done))
+}
+
+/// Makes its repositories ordinary ones.
+fn detach(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str, created: u64) -> Result<(), RecordsError> {
+    let mut scopes = scopes(transaction)?;
+    scopes.retain(|scope| scope.name != name);
+    transaction.save(Table::Settings, SCOPES_KEY, &scopes);
+    transaction.remove_existing(Table::Replications, &key(BACKLOG_KIND, name))?;
+    local_changes::forget(transaction, entry.time, created)
+}

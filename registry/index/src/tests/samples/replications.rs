@@ -1,0 +1,59 @@
+//! Samples of the commands and the records of replications.
+
+use super::{TIME, check};
+use roadstead_api::replications::ReplicationBody;
+use roadstead_config::input::document;
+use roadstead_protocol::command::Command;
+use roadstead_protocol::replication::{
+    Backlog, CopiedTag, Difference, Holder, Lease, Miss, ReplicationCommand, ReplicationRecord, Report, TagCounts, Task,
+};
+use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+
+#[test]
+fn replications_of_all_released_versions_can_be_read() {
+    let repository = || "old/app".parse().unwrap();
+    let body: ReplicationBody =
+        document::read("{from: {url: old.test}, tags: ['v*'], into: old, pushes: allow, bandwidth: 20Mi}").unwrap();
+    let (replication, name, task, digest) = (body.parse().unwrap(), || "old".to_owned(), Task::Finish, Digest::of(b""));
+    let changes = [
+        ReplicationChange::Put(Box::new(replication.clone())),
+        ReplicationChange::Request { task, accepts_missing: true },
+        ReplicationChange::Delete,
+    ];
+    check("replication-changes", &changes.map(|change| ResourceChange::Replication { name: name(), change }));
+
+    let (holder, counts) =
+        (|| Holder { name: name(), id: 9 }, TagCounts { equal: 1, copied: 2, missing: 3, conflicts: 4 });
+    let report = Report { request: Some(8), began: TIME, ended: TIME, counts, error: Some("no answer".into()) };
+    let miss = Miss { repository: repository(), reference: Reference::Digest(digest), has_failed: true };
+    let tags = vec![CopiedTag { tag: "v1".parse().unwrap(), digest, pushed: Some(TIME), before: Some(digest) }];
+    let differences = vec![Difference { conflict: true, image: "app:v1".into(), reason: "it was deleted here".into() }];
+    let commands = [
+        ReplicationCommand::Claim {
+            holder: holder(),
+            revision: 7,
+            milliseconds: 15_000,
+            running: [(task, counts)].into(),
+        },
+        ReplicationCommand::CopyTags { holder: Some(holder()), repository: repository(), tags },
+        ReplicationCommand::Report { holder: holder(), task, report: report.clone(), differences },
+        ReplicationCommand::AddMiss { name: name(), repository: repository(), reference: Reference::Digest(digest) },
+        ReplicationCommand::SettleMiss { holder: holder(), miss: miss.clone() },
+        ReplicationCommand::SetUpload { name: name(), blob: format!("app@{digest}"), id: Some("01".into()) },
+    ];
+    check("replication-commands", &commands.map(|command| Command::Replication(Box::new(command))));
+
+    let lease = Some(Lease { holder: 9, until: TIME, running: [(task, counts)].into() });
+    let record = ReplicationRecord {
+        lease,
+        requests: [(task, 8)].into(),
+        reports: [(task, report)].into(),
+        ..ReplicationRecord::new(replication, 7)
+    };
+    check(
+        "replication-records",
+        &(record, Backlog { misses: vec![miss], uploads: [(format!("app@{digest}"), "01".into())].into() }),
+    );
+}

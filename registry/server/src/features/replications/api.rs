@@ -1,0 +1,145 @@
+//! API operations on replications, and the last step of an import.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{REFRESH_INTERVAL, source};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
+use crate::api_error::bad_request;
+use crate::upstream::Identity;
+use crate::upstream::transport::Network;
+use roadstead_api::replications::{
+    CheckReplication, ImportTags, ImportedTag, ImportedTags, NamedReplication, ReplicationBody, Replications,
+    RunReplication, TagImport, TaskRequest,
+};
+use roadstead_api::resource::ConnectionTest;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::{Command, Outcome};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::replication::{
+    CopiedTag, Difference, GetCopies, ListDifferences, ListReplications, Replication, ReplicationCommand,
+};
+use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
+use roadstead_types::reference::Reference;
+
+/// A catalog can take minutes, but a refusal comes at once.
+const LOGIN_CHECK_TIME: Duration = Duration::from_secs(3);
+
+async fn change(context: ApiContext<'_>, name: String, change: ReplicationChange) -> ApiResult {
+    context.check_level(DRAFT_LEVEL).await?;
+    context.change_resource(ResourceChange::Replication { name, change }).await
+}
+
+/// An index node has neither the credentials nor the network of registry processes, so it checks only the form of the address.
+async fn check(context: ApiContext<'_>, replication: &Replication) -> Result<(), String> {
+    let (network, url) = (Arc::new(Network::new(&context.config.mirrors)), &replication.from.url);
+    let unusable = |error| format!("could not use {url}: {error}");
+    let source = source::connect(replication, &network, context.index).map_err(unusable)?;
+    if !context.serves_clients() {
+        return Ok(());
+    }
+    source.check().await.map_err(unusable)?;
+    let login = async {
+        source::list_repositories(replication, &network, context.index).await?;
+        let Some(name) = replication.repositories.iter().find(|pattern| !pattern.as_str().contains('*')) else {
+            return Ok(());
+        };
+        source
+            .check_visible(name.as_str(), Identity::Account)
+            .await
+            .map_err(|error| format!("could not read {name} of {url}: {error}"))
+    };
+    tokio::time::timeout(LOGIN_CHECK_TIME, Box::pin(login)).await.unwrap_or(Ok(()))
+}
+
+impl ResourceHandler for Replications {
+    async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedReplication>> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let all = context.index.query(ListReplications { allow_stale: false }).await?;
+        Ok(all.into_iter().map(|(name, record)| NamedReplication::of(name, &record, context.index.time())).collect())
+    }
+
+    async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<NamedReplication> {
+        let mut found = Self::all(context)
+            .await?
+            .into_iter()
+            .find(|found| found.name == name)
+            .ok_or_else(|| Self::unknown(name))?;
+        for report in &mut found.reports {
+            report.differences =
+                context.index.query(ListDifferences { name: name.to_owned(), task: report.task }).await?;
+        }
+        Ok(found)
+    }
+
+    async fn store(context: ApiContext<'_>, name: &str, body: ReplicationBody) -> ApiResult<NamedReplication> {
+        check_name("replication", name)?;
+        let replication = body.parse().map_err(bad_request)?;
+        let (from, fetches_misses) = (ReplicationBody::of(&replication).from, replication.fetches_misses);
+        // The other fields can be changed while the source is down.
+        if !Self::all(context).await?.iter().any(|before| before.name == name && before.definition.from == from) {
+            check(context, &replication).await.map_err(bad_request)?;
+        }
+        change(context, name.to_owned(), ReplicationChange::Put(Box::new(replication))).await?;
+        if fetches_misses {
+            // Until all processes do so.
+            tokio::time::sleep(2 * REFRESH_INTERVAL).await;
+        }
+        Self::find(context, name).await
+    }
+
+    async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
+        change(context, name, ReplicationChange::Delete).await
+    }
+}
+
+impl Handler for CheckReplication {
+    async fn handle(self, context: ApiContext<'_>, body: ReplicationBody) -> ApiResult<ConnectionTest> {
+        if !context.serves_clients() {
+            return Err(bad_request("an index node does not connect to upstreams; run the command with --url"));
+        }
+        let replication = body.parse().map_err(bad_request)?;
+        Ok(ConnectionTest { error: check(context, &replication).await.err(), address: replication.from.url })
+    }
+}
+
+impl Handler for RunReplication {
+    async fn handle(self, context: ApiContext<'_>, TaskRequest { task, accept_missing }: TaskRequest) -> ApiResult {
+        change(context, self.name, ReplicationChange::Request { task, accepts_missing: accept_missing }).await
+    }
+}
+
+fn parse_tag((name, ImportedTag { digest, pushed }): (String, ImportedTag)) -> Result<CopiedTag, String> {
+    Ok(CopiedTag {
+        tag: name.parse().map_err(|error| format!("{name:?}: {error}"))?,
+        digest: digest.parse().map_err(|error| format!("{digest:?}: {error}"))?,
+        pushed: pushed.as_deref().map(roadstead_api::accounts::time).transpose()?,
+        before: None,
+    })
+}
+
+impl Handler for ImportTags {
+    async fn handle(self, context: ApiContext<'_>, body: TagImport) -> ApiResult<ImportedTags> {
+        let Self { repository } = self;
+        context.precheck(Verb::Push, &repository).await?;
+        context.precheck(Verb::Pull, &repository).await?;
+        context.check_level(DRAFT_LEVEL).await?;
+        let tags: Vec<_> = body.tags.into_iter().map(parse_tag).collect::<Result<_, _>>().map_err(bad_request)?;
+        let command = ReplicationCommand::CopyTags { holder: None, repository: repository.clone(), tags: tags.clone() };
+        let outcome = context.submit(Command::Replication(Box::new(command))).await?;
+        let references = tags.iter().map(|copy| Reference::Tag(copy.tag.clone())).collect();
+        let states = context.query(GetCopies { repository: repository.clone(), references }).await?.states;
+        let conflicts =
+            tags.iter().zip(states).filter(|(copy, state)| state.digest() != Some(copy.digest)).map(|(copy, state)| {
+                Difference {
+                    conflict: true,
+                    image: format!("{repository}:{}", copy.tag),
+                    reason: state.conflict().unwrap_or("a newer image was copied here").to_owned(),
+                }
+            });
+        Ok(ImportedTags {
+            copied: if let Outcome::Changed(changed) = outcome { changed.tags } else { 0 },
+            conflicts: conflicts.collect(),
+        })
+    }
+}

@@ -1,0 +1,159 @@
+//! `roadstead replication`: manages replications, and waits for their tasks.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, anyhow, bail};
+use clap::{Args, Subcommand};
+
+use crate::cli::Failure;
+use crate::cli::api::files::{display_name, read_document};
+use crate::cli::api::{ApiArgs, ApiClient, is_temporary};
+use crate::cli::connection_test::TestArgs;
+use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
+use crate::cli::table::print_rows;
+use crate::cli::terminal::{Progress, escape_invisible, print_line};
+use roadstead_api::replications::{
+    CheckReplication, NamedReplication, Pushes, ReplicationBody, ReplicationState, Replications, RunReplication,
+    TaskRequest,
+};
+use roadstead_api::resource::Resource;
+use roadstead_config::input::pem;
+use roadstead_protocol::replication::{Difference, TagCounts, Task};
+use roadstead_types::backoff::backoff;
+
+/// How long a command waits for a registry that does not answer.
+const MAX_SILENCE: Duration = Duration::from_mins(1);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReplicationCommand {
+    #[command(flatten)]
+    Common(ResourceCommand<Replications>),
+    /// Check the address of the source, and the login.
+    Check(TestArgs),
+    /// Compare tags, manifests, layers and signatures with the source. Exits with 0 if the copy is complete.
+    Diff(TaskArgs),
+    /// Copy now what is missing or damaged, and wait for the end.
+    Sync(TaskArgs),
+    /// Sync, compare, and stop using the source if nothing is missing.
+    Finish {
+        #[command(flatten)]
+        task: TaskArgs,
+        /// Finish although some images could not be copied.
+        #[arg(long)]
+        accept_missing: bool,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TaskArgs {
+    name: String,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+impl ResourceCommands for Replications {
+    const LIST: &str = "List the replications, how far they have come, and why they fail";
+    const APPLY: &str = "Create or change a replication, which begins to copy at once";
+
+    type ApplyArgs = FileArg;
+    type DeleteArgs = NoArgs;
+
+    fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<ReplicationBody> {
+        let mut body: ReplicationBody = read_document(file, Some(name), "roadstead replication delete")?;
+        // A private key among the certificates is not sent.
+        let ca = body.from.ca.as_deref().map(pem::inline_certificates).transpose();
+        body.from.ca = ca.map_err(|why| anyhow!("{}: from.ca: {why}", display_name(file)))?;
+        Ok(body)
+    }
+
+    fn print_list(all: &[NamedReplication]) {
+        let row = |named: &NamedReplication| {
+            let NamedReplication { name, definition, state, .. } = named;
+            [
+                name.clone(),
+                definition.from.url.clone(),
+                state.to_string(),
+                named.counts().to_string(),
+                named.problem().unwrap_or_default(),
+            ]
+        };
+        print_rows(["NAME", "FROM", "STATE", "TAGS", "PROBLEM"], all.iter().map(row));
+    }
+
+    fn print_applied(NamedReplication { name, definition, state, .. }: &NamedReplication) {
+        print_line(&match (state, definition.pushes) {
+            (ReplicationState::Finished, _) => format!("replication {name} is finished"),
+            (_, Pushes::Allow) => format!("replication {name} is applied"),
+            (_, Pushes::Refuse) => format!("replication {name} is applied; its repositories refuse pushes"),
+        });
+    }
+}
+
+pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
+    let (TaskArgs { name, api }, task, accept_missing) = match command {
+        ReplicationCommand::Common(common) => return common.run(),
+        ReplicationCommand::Check(test) => {
+            return test.run::<Replications>(
+                |file| Replications::read(&test.name, &FileArg { file }),
+                async |client, body| Ok(vec![client.send(CheckReplication { name: test.name.clone() }, &body).await?]),
+            );
+        }
+        ReplicationCommand::Diff(arguments) => (arguments, Task::Diff, false),
+        ReplicationCommand::Sync(arguments) => (arguments, Task::Sync, false),
+        ReplicationCommand::Finish { task, accept_missing } => (task, Task::Finish, *accept_missing),
+    };
+    api.run(|client| async move {
+        let before = client.call(Replications::get(name)).await?;
+        if task != Task::Finish || before.state != ReplicationState::Finished {
+            client.send(RunReplication { name: name.clone() }, &TaskRequest { task, accept_missing }).await?;
+        }
+        let after = wait(&client, name, task).await?;
+        let is_finished = after.state == ReplicationState::Finished;
+        let report = after
+            .report(if is_finished { Task::Finish } else { task })
+            .filter(|_| after.definition == before.definition);
+        let report = report.context("the replication was changed meanwhile; run the command again")?;
+        api.print(report, |report| {
+            print_differences(report.counts, &report.differences);
+            if is_finished {
+                print_line(&format!("replication {name} is finished"));
+            }
+        })?;
+        match report.problem() {
+            Some(_) if task == Task::Finish && is_finished => Ok(()),
+            Some(why) if task == Task::Finish && report.error.is_none() => {
+                bail!("{why}; repair it, or finish with --accept-missing")
+            }
+            Some(why) => bail!("{}", escape_invisible(&why)),
+            None => Ok(()),
+        }
+    })
+}
+
+async fn wait(client: &ApiClient, name: &str, task: Task) -> anyhow::Result<NamedReplication> {
+    let (progress, mut answered, mut rounds) = (Progress::start(), Instant::now(), 0);
+    loop {
+        match client.call(Replications::get(name)).await {
+            Ok(named) if !named.pending.contains(&task) => return Ok(named),
+            Ok(named) => {
+                answered = Instant::now();
+                let counts = named.running.get(&task).or_else(|| named.running.values().next());
+                progress.show(&counts.map_or_else(|| "waiting for a registry process".to_owned(), ToString::to_string));
+            }
+            Err(error) if is_temporary(&error) && answered.elapsed() < MAX_SILENCE => {}
+            Err(error) => return Err(error),
+        }
+        rounds += 1;
+        tokio::time::sleep(backoff(Duration::from_millis(100), Duration::from_secs(2), rounds / 20)).await;
+    }
+}
+
+pub(super) fn print_differences(counts: TagCounts, differences: &[Difference]) {
+    let row = |Difference { conflict, image, reason }| {
+        [image, if conflict { "conflict" } else { "missing" }.to_owned(), reason]
+    };
+    if !differences.is_empty() {
+        print_rows(["IMAGE", "STATE", "REASON"], differences.iter().cloned().map(row));
+    }
+    print_line(&format!("tags: {counts}"));
+}

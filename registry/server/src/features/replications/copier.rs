@@ -1,0 +1,168 @@
+//! Copies an image by digest, with its platforms and its referrers. No byte changes, each step can be repeated, and no tag is set.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+
+use crate::upstream::api::DownloadedManifest;
+use roadstead_types::digest::Digest;
+use roadstead_types::manifest::ManifestParts;
+
+const MAX_DEPTH: usize = 8;
+/// Of one image with all that is attached to it.
+const MAX_MANIFESTS: usize = 10_000;
+const CONCURRENT_PARTS: usize = 8;
+
+/// Why something was not copied.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum CopyError {
+    #[error("the source lacks {0}")]
+    Lost(String),
+    /// What the source has cannot be stored.
+    #[error("{0}")]
+    Unusable(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Failed(String),
+    /// The target takes no more into this repository.
+    #[error("{0}")]
+    Refused(String),
+    /// Nothing else can be copied either.
+    #[error("{0}")]
+    Stopped(String),
+}
+
+pub type CopyResult<T = ()> = Result<T, CopyError>;
+pub type BlobStream = BoxStream<'static, CopyResult<Bytes>>;
+
+/// A repository that is read.
+pub trait Source: Sync {
+    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>>;
+    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>>;
+    /// The bytes from an offset on. The target verifies them.
+    fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>>;
+    /// Succeeds if the repository has the blob.
+    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult>;
+}
+
+/// A repository that is written.
+pub trait Target: Sync {
+    /// The manifest, if it need not be put.
+    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>>;
+    fn was_deleted(&self, digest: Digest) -> BoxFuture<'_, CopyResult<bool>>;
+    /// Copies a blob, unless it is there. `size` is what a manifest claims.
+    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult>;
+    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult>;
+}
+
+/// The copy of one image.
+pub struct Copier<'c> {
+    source: &'c dyn Source,
+    target: &'c dyn Target,
+    visits: AtomicUsize,
+    /// The manifests whose referrers were not asked for yet, and whether each is new in the target.
+    copied: Mutex<BTreeMap<Digest, bool>>,
+}
+
+#[derive(Debug, Default)]
+pub struct CopiedImage {
+    pub manifests: BTreeSet<Digest>,
+    /// Referrers that can never be copied. They must not cost the image.
+    pub broken: Vec<(Digest, CopyError)>,
+}
+
+impl CopyError {
+    pub fn lost(kind: &str, name: impl Display) -> Self {
+        Self::Lost(format!("the {kind} {name}"))
+    }
+
+    pub const fn is_permanent(&self) -> bool {
+        matches!(self, Self::Lost(_) | Self::Unusable(_))
+    }
+}
+
+impl<'c> Copier<'c> {
+    pub fn new(source: &'c dyn Source, target: &'c dyn Target) -> Self {
+        Self { source, target, visits: AtomicUsize::new(0), copied: Mutex::default() }
+    }
+
+    /// `downloaded` saves a request.
+    pub async fn image(self, digest: Digest, downloaded: Option<DownloadedManifest>) -> CopyResult<CopiedImage> {
+        self.manifest(digest, downloaded, 0).await?;
+        let mut image = CopiedImage::default();
+        let next = || self.copied.lock().unwrap_or_else(PoisonError::into_inner).pop_first();
+        while let Some((subject, is_new)) = next() {
+            if !image.manifests.insert(subject) {
+                continue;
+            }
+            for referrer in self.source.referrers(subject).await? {
+                // A deleted referrer comes back only with its subject.
+                if is_new || !self.target.was_deleted(referrer).await? {
+                    match self.manifest(referrer, None, 0).await {
+                        Err(error) if error.is_permanent() => image.broken.push((referrer, error)),
+                        result => result?,
+                    }
+                }
+            }
+        }
+        Ok(image)
+    }
+
+    /// Also completes a manifest that is there.
+    fn manifest(
+        &self,
+        digest: Digest,
+        downloaded: Option<DownloadedManifest>,
+        depth: usize,
+    ) -> BoxFuture<'_, CopyResult> {
+        Box::pin(async move {
+            if depth > MAX_DEPTH || self.visits.fetch_add(1, Ordering::Relaxed) >= MAX_MANIFESTS {
+                return Err(CopyError::Unusable(format!(
+                    "the image has more than {MAX_MANIFESTS} manifests, or {MAX_DEPTH} levels of indexes"
+                )));
+            }
+            let stored = self.target.stored(digest).await?;
+            let is_new = stored.is_none();
+            let manifest = match stored.or(downloaded) {
+                Some(manifest) => manifest,
+                None => self.source.manifest(digest).await?,
+            };
+            self.parts(&manifest.parsed.parts, depth).await?;
+            if is_new {
+                self.target.put_manifest(manifest).await?;
+            }
+            self.copied.lock().unwrap_or_else(PoisonError::into_inner).insert(digest, is_new);
+            Ok(())
+        })
+    }
+
+    pub fn parts(&self, parts: &ManifestParts, depth: usize) -> BoxFuture<'_, CopyResult> {
+        let blob = move |digest, size| self.target.put_blob(self.source, digest, size);
+        let mut steps = Vec::new();
+        for (&digest, &size) in &parts.blobs {
+            // An image index can list a manifest without its media type.
+            let step = async move {
+                match blob(digest, size).await {
+                    Err(lost @ CopyError::Lost(_)) => self.manifest(digest, None, depth + 1).await.or(Err(lost)),
+                    result => result,
+                }
+            };
+            steps.push(step.boxed());
+        }
+        steps.extend(parts.children.keys().map(|digest| self.manifest(*digest, None, depth + 1)));
+        for (&digest, &size) in &parts.foreign {
+            steps.push(
+                blob(digest, size)
+                    .map(|result| if matches!(result, Err(CopyError::Lost(_))) { Ok(()) } else { result })
+                    .boxed(),
+            );
+        }
+        stream::iter(steps).buffer_unordered(CONCURRENT_PARTS).try_collect().boxed()
+    }
+}

@@ -1,0 +1,179 @@
+//! Replications and imports: they copy the repositories of another registry, which become ordinary content.
+//!
+//! `copier` copies one image from a source to a target. For a replication these are `source` and `target`; `pass` goes through all its
+//! repositories, in the process to which `worker` has given its lease. `import` runs the copier in a command, from a directory.
+
+mod api;
+pub(crate) mod cli;
+mod copier;
+pub(crate) mod import;
+mod limits;
+mod metrics;
+mod pass;
+mod source;
+mod tags;
+mod tally;
+mod target;
+pub(crate) mod web;
+mod worker;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use prometheus::{IntCounter, Registry};
+
+use crate::app::App;
+use crate::request_context::RequestContext;
+use crate::upstream::Upstream;
+use crate::upstream::transport::Network;
+pub use copier::CopyError;
+use limits::Limits;
+use metrics::Metrics;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::command::{Command, Outcome};
+use roadstead_protocol::replication::{
+    ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
+};
+use roadstead_types::manifest::Manifest;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// How often a process reads the replications.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The replications as this process knows them.
+#[derive(Debug)]
+pub struct Replicator {
+    app: Arc<App>,
+    network: Arc<Network>,
+    metrics: Metrics,
+    active: ArcSwap<Vec<Arc<ActiveReplication>>>,
+}
+
+/// One revision of an unfinished replication.
+#[derive(Debug)]
+pub struct ActiveReplication {
+    pub name: String,
+    pub replication: Replication,
+    pub source: Upstream,
+    pub passed_bytes: IntCounter,
+    copied_bytes: IntCounter,
+    revision: u64,
+    context: RequestContext,
+    network: Arc<Network>,
+    limits: Limits,
+}
+
+/// A repository of a replication.
+#[derive(Clone, Debug)]
+pub struct ReplicatedRepository {
+    pub active: Arc<ActiveReplication>,
+    pub name: RepositoryName,
+    /// Its name at the source.
+    pub path: String,
+    lacks_referrers_api: Arc<AtomicBool>,
+}
+
+/// The value of [`crate::upstream::REPLICATION_HEADER`]. A restored copy of a registry has another epoch.
+pub fn own_mark(index: &Index) -> String {
+    format!("{}.{}", index.cluster().id, index.cluster().epoch)
+}
+
+impl Replicator {
+    pub fn new(app: &Arc<App>, network: &Arc<Network>, registry: &Registry) -> Result<Self, prometheus::Error> {
+        Ok(Self {
+            app: Arc::clone(app),
+            network: Arc::clone(network),
+            metrics: Metrics::register(registry)?,
+            active: ArcSwap::default(),
+        })
+    }
+
+    /// Waits until the replications are known. Before that, a miss would look like a missing image.
+    pub async fn load(&self) {
+        while self.refresh().await.is_err() {
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+        }
+    }
+
+    /// Returns the replications that have work, and no process that does it.
+    async fn refresh(&self) -> Result<Vec<Arc<ActiveReplication>>, IndexError> {
+        let mut records = match self.app.index.query_allow_stale(ListReplications { allow_stale: true }).await {
+            Err(IndexError::Unsupported { .. }) => Vec::new(),
+            answer => answer?.answer,
+        };
+        records.retain(|(_, record)| record.finished.is_none());
+        self.metrics.show(&records);
+        let (mut all, mut waiting, now) = (Vec::new(), Vec::new(), self.app.index.time());
+        for (name, record) in &records {
+            let known = self.active.load().iter().find(|active| active.revision == record.revision).cloned();
+            let active = known.or_else(|| self.activate(name, record));
+            waiting.extend(active.clone().filter(|_| record.has_work(now) && record.lease_at(now).is_none()));
+            all.extend(active);
+        }
+        self.active.store(Arc::new(all));
+        Ok(waiting)
+    }
+
+    /// `None` for a URL that the API would have refused.
+    fn activate(&self, name: &str, record: &ReplicationRecord) -> Option<Arc<ActiveReplication>> {
+        Some(Arc::new(ActiveReplication {
+            name: name.to_owned(),
+            replication: record.replication.clone(),
+            source: source::connect(&record.replication, &self.network, &self.app.index).ok()?,
+            passed_bytes: self.metrics.bytes(name, "passed"),
+            copied_bytes: self.metrics.bytes(name, "copied"),
+            revision: record.revision,
+            context: RequestContext::internal(Arc::clone(&self.app), subject_of(name)),
+            network: Arc::clone(&self.network),
+            limits: Limits::new(record.replication.bandwidth),
+        }))
+    }
+
+    /// The repository, if its misses are passed through.
+    pub fn fetching(&self, name: &RepositoryName) -> Option<ReplicatedRepository> {
+        self.active
+            .load()
+            .iter()
+            .filter(|active| active.replication.fetches_misses)
+            .find_map(|active| active.repository(name))
+    }
+}
+
+impl ActiveReplication {
+    fn index(&self) -> &Index {
+        &self.context.app.index
+    }
+
+    fn repository(self: &Arc<Self>, name: &RepositoryName) -> Option<ReplicatedRepository> {
+        let path = self.replication.source_name(name)?.to_owned();
+        Some(ReplicatedRepository {
+            active: Arc::clone(self),
+            name: name.clone(),
+            path,
+            lacks_referrers_api: Arc::default(),
+        })
+    }
+
+    async fn submit(&self, command: ReplicationCommand) -> Result<Outcome, IndexError> {
+        Box::pin(self.context.submit(Command::Replication(Box::new(command)))).await
+    }
+}
+
+impl ReplicatedRepository {
+    /// Has a manifest copied next. The pull goes on even if that cannot be recorded.
+    pub async fn add_miss(&self, reference: Reference) {
+        let miss =
+            ReplicationCommand::AddMiss { name: self.active.name.clone(), repository: self.name.clone(), reference };
+        if let Err(error) = self.active.submit(miss).await {
+            tracing::debug!(%error, "could not record a miss of a replication");
+        }
+    }
+
+    pub async fn copy_parts(&self, manifest: &Manifest) -> Result<(), CopyError> {
+        let target = target::IndexTarget { repository: self, is_dry: false };
+        copier::Copier::new(self, &target).parts(&manifest.parts, 0).await
+    }
+}

@@ -1,0 +1,178 @@
+//! One pass over the repositories of a replication, which copies them or only compares them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tokio::sync::Semaphore;
+
+use super::copier::{CopyError, CopyResult};
+use super::limits::MAX_TRANSFERS;
+use super::tags::RepositoryPass;
+use super::tally::Tally;
+use super::target::IndexTarget;
+use super::{ActiveReplication, ReplicatedRepository, source};
+use roadstead_protocol::replication::{CopyState, GetBacklog, Holder, Miss, ReplicationCommand};
+use roadstead_protocol::uses::{ListClusters, ListUsedImages, UsedImage};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+
+const CONCURRENT_REPOSITORIES: usize = 8;
+/// Clusters report digests without their repositories, so each is looked for in all.
+const MAX_SEARCHES: usize = 1_000_000;
+
+pub struct Pass {
+    pub active: Arc<ActiveReplication>,
+    pub holder: Holder,
+    pub tally: Arc<Tally>,
+    pub is_dry: bool,
+    /// Whether the content and the attachments of unchanged tags are checked.
+    pub is_thorough: bool,
+    pub images: Semaphore,
+}
+
+/// Runs a number of steps at once, until one fails.
+pub fn for_each<'s, T: Send + 's>(
+    items: Vec<T>,
+    at_once: usize,
+    step: impl FnMut(T) -> BoxFuture<'s, CopyResult> + Send + 's,
+) -> BoxFuture<'s, CopyResult> {
+    stream::iter(items).map(step).buffer_unordered(at_once).try_collect().boxed()
+}
+
+impl Pass {
+    pub fn new(active: &Arc<ActiveReplication>, holder: &Holder, is_thorough: bool) -> Self {
+        Self {
+            active: Arc::clone(active),
+            holder: holder.clone(),
+            tally: Arc::default(),
+            is_dry: false,
+            is_thorough,
+            images: Semaphore::new(MAX_TRANSFERS),
+        }
+    }
+
+    /// Goes through all that the source lists, and all misses. It can also search for the untagged images that clusters use.
+    pub async fn all(&self, searches: bool) -> CopyResult {
+        let ActiveReplication { replication, network, .. } = &*self.active;
+        let listed =
+            source::list_repositories(replication, network, self.active.index()).await.map_err(CopyError::Stopped)?;
+        let mut used = if searches { self.used_digests().await? } else { BTreeSet::new() };
+        if used.len() * listed.len() > MAX_SEARCHES {
+            self.tally.missing(
+                "untagged images in use",
+                &"there are too many to search all repositories; split the replication",
+            );
+            used.clear();
+        }
+        let misses = self.misses().await?;
+        let mut names = by_repository(&misses);
+        for name in listed {
+            names.entry(replication.local_name(&name)).or_default();
+        }
+        self.repositories(names, Some(&used)).await?;
+        if self.is_dry { Ok(()) } else { self.settle(misses).await }
+    }
+
+    /// Copies only what clients have just got from the source.
+    pub async fn new_misses(&self) -> CopyResult {
+        let mut misses = self.misses().await?;
+        misses.retain(|miss| !miss.has_failed);
+        self.repositories(by_repository(&misses), None).await?;
+        self.settle(misses).await
+    }
+
+    async fn misses(&self) -> CopyResult<Vec<Miss>> {
+        Ok(self.active.index().query(GetBacklog { name: self.active.name.clone() }).await?.misses)
+    }
+
+    /// Each name has its misses. Without `used`, nothing else is copied.
+    async fn repositories(
+        &self,
+        names: BTreeMap<String, Vec<Reference>>,
+        used: Option<&BTreeSet<Digest>>,
+    ) -> CopyResult {
+        for_each(names.into_iter().collect(), CONCURRENT_REPOSITORIES, |(name, misses): (String, Vec<Reference>)| {
+            Box::pin(async move {
+                let result = match name.parse().map(|name| self.active.repository(&name)) {
+                    Ok(Some(repository)) => RepositoryPass::run(self, self.target(&repository), misses, used).await,
+                    Ok(None) => Ok(()),
+                    Err(error) => Err(CopyError::Unusable(format!("{error}"))),
+                };
+                let result =
+                    result.map_err(
+                        |error| if let CopyError::Refused(why) = error { CopyError::Unusable(why) } else { error },
+                    );
+                self.record(&name, result).await
+            })
+        })
+        .await
+    }
+
+    const fn target<'t>(&self, repository: &'t ReplicatedRepository) -> IndexTarget<'t> {
+        IndexTarget { repository, is_dry: self.is_dry }
+    }
+
+    /// Counts a failure as missing, unless it is about more than this image.
+    pub async fn record(&self, image: &str, result: CopyResult) -> CopyResult {
+        match result {
+            Ok(()) | Err(CopyError::Stopped(_) | CopyError::Refused(_)) => result,
+            Err(CopyError::Failed(why)) if Box::pin(self.active.source.check()).await.is_err() => {
+                Err(CopyError::Stopped(why))
+            }
+            Err(error) => {
+                self.tally.missing(image, &error);
+                Ok(())
+            }
+        }
+    }
+
+    /// No list has an untagged image, so its miss stays until it is here or the source has lost it.
+    async fn settle(&self, misses: Vec<Miss>) -> CopyResult {
+        for miss in misses {
+            let has_failed = match (self.active.repository(&miss.repository), &miss.reference) {
+                (Some(repository), Reference::Digest(_)) => {
+                    self.target(&repository).state(miss.reference.clone()).await? == CopyState::Absent
+                        && !matches!(repository.source_digest(&miss.reference).await, Err(CopyError::Lost(_)))
+                }
+                _ => false,
+            };
+            self.active
+                .submit(ReplicationCommand::SettleMiss {
+                    holder: self.holder.clone(),
+                    miss: Miss { has_failed, ..miss },
+                })
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn used_digests(&self) -> CopyResult<BTreeSet<Digest>> {
+        let (index, mut digests) = (self.active.index(), BTreeSet::new());
+        for listed in index.query(ListClusters).await? {
+            let mut last = None;
+            loop {
+                let page = index.query(ListUsedImages { cluster: listed.cluster.clone(), last, limit: 1000 }).await?;
+                digests.extend(
+                    page.items.iter().filter_map(|used| {
+                        if let UsedImage::Digest(digest) = used.image { Some(digest) } else { None }
+                    }),
+                );
+                last = page.items.last().filter(|_| page.more).map(|used| used.image.clone());
+                if last.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(digests)
+    }
+}
+
+fn by_repository(misses: &[Miss]) -> BTreeMap<String, Vec<Reference>> {
+    let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for miss in misses {
+        names.entry(miss.repository.to_string()).or_default().push(miss.reference.clone());
+    }
+    names
+}

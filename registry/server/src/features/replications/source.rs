@@ -1,0 +1,175 @@
+//! Another registry as the source of the copier, and the list of its repositories.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
+use http::{HeaderValue, Method, StatusCode};
+
+use super::copier::{BlobStream, CopyError, CopyResult, Source};
+use super::{ReplicatedRepository, own_mark};
+use crate::upstream::Identity::Account;
+use crate::upstream::api::{DownloadedManifest, content_range};
+use crate::upstream::content::Content;
+use crate::upstream::transport::Network;
+use crate::upstream::{REPLICATION_HEADER, Upstream, UpstreamError};
+use roadstead_index::Index;
+use roadstead_protocol::replication::Replication;
+use roadstead_protocol::retention::matches_any;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
+
+/// After this many requests in a row without a new byte, a download fails.
+const MAX_FRUITLESS_REQUESTS: u32 = 3;
+
+pub fn connect(replication: &Replication, network: &Arc<Network>, index: &Index) -> Result<Upstream, UpstreamError> {
+    let mut source = Upstream::new(&replication.from, Arc::clone(network), Box::new(|_| {}))?;
+    source.headers.extend(HeaderValue::try_from(own_mark(index)).map(|mark| (REPLICATION_HEADER, mark)));
+    Ok(source)
+}
+
+/// The names at the source. An empty list is an error, since Quay sends one to callers that it does not know.
+pub async fn list_repositories(
+    replication: &Replication,
+    network: &Arc<Network>,
+    index: &Index,
+) -> Result<BTreeSet<String>, String> {
+    const ADVICE: &str = "check the account in mirrors.credentials, or name the repositories without *";
+    let (url, patterns) = (&replication.from.url, replication.repositories.iter().map(ToString::to_string));
+    let (wildcards, mut names): (BTreeSet<_>, BTreeSet<_>) = patterns.partition(|pattern| pattern.contains('*'));
+    if wildcards.is_empty() {
+        return Ok(names);
+    }
+    let listed = Box::pin(async { connect(replication, network, index)?.list_repositories().await }).await;
+    let mut listed = listed.map_err(|error| match error {
+        UpstreamError::Denied(_) | UpstreamError::NotFound { .. } => {
+            format!("could not list the repositories of {url}: {error}; {ADVICE}")
+        }
+        _ => format!("could not list the repositories of {url}: {error}"),
+    })?;
+    listed.retain(|name| matches_any(&replication.repositories, name));
+    if listed.is_empty() {
+        return Err(format!("{url} lists no repository that matches; {ADVICE}"));
+    }
+    names.extend(listed);
+    Ok(names)
+}
+
+fn convert(kind: &str, name: impl Display, error: &UpstreamError) -> CopyError {
+    let text = format!("could not get the {kind} {name} from the source: {error}");
+    match error {
+        UpstreamError::NotFound { .. } => CopyError::lost(kind, name),
+        UpstreamError::Invalid(_) => CopyError::Unusable(text),
+        _ => CopyError::Failed(text),
+    }
+}
+
+impl ReplicatedRepository {
+    pub(super) async fn source_tags(&self) -> CopyResult<Vec<Tag>> {
+        let listed = self.active.limits.patiently(|| self.active.source.list_tags(&self.path, Account)).await;
+        listed.map_err(|error| convert("repository", &self.path, &error))
+    }
+
+    /// `None` if the source does not tell it without a download.
+    pub(super) async fn source_digest(&self, reference: &Reference) -> CopyResult<Option<Digest>> {
+        let head =
+            self.active.limits.patiently(|| self.active.source.head_manifest(&self.path, reference, Account)).await;
+        Ok(head.map_err(|error| convert("manifest", reference, &error))?.digest)
+    }
+
+    pub(super) async fn download(&self, reference: Reference) -> CopyResult<DownloadedManifest> {
+        let limit = self.active.context.app.config.manifests.max_bytes;
+        let request = || self.active.source.get_manifest(&self.path, &reference, Account, limit);
+        self.active.limits.patiently(request).await.map_err(|error| convert("manifest", &reference, &error))
+    }
+
+    async fn request_blob(&self, method: Method, digest: Digest, offset: u64) -> CopyResult<reqwest::Response> {
+        let range = HeaderValue::try_from(format!("bytes={offset}-")).ok().filter(|_| offset > 0);
+        let request = || self.active.source.blob(method.clone(), &self.path, &digest, range.clone(), Account);
+        self.active.limits.patiently(request).await.map_err(|error| convert("blob", digest, &error))
+    }
+}
+
+impl Source for ReplicatedRepository {
+    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
+        Box::pin(self.download(Reference::Digest(digest)))
+    }
+
+    /// Without the API they are under a tag, which is copied with the others.
+    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
+        Box::pin(async move {
+            if self.lacks_referrers_api.load(Ordering::Relaxed) {
+                return Ok(Vec::new());
+            }
+            let listed =
+                self.active.limits.patiently(|| self.active.source.list_referrers_by_api(&self.path, &subject)).await;
+            let listed = listed.map_err(|error| convert("referrers of", subject, &error))?;
+            self.lacks_referrers_api.store(listed.is_none(), Ordering::Relaxed);
+            Ok(listed.into_iter().flatten().map(|referrer| referrer.digest).collect())
+        })
+    }
+
+    fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
+        Box::pin(async move {
+            let mut download = Download { repository: self.clone(), digest, size, offset, response: None };
+            download.request().await?;
+            let next =
+                |mut download: Download| async move { Ok(download.next().await?.map(|bytes| (bytes, download))) };
+            Ok(stream::try_unfold(download, next).boxed())
+        })
+    }
+
+    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult> {
+        Box::pin(async move { self.request_blob(Method::HEAD, digest, 0).await.map(drop) })
+    }
+}
+
+/// A blob that continues with a new request if its connection breaks. Its size may be wrong, as some manifests have it.
+struct Download {
+    repository: ReplicatedRepository,
+    digest: Digest,
+    size: Option<u64>,
+    /// Of the next byte.
+    offset: u64,
+    /// With the bytes to skip, if the source has ignored the range. `None` if nothing is left.
+    response: Option<(Content, u64)>,
+}
+
+impl Download {
+    async fn request(&mut self) -> CopyResult {
+        let response = self.repository.request_blob(Method::GET, self.digest, self.offset).await?;
+        let skipped = self.offset.saturating_sub(content_range(&response).map_or(0, |(start, _)| start));
+        self.response = (response.status() != StatusCode::RANGE_NOT_SATISFIABLE)
+            .then(|| (Content::new(response, self.size), skipped));
+        Ok(())
+    }
+
+    async fn next(&mut self) -> CopyResult<Option<Bytes>> {
+        let mut failures = 0;
+        while let Some((content, skipped)) = &mut self.response {
+            match content.chunk().await {
+                Ok(Some(chunk)) => {
+                    self.repository.active.copied_bytes.inc_by(chunk.len() as u64);
+                    self.repository.active.limits.throttle(chunk.len()).await;
+                    let wanted = chunk.slice(chunk.len().min(*skipped as usize)..);
+                    *skipped = skipped.saturating_sub(chunk.len() as u64);
+                    self.offset += wanted.len() as u64;
+                    if !wanted.is_empty() {
+                        return Ok(Some(wanted));
+                    }
+                }
+                Ok(None) => break,
+                Err(error) if failures == MAX_FRUITLESS_REQUESTS => return Err(convert("blob", self.digest, &error)),
+                Err(_) => {
+                    failures += 1;
+                    self.request().await?;
+                }
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,237 @@
+//! The pass over one repository. A tag is set after all its content and its attachments are here, with the time of its push.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+use futures::future::BoxFuture;
+use serde::Deserialize;
+use tokio::sync::OnceCell;
+
+use super::copier::{Copier, CopyError, CopyResult, Target};
+use super::limits::MAX_TRANSFERS;
+use super::pass::{Pass, for_each};
+use super::target::IndexTarget;
+use crate::api::ApiContext;
+use crate::upstream::api::DownloadedManifest;
+use roadstead_protocol::replication::{CopiedTag, CopyState, ReplicationCommand};
+use roadstead_protocol::retention::attached_to;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::time::{self, Time};
+
+/// 2013, when the first images were built. Reproducible builds claim 1970, 1980 or 2000.
+const EARLIEST_BUILD: Time = Time(1_356_998_400_000);
+const CREATED_ANNOTATION: &str = "org.opencontainers.image.created";
+const MAX_CONFIG_BYTES: u64 = 1 << 20;
+/// A signature of an SBOM of an image has the depth 2.
+const MAX_ATTACHMENT_DEPTH: usize = 4;
+
+pub struct RepositoryPass<'p> {
+    pass: &'p Pass,
+    target: IndexTarget<'p>,
+    /// Tags such as `sha256-<hex>.sig`, by their subjects.
+    attachments: BTreeMap<Digest, Vec<Tag>>,
+    /// Those of them that were counted.
+    done: Mutex<BTreeSet<Tag>>,
+    /// `None` if the source has failed to tell them.
+    push_times: OnceCell<Option<BTreeMap<String, Time>>>,
+}
+
+enum Compared {
+    Equal,
+    Copied,
+    Conflict(&'static str),
+}
+
+impl<'p> RepositoryPass<'p> {
+    /// Without `used`, it goes only through the misses.
+    pub async fn run(
+        pass: &'p Pass,
+        target: IndexTarget<'p>,
+        misses: Vec<Reference>,
+        used: Option<&BTreeSet<Digest>>,
+    ) -> CopyResult {
+        let replication = &pass.active.replication;
+        let is_named = replication.repositories.iter().any(|pattern| pattern.as_str() == target.repository.path);
+        let mut tags = match target.repository.source_tags().await {
+            // The catalog of distribution has repositories that never had a tag.
+            Err(CopyError::Lost(_)) if !is_named => Vec::new(),
+            tags => tags?,
+        };
+        let mut attachments: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        tags.retain(|tag| {
+            attached_to(tag).map(|subject| attachments.entry(subject).or_default().push(tag.clone())).is_none()
+        });
+        let this = &Self { pass, target, attachments, done: Mutex::default(), push_times: OnceCell::new() };
+        let Some(used) = used else { return this.each(misses, |reference| reference).await };
+        tags.retain(|tag| replication.selects(tag));
+        this.each(tags, Reference::Tag).await?;
+        let missed =
+            misses.iter().filter_map(|miss| if let Reference::Digest(digest) = miss { Some(*digest) } else { None });
+        let untagged: BTreeSet<_> = missed.chain(used.iter().copied()).collect();
+        this.each(untagged.into_iter().collect(), Reference::Digest).await?;
+        // Those of unchanged images, and of images that are not here.
+        let mut others = Vec::new();
+        for (subject, tags) in &this.attachments {
+            let is_here =
+                !replication.tags.is_empty() && target.state(Reference::Digest(*subject)).await?.digest().is_some();
+            others
+                .extend(tags.iter().filter(|tag| !this.is_done(tag) && (is_here || replication.selects(tag))).cloned());
+        }
+        this.each(others, Reference::Tag).await
+    }
+
+    fn each<T: Send + 'static>(&self, items: Vec<T>, reference: fn(T) -> Reference) -> BoxFuture<'_, CopyResult> {
+        for_each(items, MAX_TRANSFERS, move |item| {
+            Box::pin(async move {
+                let (_permit, name) = (self.pass.images.acquire().await, &self.target.repository.name);
+                match reference(item) {
+                    Reference::Tag(tag) => self.pass.record(&format!("{name}:{tag}"), self.tag(&tag, &[]).await).await,
+                    Reference::Digest(digest) => {
+                        self.pass.record(&format!("{name}@{digest}"), self.untagged(digest).await).await
+                    }
+                }
+            })
+        })
+    }
+
+    fn is_done(&self, tag: &Tag) -> bool {
+        self.done.lock().unwrap_or_else(PoisonError::into_inner).contains(tag)
+    }
+
+    /// Copies an image that the source may have.
+    async fn untagged(&self, digest: Digest) -> CopyResult {
+        let state = self.target.state(Reference::Digest(digest)).await?;
+        if state == CopyState::Deleted {
+            return Ok(());
+        }
+        match self.target.repository.source_digest(&Reference::Digest(digest)).await {
+            Err(CopyError::Lost(_)) => return Ok(()),
+            found => found?,
+        };
+        self.image(digest, None, &[]).await?;
+        self.pass.tally.add(0, u64::from(state == CopyState::Absent));
+        Ok(())
+    }
+
+    /// `waiting` are the tags to whose images this one is attached.
+    fn tag<'t>(&'t self, tag: &'t Tag, waiting: &'t [Tag]) -> BoxFuture<'t, CopyResult> {
+        Box::pin(async move {
+            let compared = self.compare(tag, &[waiting, std::slice::from_ref(tag)].concat()).await?;
+            if attached_to(tag).is_none()
+                || self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(tag.clone())
+            {
+                match compared {
+                    Compared::Equal => self.pass.tally.add(1, 0),
+                    Compared::Copied => self.pass.tally.add(0, 1),
+                    Compared::Conflict(why) => {
+                        self.pass.tally.conflict(&format!("{}:{tag}", self.target.repository.name), why);
+                    }
+                }
+            }
+            Ok(())
+        })
+    }
+
+    async fn compare(&self, tag: &Tag, waiting: &[Tag]) -> CopyResult<Compared> {
+        let (Pass { active, holder, is_dry, is_thorough, .. }, repository) = (self.pass, self.target.repository);
+        let reference = Reference::Tag(tag.clone());
+        // Before the source is asked, so that no older answer can replace a newer one.
+        let state = self.target.state(reference.clone()).await?;
+        let known = match (state.digest(), state.conflict()) {
+            (None, Some(why)) => return Ok(Compared::Conflict(why)),
+            (None, None) if *is_dry => return Err(CopyError::Unusable("the tag is not here".into())),
+            (None, None) => None,
+            (Some(_), _) => repository.source_digest(&reference).await?,
+        };
+        let (digest, downloaded) = match known {
+            Some(digest) => (digest, None),
+            None => repository.download(reference).await.map(|manifest| (manifest.digest, Some(manifest)))?,
+        };
+        if state.digest() == Some(digest) {
+            if *is_thorough {
+                self.image(digest, None, waiting).await?;
+            }
+            return Ok(Compared::Equal);
+        }
+        if let Some(why) = state.conflict() {
+            return Ok(Compared::Conflict(why));
+        }
+        if *is_dry {
+            return Err(CopyError::Unusable(format!("the source has moved the tag to {digest}")));
+        }
+        self.image(digest, downloaded, waiting).await?;
+        let times = || async { active.limits.patiently(|| active.source.push_times(&repository.path)).await.ok() };
+        let pushed = match self.push_times.get_or_init(times).await.as_ref().map(|times| times.get(tag.as_str())) {
+            Some(Some(time)) => Some(*time),
+            // It was moved since the last pass.
+            _ if state != CopyState::Absent => Some(active.index().time()),
+            Some(None) => {
+                self.created(digest).await.filter(|time| (EARLIEST_BUILD..active.index().time()).contains(time))
+            }
+            None => None,
+        };
+        let tags = vec![CopiedTag { tag: tag.clone(), digest, pushed, before: state.digest() }];
+        active
+            .submit(ReplicationCommand::CopyTags {
+                holder: Some(holder.clone()),
+                repository: repository.name.clone(),
+                tags,
+            })
+            .await?;
+        Ok(Compared::Copied)
+    }
+
+    /// Copies an image with its attachments of both kinds.
+    async fn image(&self, digest: Digest, downloaded: Option<DownloadedManifest>, waiting: &[Tag]) -> CopyResult {
+        let (repository, tally) = (self.target.repository, &self.pass.tally);
+        let image = Copier::new(repository, &self.target).image(digest, downloaded).await?;
+        for (referrer, error) in &image.broken {
+            tally.missing(&format!("{}@{referrer}", repository.name), error);
+        }
+        let attached: Vec<_> =
+            image.manifests.iter().filter_map(|digest| self.attachments.get(digest)).flatten().collect();
+        for tag in attached {
+            if waiting.len() <= MAX_ATTACHMENT_DEPTH && !waiting.contains(tag) && !self.is_done(tag) {
+                match self.tag(tag, waiting).await {
+                    Err(error) if error.is_permanent() => tally.missing(&format!("{}:{tag}", repository.name), &error),
+                    result => result?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// When a stored image says that it was built (OCI image specification, `config.md` and `annotations.md`).
+    async fn created(&self, digest: Digest) -> Option<Time> {
+        #[derive(Deserialize)]
+        struct Document {
+            config: Option<Descriptor>,
+            manifests: Option<Vec<Descriptor>>,
+        }
+        #[derive(Deserialize)]
+        struct Descriptor {
+            digest: Digest,
+        }
+        #[derive(Deserialize)]
+        struct Config {
+            created: String,
+        }
+        let manifest = self.target.stored(digest).await.ok()??;
+        let mut document: Document = serde_json::from_slice(&manifest.bytes).ok()?;
+        if let Some(platform) = document.manifests.as_ref().and_then(|all| all.first()) {
+            document = serde_json::from_slice(&self.target.stored(platform.digest).await.ok()??.bytes).ok()?;
+        }
+        let context = ApiContext::of(&self.pass.active.context);
+        let config = context
+            .read_blob(&self.target.repository.name, document.config?.digest, MAX_CONFIG_BYTES)
+            .await
+            .ok()?
+            .ok()?;
+        // Charts and other artifacts have only the annotation. An image may have inherited it from its base.
+        match serde_json::from_slice(&config) {
+            Ok(Config { created }) => time::parse(&created),
+            Err(_) => time::parse(manifest.parsed.annotations.get(CREATED_ANNOTATION)?),
+        }
+    }
+}

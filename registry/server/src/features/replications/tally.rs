@@ -1,0 +1,51 @@
+//! Counts what the concurrent copies of a task find, and keeps the first differences.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use roadstead_protocol::replication::{Difference, MAX_DIFFERENCES, TagCounts};
+
+const MAX_TEXT_CHARS: usize = 500;
+
+#[derive(Debug, Default)]
+pub struct Tally(Mutex<(TagCounts, BTreeSet<Difference>)>);
+
+impl Tally {
+    fn lock(&self) -> MutexGuard<'_, (TagCounts, BTreeSet<Difference>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add(&self, equal: u64, copied: u64) {
+        let (counts, _) = &mut *self.lock();
+        counts.equal += equal;
+        counts.copied += copied;
+    }
+
+    pub fn missing(&self, image: &str, reason: &impl ToString) {
+        self.differs(false, image, &reason.to_string());
+    }
+
+    pub fn conflict(&self, image: &str, reason: &str) {
+        self.differs(true, image, reason);
+    }
+
+    fn differs(&self, conflict: bool, image: &str, reason: &str) {
+        let [image, reason] = [image, reason].map(|text| text.chars().take(MAX_TEXT_CHARS).collect());
+        let (counts, differences) = &mut *self.lock();
+        if differences.insert(Difference { conflict, image, reason }) {
+            *(if conflict { &mut counts.conflicts } else { &mut counts.missing }) += 1;
+        }
+        if differences.len() > MAX_DIFFERENCES {
+            differences.pop_last();
+        }
+    }
+
+    pub fn counts(&self) -> TagCounts {
+        self.lock().0
+    }
+
+    pub fn take(&self) -> (TagCounts, Vec<Difference>) {
+        let (counts, differences) = std::mem::take(&mut *self.lock());
+        (counts, differences.into_iter().collect())
+    }
+}

@@ -1,0 +1,210 @@
+//! A repository of this registry as the target of the copier. Content takes the path of a push.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use http_body::Frame;
+use http_body_util::StreamBody;
+use tokio::sync::Mutex;
+
+use super::ReplicatedRepository;
+use super::copier::{BlobStream, CopyError, CopyResult, Source, Target};
+use crate::push::receive::RequestBody;
+use crate::push::upload::{self, MAX_UPLOAD_SEGMENTS};
+use crate::push::upload_id::{RawUploadId, SignedUploadId};
+use crate::push::{PushError, manifest_command};
+use crate::request_context::RequestContext;
+use crate::upstream::api::DownloadedManifest;
+use roadstead_index::IndexError;
+use roadstead_protocol::command::{Command, MountBlob, PutManifest, Refusal};
+use roadstead_protocol::query::{BlobRepositories, FindParts, GetBlob, GetManifest};
+use roadstead_protocol::replication::{CopyState, GetBacklog, GetCopies, ReplicationCommand};
+use roadstead_types::digest::Digest;
+use roadstead_types::manifest;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// A larger blob is recorded in chunks of this size, so a process that dies loses no more of it.
+const CHUNK_BYTES: u64 = 32 << 20;
+const MAX_MOUNT_CANDIDATES: usize = 16;
+
+#[derive(Clone, Copy)]
+pub struct IndexTarget<'t> {
+    pub repository: &'t ReplicatedRepository,
+    /// Fails where it would write.
+    pub is_dry: bool,
+}
+
+impl From<IndexError> for CopyError {
+    fn from(error: IndexError) -> Self {
+        PushError::from(error).into()
+    }
+}
+
+impl From<PushError> for CopyError {
+    fn from(error: PushError) -> Self {
+        match error {
+            PushError::Refused(refusal @ (Refusal::QuotaExceeded { .. } | Refusal::Mirrored { .. })) => {
+                Self::Refused(refusal.to_string())
+            }
+            PushError::Refused(refusal) => Self::Failed(refusal.to_string()),
+            PushError::Digest { expected, .. } => {
+                Self::Unusable(format!("the blob {expected} is damaged at the source"))
+            }
+            PushError::Body(error) => Self::Failed(error.to_string()),
+            PushError::Index(error) => Self::Stopped(error.to_string()),
+            PushError::Store(error) => Self::Stopped(format!("could not write to the store: {error}")),
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+fn body(content: BlobStream) -> RequestBody {
+    RequestBody::new(StreamBody::new(content.map_ok(Frame::data).err_into()))
+}
+
+impl IndexTarget<'_> {
+    fn context(&self) -> &RequestContext {
+        &self.repository.active.context
+    }
+
+    pub async fn state(&self, reference: Reference) -> CopyResult<CopyState> {
+        let query = GetCopies { repository: self.repository.name.clone(), references: vec![reference] };
+        Ok(self.context().query(query).await?.states.pop().unwrap_or(CopyState::Absent))
+    }
+
+    async fn has_blob(&self, repository: &RepositoryName, digest: Digest) -> CopyResult<bool> {
+        let query = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
+        Ok(self.context().query(query).await?.into_option().is_some_and(|blob| !blob.damaged))
+    }
+
+    /// Another repository of the replication that has the blob.
+    async fn mount_source(&self, digest: Digest) -> CopyResult<Option<RepositoryName>> {
+        let active = &self.repository.active;
+        let all = active.index().query(BlobRepositories { digest, limit: MAX_MOUNT_CANDIDATES }).await?;
+        let Some(name) = all.into_iter().find(|name| active.replication.source_name(name).is_some()) else {
+            return Ok(None);
+        };
+        Ok(self.has_blob(&name, digest).await?.then_some(name))
+    }
+
+    /// The upload that an earlier attempt has left, or a new one. Also returns its offset.
+    async fn open_upload(&self, blob: &str, digest: Digest) -> CopyResult<(SignedUploadId, u64)> {
+        let (context, ReplicatedRepository { active, name, .. }) = (self.context(), self.repository);
+        let earlier = active.index().query(GetBacklog { name: active.name.clone() }).await?.uploads.remove(blob);
+        if let Some(Ok(id)) = earlier.map(|text| upload::verify_upload_id(context, name, &RawUploadId(text))) {
+            match upload::offset(context, name, &id).await {
+                Err(PushError::UploadUnknown) => {}
+                offset => return Ok((id, offset?)),
+            }
+        }
+        let id = upload::begin(context, name, digest.algorithm())?;
+        active
+            .submit(ReplicationCommand::SetUpload {
+                name: active.name.clone(),
+                blob: blob.to_owned(),
+                id: Some(id.text.clone()),
+            })
+            .await?;
+        Ok((id, 0))
+    }
+
+    async fn receive_in_chunks(&self, source: &dyn Source, digest: Digest, size: u64) -> CopyResult {
+        let (context, ReplicatedRepository { active, name, .. }) = (self.context(), self.repository);
+        let (blob, chunk_bytes) = (format!("{name}@{digest}"), CHUNK_BYTES.max(size / MAX_UPLOAD_SEGMENTS as u64 * 2));
+        let (id, mut offset) = self.open_upload(&blob, digest).await?;
+        let content = Arc::new(Mutex::new(source.blob(digest, Some(size), offset).await?));
+        loop {
+            let chunk = stream::try_unfold((Arc::clone(&content), 0), move |(content, taken)| async move {
+                let bytes = if taken < chunk_bytes { content.lock().await.try_next().await? } else { None };
+                Ok(bytes.map(|bytes| (bytes.clone(), (content, taken + bytes.len() as u64))))
+            });
+            let before =
+                std::mem::replace(&mut offset, upload::append(context, name, &id, None, body(chunk.boxed())).await?);
+            if offset < before + chunk_bytes {
+                break;
+            }
+        }
+        let finished = upload::finish(context, name, &id, digest, None, RequestBody::default()).await;
+        if matches!(finished, Err(PushError::Digest { .. })) {
+            upload::cancel(context, name, &id).await?;
+        }
+        finished?;
+        Ok(active
+            .submit(ReplicationCommand::SetUpload { name: active.name.clone(), blob, id: None })
+            .await
+            .map(drop)?)
+    }
+}
+
+impl Target for IndexTarget<'_> {
+    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
+        Box::pin(async move {
+            let (repository, reference) = (self.repository.name.clone(), Reference::Digest(digest));
+            let query = GetManifest { repository, reference, bytes: true, cached_digest: None, allow_stale: false };
+            let Some(stored) = self.context().query(query).await?.into_option() else {
+                return if self.is_dry {
+                    Err(CopyError::Unusable(format!("the manifest {digest} is not here")))
+                } else {
+                    Ok(None)
+                };
+            };
+            let bytes = stored.bytes.unwrap_or_default();
+            let parsed = manifest::parse(Some(&stored.media_type), &bytes)
+                .map_err(|error| CopyError::Unusable(error.to_string()))?;
+            Ok(Some(DownloadedManifest { digest, bytes, parsed, limit: None }))
+        })
+    }
+
+    fn was_deleted(&self, digest: Digest) -> BoxFuture<'_, CopyResult<bool>> {
+        Box::pin(async move { Ok(self.state(Reference::Digest(digest)).await? == CopyState::Deleted) })
+    }
+
+    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {
+        Box::pin(async move {
+            let (context, limits, name) = (self.context(), &self.repository.active.limits, &self.repository.name);
+            if self.has_blob(name, digest).await? {
+                return Ok(());
+            }
+            if self.is_dry {
+                source.confirm_blob(digest).await?;
+                return Err(CopyError::Unusable(format!("the blob {digest} is missing or damaged here")));
+            }
+            let _in_repository = limits.lock(format!("{name}@{digest}")).await;
+            if self.has_blob(name, digest).await? {
+                return Ok(());
+            }
+            let everywhere = limits.lock(digest.to_string()).await;
+            if let Some(from) = self.mount_source(digest).await? {
+                drop(everywhere);
+                // A digest in a manifest gives no access to the blob of another repository.
+                source.confirm_blob(digest).await?;
+                let mount = MountBlob { repository: name.clone(), digest, from: vec![from] };
+                return Ok(context.submit(Command::MountBlob(mount)).await.map(drop)?);
+            }
+            let _transfer = limits.transfers.acquire().await;
+            match size.filter(|size| *size > CHUNK_BYTES) {
+                Some(size) => Box::pin(self.receive_in_chunks(source, digest, size)).await,
+                None => {
+                    Ok(Box::pin(upload::upload_whole(context, name, digest, body(source.blob(digest, size, 0).await?)))
+                        .await?)
+                }
+            }
+        })
+    }
+
+    fn put_manifest(
+        &self,
+        DownloadedManifest { digest, bytes, mut parsed, .. }: DownloadedManifest,
+    ) -> BoxFuture<'_, CopyResult> {
+        Box::pin(async move {
+            let (name, digests): (_, Vec<_>) = (&self.repository.name, parsed.parts.digests().collect());
+            // As for a push, the entry has the real sizes.
+            let sizes = self.context().query(FindParts { repository: name.clone(), digests: digests.clone() }).await?;
+            parsed.correct(&digests.into_iter().zip(sizes).collect());
+            let put = PutManifest { sparse: false, ..manifest_command(name, digest, &bytes, &parsed) };
+            Ok(self.context().submit(Command::PutManifest(Box::new(put))).await.map(drop)?)
+        })
+    }
+}

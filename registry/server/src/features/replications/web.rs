@@ -1,0 +1,107 @@
+//! The pages of replications: their form, their status, and buttons for their tasks.
+
+use askama::Template;
+use axum::extract::Path;
+use axum::routing::post;
+use axum::{Extension, Form, Router};
+
+use crate::web::documents::fields::Input::{OneOf, Text, Words};
+use crate::web::documents::fields::{CA, Field, Preset, REPOSITORIES, field, rare, title};
+use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
+use crate::web::forms::go_to;
+use crate::web::frame::{Frame, Moment};
+use crate::web::texts::{Language, Texts};
+use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
+use roadstead_api::replications::{
+    CheckReplication, NamedReplication, ReplicationState, Replications, RunReplication, TaskRequest,
+};
+use roadstead_api::stored::Title;
+
+pub fn routes() -> Router {
+    documents::routes::<Replications>().route("/-/replications/{name}/tasks", post(run))
+}
+
+impl ResourcePages for Replications {
+    const PRESETS: &[Preset] = &[
+        Preset {
+            title: title("Move in", "遷入"),
+            name: "old",
+            yaml: "{from: {url: 'https://'}, pushes: allow, onMiss: fetch}",
+        },
+        Preset {
+            title: title("Keep a copy", "保存副本"),
+            name: "",
+            yaml: "{from: {url: 'https://'}, into: vendor, interval: 1h}",
+        },
+    ];
+    const FORM: &[Field] = &[
+        field("from.url", "Source", "來源", Text("https://old.example.com")),
+        REPOSITORIES,
+        field("pushes", "Pushes to these repositories", "推送至這些儲存庫", OneOf(&["refuse", "allow"])),
+        field("onMiss", "If an image is not copied yet", "映像檔尚未複製時", OneOf(&["refuse", "fetch"])),
+        rare("tags", "Only these tags", "僅限這些標籤", Words("v*")),
+        rare("into", "Prefix of the names here", "此處名稱的前綴", Text("")),
+        rare("interval", "Compare again after", "多久後重新比對", Text("15m")),
+        rare("bandwidth", "Bytes a second", "每秒位元組數", Text("20Mi")),
+        rare("from.realms", "Other hosts that may get the credentials", "可取得認證資訊的其他主機", Words("")),
+        Field { key: "from.ca", ..CA },
+    ];
+    const TRIAL: Option<Title> = Some(title("Check connection", "檢查連線"));
+
+    fn title(language: Language) -> &'static str {
+        language.texts().replications
+    }
+
+    fn summary(named: NamedReplication) -> String {
+        named.definition.from.url
+    }
+
+    fn problem(named: &NamedReplication) -> Option<String> {
+        named.problem()
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        documents::connection_tests(
+            context,
+            &[context.send(CheckReplication { name: form.name.clone() }, form.read()?).await?],
+        )
+    }
+
+    async fn object_page(context: &PageContext, replication: NamedReplication) -> PageResult {
+        let frame = Frame::new(context);
+        let state = frame.language.choose(match replication.state {
+            ReplicationState::Copying => title("Copying", "複製中"),
+            ReplicationState::Synced => title("Synced", "已同步"),
+            ReplicationState::Incomplete => title("Incomplete", "不完整"),
+            ReplicationState::Finished => title("Finished", "已結束"),
+        });
+        page(&ReplicationPage {
+            t: frame.language.texts(),
+            editor: editor::of_spec::<Self>(&frame, &replication.name, &replication.definition)?,
+            compared: replication.reports.first().map(|report| report.ended.clone().into()),
+            state,
+            replication,
+            frame,
+        })
+    }
+}
+
+#[derive(Template)]
+#[template(path = "replications/replication.html")]
+struct ReplicationPage {
+    frame: Frame,
+    t: &'static Texts,
+    replication: NamedReplication,
+    state: &'static str,
+    compared: Option<Moment>,
+    editor: String,
+}
+
+async fn run(
+    Extension(context): PageExtension,
+    Path(name): Path<String>,
+    Form(request): Form<TaskRequest>,
+) -> PageResult {
+    context.send(RunReplication { name: name.clone() }, request).await?;
+    go_to(&format!("/-/replications/{name}"), None)
+}

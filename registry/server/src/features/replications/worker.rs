@@ -1,0 +1,150 @@
+//! Runs the tasks of replications. A process holds the lease of one only while it has work, and any other goes on if that process dies.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::copier::CopyResult;
+use super::pass::Pass;
+use super::tally::Tally;
+use super::{ActiveReplication, REFRESH_INTERVAL, Replicator};
+use roadstead_index::IndexError;
+use roadstead_protocol::replication::{
+    Difference, Holder, ListReplications, ReplicationCommand, ReplicationRecord, Report, Task,
+};
+
+/// How often the holder looks for new work, and how often at least it reports its progress.
+const STEP_INTERVAL: Duration = Duration::from_millis(200);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// After work whose result could not be recorded.
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Replicator {
+    pub async fn run(&self, stop: &CancellationToken) {
+        let mut leases = JoinSet::new();
+        let claiming = async {
+            loop {
+                while leases.try_join_next().is_some() {}
+                for active in self.refresh().await.unwrap_or_default() {
+                    let holder = Holder { name: active.name.clone(), id: RandomState::new().hash_one(()) };
+                    let lease = HeldLease { active, holder, running: BTreeMap::new() };
+                    if lease.claim(lease.duration()).await.is_ok() {
+                        leases.spawn(lease.hold(stop.clone()));
+                    }
+                }
+                sleep(REFRESH_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(Box::pin(claiming)).await;
+        while leases.join_next().await.is_some() {}
+    }
+}
+
+struct HeldLease {
+    active: Arc<ActiveReplication>,
+    holder: Holder,
+    /// The work on misses is no task.
+    running: BTreeMap<Option<Task>, (AbortOnDropHandle<()>, Arc<Tally>)>,
+}
+
+impl HeldLease {
+    fn duration(&self) -> Duration {
+        Duration::from_secs(self.active.context.app.config.mirrors.lease_seconds)
+    }
+
+    async fn claim(&self, duration: Duration) -> Result<(), IndexError> {
+        let running = self.running.iter().filter_map(|(task, (_, tally))| Some(((*task)?, tally.counts()))).collect();
+        let (holder, revision, milliseconds) = (self.holder.clone(), self.active.revision, duration.as_millis() as u64);
+        self.active.submit(ReplicationCommand::Claim { holder, revision, milliseconds, running }).await.map(drop)
+    }
+
+    async fn hold(mut self, stop: CancellationToken) {
+        stop.run_until_cancelled(Box::pin(self.supervise())).await;
+        self.running.clear();
+        // If this fails, the lease expires.
+        drop(tokio::time::timeout(RELEASE_TIMEOUT, self.claim(Duration::ZERO)).await);
+    }
+
+    /// Returns when no work is left, or the lease is lost. While the index does not answer, the work goes on.
+    async fn supervise(&mut self) {
+        let mut renewed = Instant::now();
+        loop {
+            // Before the record is read, so that it has their reports.
+            self.running.retain(|_, (work, _)| !work.is_finished());
+            if let Ok(all) = self.active.index().query(ListReplications { allow_stale: false }).await {
+                let is_held = |record: &ReplicationRecord| {
+                    record.lease.as_ref().is_some_and(|lease| lease.holder == self.holder.id)
+                };
+                let Some(record) = all.into_iter().map(|(_, record)| record).find(is_held) else { return };
+                self.start_due(&record);
+            }
+            if self.running.is_empty() {
+                return;
+            }
+            if renewed.elapsed() >= PROGRESS_INTERVAL.min(self.duration() / 3)
+                && self.claim(self.duration()).await.is_ok()
+            {
+                renewed = Instant::now();
+            }
+            sleep(STEP_INTERVAL).await;
+        }
+    }
+
+    fn start_due(&mut self, record: &ReplicationRecord) {
+        let now = self.active.index().time();
+        for task in [None, Some(Task::Diff), Some(Task::Finish), Some(Task::Sync)] {
+            let copies_all = |task: &Option<Task>| matches!(task, Some(Task::Sync | Task::Finish));
+            let is_busy = self.running.keys().any(|other| *other == task || (copies_all(other) && copies_all(&task)));
+            if is_busy || !task.map_or(record.misses > 0, |task| record.is_due(task, now)) {
+                continue;
+            }
+            let pass = Pass::new(&self.active, &self.holder, task.is_some_and(|task| record.is_thorough(task, now)));
+            let (tally, requests, replication) =
+                (Arc::clone(&pass.tally), record.requests.clone(), self.active.name.clone());
+            let work = tokio::spawn(async move {
+                if let Err(error) = Box::pin(run(pass, task, requests)).await {
+                    tracing::warn!(replication, %error, "a replication was interrupted; trying again");
+                    sleep(RETRY_DELAY).await;
+                }
+            });
+            self.running.insert(task, (AbortOnDropHandle::new(work), tally));
+        }
+    }
+}
+
+async fn run(mut pass: Pass, task: Option<Task>, requests: BTreeMap<Task, u64>) -> CopyResult {
+    let Some(task) = task else { return pass.new_misses().await };
+    let (active, holder, is_requested) = (Arc::clone(&pass.active), pass.holder.clone(), requests.contains_key(&task));
+    let record = |task, (report, differences): (Report, _)| {
+        let report = Report { request: requests.get(&task).copied(), ..report };
+        active.submit(ReplicationCommand::Report { holder: holder.clone(), task, report, differences })
+    };
+    pass.is_dry = task == Task::Diff;
+    let mut result = report(&pass, is_requested).await;
+    if task == Task::Finish {
+        record(Task::Sync, result.clone()).await?;
+        // Only the sync knows why something is missing.
+        if result.0.is_complete() {
+            pass.is_dry = true;
+            result = report(&pass, is_requested).await;
+        }
+    }
+    Ok(record(task, result).await.map(drop)?)
+}
+
+async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
+    let began = pass.active.index().time();
+    let error = pass.all(is_requested).await.err().map(|error| error.to_string());
+    let (counts, differences) = pass.tally.take();
+    if error.is_some() || counts.copied + counts.missing > 0 {
+        tracing::info!(replication = pass.active.name, %counts, error, "a replication has compared its repositories");
+    }
+    (Report { request: None, began, ended: pass.active.index().time(), counts, error }, differences)
+}
