@@ -48,7 +48,9 @@ await test("a replication is checked and added, and its page names what keeps it
   await type("[name='spec.repositories']", "legacy/**");
   await press("text=Check connection");
   await page.waitForSelector("text=The test has passed");
-  for (const button of ["button.main", "summary >> text=Finish", "button[value=finish]"]) await press(button);
+  await press("button.main");
+  await page.click("summary >> text=Finish");
+  await press("button[value=finish]");
   const deadline = Date.now() + 60_000;
   while (!(await page.isVisible("tr:has-text('legacy/app') >> text=denies access"))) {
     check(Date.now() < deadline, "the page does not name the repository");

@@ -32,6 +32,9 @@ pub struct MoveTags {
 /// The most moves in one entry.
 pub const MAX_TAG_MOVES: usize = 1000;
 
+/// The cause of moves that give tags their previous images.
+pub const RESTORE_CAUSE: &str = "restore";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TagMove {
     pub repository: RepositoryName,

@@ -76,8 +76,8 @@ pub enum ReplicationCommand {
     CopyTags { holder: Option<Holder>, repository: RepositoryName, tags: Vec<CopiedTag> },
     /// Ends a task. That of [`Task::Finish`] detaches the replication, if the report allows it.
     Report { holder: Holder, task: Task, report: Report, differences: Vec<Difference> },
-    /// Records that a client got a manifest from the source.
-    AddMiss { name: String, repository: RepositoryName, reference: Reference },
+    /// Records that a client gets a manifest from the source: by its digest, and maybe by a tag.
+    AddMiss { name: String, repository: RepositoryName, digest: Digest, tag: Option<Tag> },
     /// Removes a miss, or marks that it could not be copied.
     SettleMiss { holder: Holder, miss: Miss },
     /// Records the ID of the upload that receives a large blob, or removes it.
@@ -122,18 +122,17 @@ pub struct ListDifferences {
     pub task: Task,
 }
 
-/// Returns the [`Backlog`] of a replication.
+/// Returns some misses of a replication after `last`. None are left if the answer is empty.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct GetBacklog {
+pub struct ListMisses {
     pub name: String,
+    pub last: Option<Miss>,
 }
 
-/// Work that the lists of the source do not tell of.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Backlog {
-    pub misses: Vec<Miss>,
-    /// The IDs of unfinished uploads, by `repository@digest`.
-    pub uploads: BTreeMap<String, String>,
+/// Returns the IDs of the unfinished uploads of a replication, by `repository@digest`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListUploads {
+    pub name: String,
 }
 
 /// Returns [`Copies`].
@@ -156,7 +155,7 @@ pub struct Copies {
 pub enum CopyState {
     Absent,
     /// Since the replication was created.
-    Deleted,
+    Deleted(Digest),
     /// A manifest, or a tag that follows the source.
     Copied(Digest),
     /// A tag that was set here.
@@ -165,9 +164,13 @@ pub enum CopyState {
 }
 
 impl CopyState {
+    pub const fn is_deleted(self) -> bool {
+        matches!(self, Self::Deleted(_))
+    }
+
     pub const fn digest(self) -> Option<Digest> {
         match self {
-            Self::Absent | Self::Deleted => None,
+            Self::Absent | Self::Deleted(_) => None,
             Self::Copied(digest) | Self::Own(digest) | Self::WriteOnce(digest) => Some(digest),
         }
     }
@@ -176,7 +179,7 @@ impl CopyState {
     pub const fn conflict(self) -> Option<&'static str> {
         match self {
             Self::Absent | Self::Copied(_) => None,
-            Self::Deleted => Some("it was deleted here"),
+            Self::Deleted(_) => Some("it was deleted here"),
             Self::Own(_) => Some("it was set here, and the source has another image"),
             Self::WriteOnce(_) => Some("it is write-once here, and the source has another image"),
         }

@@ -53,8 +53,8 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::ExternalUser { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
             Item::RankImages { has_tags, from } => image_list::ranks::step(transaction, entry.time, *has_tags, from)?,
-            Item::ForgetDeletions { created } => {
-                replications::local_changes::forget(transaction, entry.time, *created)?;
+            Item::ForgetReplication { created } => {
+                replications::forget(transaction, entry.time, *created)?;
             }
             Item::Statistics { repository, tag } => {
                 statistics::expire(transaction, entry.time, repository, tag.as_ref())?;

@@ -143,6 +143,7 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
         transaction.put(Table::ManifestBytes, &keys::digest(digest), put.bytes.clone());
     }
     insert(transaction, entry, name, digest, &record, |transaction| referrers::add(transaction, put))?;
+    replications::local_changes::add_manifest(transaction, entry, name, digest)?;
     // The manifest is back, so it need not be restored.
     deleted::forget(transaction, entry, name, digest).map(drop)
 }

@@ -59,8 +59,8 @@ pub enum Item {
     RankImages { has_tags: bool, from: Bytes },
     /// The statistics of a repository or a tag, whose last day may be too old by now.
     Statistics { repository: RepositoryName, tag: Option<Tag> },
-    /// Remove the records of the deletions during the replication that was created at this position.
-    ForgetDeletions { created: u64 },
+    /// Remove the deletions and the misses of the replication that was created at this position.
+    ForgetReplication { created: u64 },
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {

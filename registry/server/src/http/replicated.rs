@@ -8,7 +8,9 @@ use http::{Method, Response, StatusCode};
 
 use super::action::{Action, PageRequest};
 use super::response::{self, HandlerResult};
-use super::{HandlerContext, access, blobs, conditions, manifests, mirrored, pagination, referrers, tags};
+use super::{
+    HandlerContext, access, blobs, conditions, error_mapping, manifests, mirrored, pagination, referrers, tags,
+};
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::features::mirrors::blobs::BlobBody;
 use crate::features::replications::{CopyError, ReplicatedRepository, own_mark};
@@ -128,11 +130,7 @@ impl Pull<'_> {
         for items in items.chunks(REFERENCES_PER_QUERY) {
             let states = self.states(items.iter().cloned().map(reference).collect()).await?.unwrap_or_default();
             left.extend(
-                items
-                    .iter()
-                    .zip(states)
-                    .filter(|(_, state)| *state != CopyState::Deleted)
-                    .map(|(item, _)| item.clone()),
+                items.iter().zip(states).filter(|(_, state)| !state.is_deleted()).map(|(item, _)| item.clone()),
             );
             if left.len() > enough {
                 break;
@@ -157,7 +155,8 @@ impl Pull<'_> {
             );
             match ask(request).await {
                 Ok(Some(found)) => {
-                    repository.add_miss(reference.clone()).await;
+                    // A client may pin what it gets, so it gets nothing that could stay behind.
+                    repository.add_miss(&reference, found.digest).await.map_err(error_mapping::unavailable)?;
                     let (manifest, asked) =
                         (found.as_stored(app.index.time()), manifests::Asked::new(&reference, head));
                     return manifests::respond(call, &repository.name, manifest, Response::builder(), (asked, false))

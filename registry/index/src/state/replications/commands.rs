@@ -1,8 +1,8 @@
 //! Applies the work of replications and imports. Only the holder of the lease can set tags and report.
 
-use super::{BACKLOG_KIND, detach, differences_key, get, key, local_changes, save, scope_of};
+use super::{MISS_KIND, UPLOADS_KIND, detach, differences_key, get, item_key, key, local_changes, save, scope_of};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction};
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 use crate::state::manifests::{self, ManifestRecord};
 use crate::state::query::Query;
 use crate::state::tags::{self, Copied};
@@ -10,13 +10,12 @@ use crate::state::{Entry, push_refusal};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::replication::{
-    Backlog, CopiedTag, CopyState, Difference, GetBacklog, Lease, Miss, ReplicationCommand, ReplicationRecord, Report,
-    Task, subject_of,
+    CopiedTag, CopyState, Difference, Lease, ListMisses, ListUploads, Miss, ReplicationCommand, ReplicationRecord,
+    Report, Task, subject_of,
 };
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
-const MAX_MISSES: usize = 1000;
 /// More than run at once. The others were abandoned.
 const MAX_UPLOADS: usize = 256;
 
@@ -53,49 +52,46 @@ pub fn apply(
         ReplicationCommand::Report { task, report, differences, .. } => {
             return end_task(transaction, entry, (name, record), *task, report, differences);
         }
-        AddMiss { repository, reference, .. } => {
-            record.misses = change_backlog(transaction, name, |Backlog { misses, .. }| {
-                if misses.len() < MAX_MISSES
-                    && !misses.iter().any(|miss| miss.repository == *repository && miss.reference == *reference)
-                {
-                    misses.push(Miss {
-                        repository: repository.clone(),
-                        reference: reference.clone(),
-                        has_failed: false,
-                    });
+        AddMiss { repository, digest, tag, .. } => {
+            if tag.is_some() && manifests::get(transaction, repository, digest)?.is_none() {
+                local_changes::add_manifest(transaction, entry, repository, digest)?;
+            }
+            // The tag may move before it is copied.
+            for reference in tag.clone().map(Reference::Tag).into_iter().chain([Reference::Digest(*digest)]) {
+                let key = item_key(record.created, MISS_KIND, repository, &reference);
+                if !exists(transaction, Table::Replications, &key)? {
+                    transaction.save(
+                        Table::Replications,
+                        &key,
+                        &Miss { repository: repository.clone(), reference, has_failed: false },
+                    );
+                    record.misses += 1;
                 }
-            })?;
+            }
         }
         SettleMiss { miss, .. } => {
-            record.misses = change_backlog(transaction, name, |Backlog { misses, .. }| {
-                misses.retain(|other| other.repository != miss.repository || other.reference != miss.reference);
-                misses.extend(miss.has_failed.then(|| miss.clone()));
-            })?;
+            let key = item_key(record.created, MISS_KIND, &miss.repository, &miss.reference);
+            let Some(before) = load::<Miss>(transaction, Table::Replications, &key)? else {
+                return Ok(Ok(Outcome::Done));
+            };
+            record.misses -= u64::from(!before.has_failed);
+            if miss.has_failed {
+                transaction.save(Table::Replications, &key, miss);
+            } else {
+                transaction.remove(Table::Replications, &key);
+            }
         }
         SetUpload { blob, id, .. } => {
-            change_backlog(transaction, name, |Backlog { uploads, .. }| {
-                uploads.remove(blob);
-                // IDs sort by the time of their start.
-                let oldest = uploads.values().min().filter(|_| uploads.len() >= MAX_UPLOADS).cloned();
-                uploads.retain(|_, other| oldest.as_ref() != Some(other));
-                uploads.extend(id.clone().map(|id| (blob.clone(), id)));
-            })?;
+            let mut uploads = ListUploads { name: name.clone() }.answer(transaction)?;
+            // IDs sort by the time of their start.
+            let oldest = uploads.values().min().filter(|_| uploads.len() >= MAX_UPLOADS).cloned();
+            uploads.retain(|other_blob, other_id| other_blob != blob && oldest.as_ref() != Some(other_id));
+            uploads.extend(id.clone().map(|id| (blob.clone(), id)));
+            transaction.save(Table::Replications, &key(UPLOADS_KIND, name), &uploads);
         }
     }
     save(transaction, name, &record);
     Ok(Ok(Outcome::Done))
-}
-
-/// Returns the number of misses that were not attempted yet.
-fn change_backlog(
-    transaction: &mut Transaction<'_>,
-    name: &str,
-    change: impl FnOnce(&mut Backlog),
-) -> Result<u64, RecordsError> {
-    let mut backlog = GetBacklog { name: name.to_owned() }.answer(transaction)?;
-    change(&mut backlog);
-    transaction.save(Table::Replications, &key(BACKLOG_KIND, name), &backlog);
-    Ok(backlog.misses.iter().filter(|miss| !miss.has_failed).count() as u64)
 }
 
 fn end_task(
@@ -113,13 +109,13 @@ fn end_task(
         Task::Sync if report.is_complete() => (record.synced, record.failed_syncs) = (Some(report.began), 0),
         Task::Sync => record.failed_syncs = record.failed_syncs.saturating_add(1),
         Task::Finish if is_answer && is_accepted => {
-            // A client has just got something from the source. The task runs again.
-            if !record.accepts_missing && !(GetBacklog { name: name.to_owned() }).answer(transaction)?.misses.is_empty()
-            {
+            // A client has just got something from the source.
+            let has_misses = !ListMisses { name: name.to_owned(), last: None }.answer(transaction)?.is_empty();
+            if record.misses > 0 || (has_misses && !record.accepts_missing) {
                 return Ok(Err(Refusal::Outdated));
             }
             detach(transaction, entry, name, record.created)?;
-            (record.finished, record.lease, record.misses) = (Some(entry.time), None, 0);
+            (record.finished, record.lease) = (Some(entry.time), None);
             record.requests.clear();
         }
         Task::Finish | Task::Diff => {}
@@ -144,7 +140,7 @@ pub fn is_importable(records: &dyn Records, name: &RepositoryName, copy: &Copied
                 digest != copy.digest
                     && before.is_some_and(|before| before.replication.is_none() && before.pushed < copy.pushed)
             }
-            CopyState::Deleted | CopyState::Own(_) | CopyState::WriteOnce(_) => false,
+            CopyState::Deleted(_) | CopyState::Own(_) | CopyState::WriteOnce(_) => false,
         },
     )
 }

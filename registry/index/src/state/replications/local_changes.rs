@@ -1,36 +1,22 @@
 //! Changes that are made here to a replicated repository. Pushes may be refused. Deletions are recorded, so that nothing comes back.
 
-use std::fmt::Display;
-
 use bytes::Bytes;
 
-use super::{DELETION_KIND, Scope, scope_of};
+use super::{DELETION_KIND, Scope, item_key, scope_of};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix};
 use crate::state::access::policies;
-use crate::state::queue::{self, Item};
 use crate::state::tags::{self, Copied, TagRecord};
 use crate::state::{Entry, undo};
+use roadstead_protocol::changes::{MAX_TAG_MOVES, RESTORE_CAUSE};
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::CopyState;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::Time;
-
-const FORGOTTEN_PER_STEP: usize = if cfg!(test) { 2 } else { 1000 };
-
-fn prefix(created: u64) -> Vec<u8> {
-    [[DELETION_KIND].as_slice(), &keys::position(created)].concat()
-}
 
 impl Scope {
-    /// The value is the last record of a tag, or empty for a manifest.
-    fn deletion_key(&self, name: &RepositoryName, reference: &dyn Display) -> Vec<u8> {
-        [prefix(self.created), keys::repository(name), reference.to_string().into_bytes()].concat()
-    }
-
     fn refusal(self) -> Option<Refusal> {
         (!self.allows_pushes).then_some(Refusal::Replicated { replication: self.name })
     }
@@ -57,12 +43,12 @@ pub fn set_tag(
     digest: &Digest,
 ) -> Result<Option<Copied>, RecordsError> {
     let Some(scope) = Scope::of_entry(transaction, entry, name)? else { return Ok(None) };
-    let key = scope.deletion_key(name, tag);
+    let key = item_key(scope.created, DELETION_KIND, name, tag);
     let deleted: Option<TagRecord> = load(transaction, Table::Replications, &key)?;
     transaction.remove_existing(Table::Replications, &key)?;
-    if let Some(deleted) =
-        deleted.filter(|deleted| deleted.digest == *digest && entry.cause.is_some_and(undo::is_cause))
-    {
+    if let Some(deleted) = deleted.filter(|deleted| {
+        deleted.digest == *digest && entry.cause.is_some_and(|cause| undo::is_cause(cause) || cause == RESTORE_CAUSE)
+    }) {
         return Ok(deleted.copied);
     }
     if let Some(refusal) = scope.refusal() {
@@ -79,33 +65,38 @@ pub fn remove_tag(
     before: &TagRecord,
 ) -> Result<(), RecordsError> {
     if let Some(scope) = Scope::of_entry(transaction, entry, name)? {
-        transaction.save(Table::Replications, &scope.deletion_key(name, tag), before);
+        transaction.save(Table::Replications, &item_key(scope.created, DELETION_KIND, name, tag), before);
     }
     Ok(())
 }
 
+/// What only expires may come again: it can be a part of an image whose copy takes long.
 pub fn remove_manifest(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
-    if let Some(scope) = Scope::of_entry(transaction, entry, name)? {
-        transaction.put(Table::Replications, &scope.deletion_key(name, digest), Bytes::new());
+    let is_by_person = entry.caller.is_some() || entry.who == Some("machine");
+    if is_by_person && let Some(scope) = Scope::of_entry(transaction, entry, name)? {
+        transaction.put(Table::Replications, &item_key(scope.created, DELETION_KIND, name, digest), Bytes::new());
     }
     Ok(())
 }
 
-/// Removes some records of deletions, and queues the next step.
-pub fn forget(transaction: &mut Transaction<'_>, now: Time, created: u64) -> Result<(), RecordsError> {
-    let found = scan_prefix(transaction, Table::Replications, &prefix(created), FORGOTTEN_PER_STEP)?;
-    for (key, _) in &found {
-        transaction.remove(Table::Replications, key);
+/// A deleted manifest can come back under a new tag. Then the tags of its signatures follow the source again.
+pub fn add_manifest(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    let Some(Scope { created, .. }) = Scope::of_entry(transaction, entry, name)? else { return Ok(()) };
+    let attached = item_key(created, DELETION_KIND, name, &digest.to_string().replace(':', "-"));
+    for (key, _) in scan_prefix(transaction, Table::Replications, &attached, MAX_TAG_MOVES)? {
+        transaction.remove(Table::Replications, &key);
     }
-    if found.len() == FORGOTTEN_PER_STEP {
-        queue::push(transaction, now, &Item::ForgetDeletions { created });
-    }
-    Ok(())
+    transaction.remove_existing(Table::Replications, &item_key(created, DELETION_KIND, name, digest))
 }
 
 /// A replication continues its own tags, and imported ones.
@@ -133,10 +124,12 @@ pub(super) fn state(
             }
         }
     }
-    Ok(match scope {
-        Some(scope) if exists(records, Table::Replications, &scope.deletion_key(name, reference))? => {
-            CopyState::Deleted
-        }
-        _ => CopyState::Absent,
-    })
+    let Some(key) = scope.map(|scope| item_key(scope.created, DELETION_KIND, name, reference)) else {
+        return Ok(CopyState::Absent);
+    };
+    let deleted = match reference {
+        Reference::Digest(digest) => exists(records, Table::Replications, &key)?.then_some(*digest),
+        Reference::Tag(_) => load::<TagRecord>(records, Table::Replications, &key)?.map(|record| record.digest),
+    };
+    Ok(deleted.map_or(CopyState::Absent, CopyState::Deleted))
 }

@@ -7,8 +7,10 @@ mod queries;
 use serde::{Deserialize, Serialize};
 
 use super::access::invalid;
+use super::queue::{self, Item};
 use super::{Entry, mirrors};
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -16,12 +18,18 @@ use roadstead_protocol::replication::{MAX_REPLICATIONS, Replication, Replication
 use roadstead_protocol::resource::ReplicationChange;
 use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
 
-/// The first byte of a key. The name of the replication follows, except for deletions.
+/// The first byte of a key. The name of the replication follows.
 const RECORD_KIND: u8 = b'r';
-const BACKLOG_KIND: u8 = b'b';
+const UPLOADS_KIND: u8 = b'u';
 const DIFFERENCES_KIND: u8 = b'd';
+/// The position of the creation follows, and one of the next two kinds. So a new replication of the same name sees none of these.
+const ITEM_KIND: u8 = b'i';
+/// The value is the last record of a tag, or empty for a manifest.
 const DELETION_KIND: u8 = b'x';
+const MISS_KIND: u8 = b'm';
+const FORGOTTEN_PER_STEP: usize = if cfg!(test) { 2 } else { 1000 };
 /// The key in [`Table::Settings`] of the list of [`Scope`]s.
 const SCOPES_KEY: &[u8] = b"replications";
 
@@ -36,6 +44,14 @@ struct Scope {
 
 fn key(kind: u8, name: &str) -> Vec<u8> {
     [&[kind], name.as_bytes()].concat()
+}
+
+fn items(created: u64, kind: &[u8]) -> Vec<u8> {
+    [[ITEM_KIND].as_slice(), &keys::position(created), kind].concat()
+}
+
+fn item_key(created: u64, kind: u8, name: &RepositoryName, reference: &impl ToString) -> Vec<u8> {
+    [items(created, &[kind]), keys::repository(name), reference.to_string().into_bytes()].concat()
 }
 
 fn differences_key(name: &str, task: Task) -> Vec<u8> {
@@ -139,6 +155,18 @@ fn detach(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str, crea
     let mut scopes = scopes(transaction)?;
     scopes.retain(|scope| scope.name != name);
     transaction.save(Table::Settings, SCOPES_KEY, &scopes);
-    transaction.remove_existing(Table::Replications, &key(BACKLOG_KIND, name))?;
-    local_changes::forget(transaction, entry.time, created)
+    transaction.remove_existing(Table::Replications, &key(UPLOADS_KIND, name))?;
+    forget(transaction, entry.time, created)
+}
+
+/// Removes some deletions and misses, and queues the next step.
+pub fn forget(transaction: &mut Transaction<'_>, now: Time, created: u64) -> Result<(), RecordsError> {
+    let found = scan_prefix(transaction, Table::Replications, &items(created, &[]), FORGOTTEN_PER_STEP)?;
+    for (key, _) in &found {
+        transaction.remove(Table::Replications, key);
+    }
+    if found.len() == FORGOTTEN_PER_STEP {
+        queue::push(transaction, now, &Item::ForgetReplication { created });
+    }
+    Ok(())
 }

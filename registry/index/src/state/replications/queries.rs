@@ -1,13 +1,18 @@
 //! Answers the queries about replications.
 
-use super::{BACKLOG_KIND, all, differences_key, key, local_changes, scope_of};
-use crate::db::records::{Records, RecordsError, Table, load};
+use std::collections::BTreeMap;
+
+use super::{MISS_KIND, UPLOADS_KIND, all, differences_key, get, item_key, items, key, local_changes, scope_of};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, load, prefix_end, try_scan};
 use crate::state::query::{Query, RepositoryQuery};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::replication::{
-    Backlog, Copies, Difference, GetBacklog, GetCopies, ListDifferences, ListReplications, ReplicationRecord,
+    Copies, Difference, GetCopies, ListDifferences, ListMisses, ListReplications, ListUploads, Miss, ReplicationRecord,
 };
 use roadstead_types::repository_name::RepositoryName;
+
+const MISSES_PER_QUERY: usize = if cfg!(test) { 2 } else { 1000 };
 
 impl Query for ListReplications {
     type Answer = Vec<(String, ReplicationRecord)>;
@@ -31,12 +36,41 @@ impl Query for ListDifferences {
     }
 }
 
-impl Query for GetBacklog {
-    type Answer = Backlog;
-    const NAME: &'static str = "get_backlog";
+impl Query for ListUploads {
+    type Answer = BTreeMap<String, String>;
+    const NAME: &'static str = "list_replication_uploads";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        Ok(load(records, Table::Replications, &key(BACKLOG_KIND, &self.name))?.unwrap_or_default())
+        Ok(load(records, Table::Replications, &key(UPLOADS_KIND, &self.name))?.unwrap_or_default())
+    }
+}
+
+impl Query for ListMisses {
+    type Answer = Vec<Miss>;
+    const NAME: &'static str = "list_misses";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let Some(ReplicationRecord { created, .. }) = get(records, &self.name)? else { return Ok(Vec::new()) };
+        let (prefix, mut misses) = (items(created, &[MISS_KIND]), Vec::new());
+        let after = self
+            .last
+            .as_ref()
+            .map(|last| keys::successor(&item_key(created, MISS_KIND, &last.repository, &last.reference)));
+        try_scan(
+            records,
+            Table::Replications,
+            (after.as_ref().unwrap_or(&prefix), &prefix_end(&prefix)),
+            false,
+            |_, value| {
+                misses.push(decode(Table::Replications, value)?);
+                Ok(go_on_if(misses.len() < MISSES_PER_QUERY))
+            },
+        )?;
+        Ok(misses)
     }
 }
 

@@ -13,7 +13,7 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
-    CopiedTag, CopyState, GetCopies, Holder, ListReplications, Miss, ReplicationCommand, Report, Task,
+    CopiedTag, CopyState, GetCopies, Holder, ListMisses, ListReplications, Miss, ReplicationCommand, Report, Task,
 };
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::reference::Reference;
@@ -153,18 +153,34 @@ fn a_replication_does_not_finish_while_an_image_that_a_client_got_is_not_copied(
     let report = Report { request: Some(world.position), ..Report::default() };
     let report =
         work(ReplicationCommand::Report { holder: holder(1), task: Task::Finish, report, differences: Vec::new() });
-    let reference = Reference::Digest(Digest::of(b""));
-    world.ok(work(ReplicationCommand::AddMiss {
-        name: "old".into(),
-        repository: name("a"),
-        reference: reference.clone(),
-    }));
-    assert_eq!(world.refused(report.clone()), Refusal::Outdated);
-    world.ok(work(ReplicationCommand::SettleMiss {
-        holder: holder(1),
-        miss: Miss { repository: name("a"), reference, has_failed: false },
-    }));
+    for number in [1, 2, 3, 3] {
+        let (digest, tag) = (Digest::of(&[number]), Some(tag("latest")));
+        world.ok(work(ReplicationCommand::AddMiss { name: "old".into(), repository: name("a"), digest, tag }));
+    }
+    let page = |last| Some(world.ask(ListMisses { name: "old".into(), last })).filter(|page| !page.is_empty());
+    let misses: Vec<_> = std::iter::successors(page(None), |earlier| page(earlier.last().cloned())).flatten().collect();
+    assert_eq!(misses.len(), 4, "each image that the tag has had, and the tag");
+    for has_failed in [true, false] {
+        for miss in misses.clone() {
+            assert_eq!(world.refused(report.clone()), Refusal::Outdated);
+            world.ok(work(ReplicationCommand::SettleMiss { holder: holder(1), miss: Miss { has_failed, ..miss } }));
+        }
+    }
     world.ok(report);
     world.ok(define("old", "onMiss: fetch"));
     world.push_tags("a", "ours");
+}
+
+#[test]
+fn a_manifest_that_expires_before_its_tag_is_set_does_not_count_as_deleted() {
+    let mut world = world("");
+    world.ok(Command::SetGcSettings(GcSettings { untagged: Some(1000), ..GcSettings::default() }));
+    let (digest, late) = stage(&mut world, "v1", None);
+    world.later(2000);
+    world.expire();
+    assert_eq!(world.refused(late), Refusal::ManifestUnknown);
+    assert_eq!(
+        world.ask(GetCopies { repository: name("a"), references: vec![Reference::Digest(digest)] }).states,
+        [CopyState::Absent]
+    );
 }

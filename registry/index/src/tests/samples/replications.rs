@@ -5,7 +5,7 @@ use roadstead_api::replications::ReplicationBody;
 use roadstead_config::input::document;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::replication::{
-    Backlog, CopiedTag, Difference, Holder, Lease, Miss, ReplicationCommand, ReplicationRecord, Report, TagCounts, Task,
+    CopiedTag, Difference, Holder, Lease, Miss, ReplicationCommand, ReplicationRecord, Report, TagCounts, Task,
 };
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::digest::Digest;
@@ -39,7 +39,7 @@ fn replications_of_all_released_versions_can_be_read() {
         },
         ReplicationCommand::CopyTags { holder: Some(holder()), repository: repository(), tags },
         ReplicationCommand::Report { holder: holder(), task, report: report.clone(), differences },
-        ReplicationCommand::AddMiss { name: name(), repository: repository(), reference: Reference::Digest(digest) },
+        ReplicationCommand::AddMiss { name: name(), repository: repository(), digest, tag: "v1".parse().ok() },
         ReplicationCommand::SettleMiss { holder: holder(), miss: miss.clone() },
         ReplicationCommand::SetUpload { name: name(), blob: format!("app@{digest}"), id: Some("01".into()) },
     ];
@@ -52,8 +52,5 @@ fn replications_of_all_released_versions_can_be_read() {
         reports: [(task, report)].into(),
         ..ReplicationRecord::new(replication, 7)
     };
-    check(
-        "replication-records",
-        &(record, Backlog { misses: vec![miss], uploads: [(format!("app@{digest}"), "01".into())].into() }),
-    );
+    check("replication-records", &(record, miss));
 }

@@ -24,7 +24,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::{SearchImages, SearchText, shortened_digest};
 use roadstead_protocol::changes::{
     Changed, CheckPromotion, CheckUndo, DeleteImages, EventCursor, EventOrder, MAX_TAG_MOVES, MountManifest, MoveTags,
-    Promote, SkipReason, Skipped, TagMove, Undo,
+    Promote, RESTORE_CAUSE, SkipReason, Skipped, TagMove, Undo,
 };
 use roadstead_protocol::command::{Command, Condition, Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -36,9 +36,6 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// How long one request goes on deleting a large repository. The client repeats it for the rest.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The cause of moves that only restore tags.
-const RESTORE_CAUSE: &str = "restore";
 
 /// The longest name of a release.
 const MAX_RELEASE_NAME_CHARS: usize = 100;

@@ -22,7 +22,7 @@ const CONCURRENT_PARTS: usize = 8;
 /// Why something was not copied.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CopyError {
-    #[error("the source lacks {0}")]
+    #[error("the source lacks the {0}")]
     Lost(String),
     /// What the source has cannot be stored.
     #[error("{0}")]
@@ -79,7 +79,7 @@ pub struct CopiedImage {
 
 impl CopyError {
     pub fn lost(kind: &str, name: impl Display) -> Self {
-        Self::Lost(format!("the {kind} {name}"))
+        Self::Lost(format!("{kind} {name}"))
     }
 
     pub const fn is_permanent(&self) -> bool {

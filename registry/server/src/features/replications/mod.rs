@@ -17,8 +17,7 @@ mod target;
 pub(crate) mod web;
 mod worker;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -36,6 +35,7 @@ use roadstead_protocol::command::{Command, Outcome};
 use roadstead_protocol::replication::{
     ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
 };
+use roadstead_types::digest::Digest;
 use roadstead_types::manifest::Manifest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
@@ -73,7 +73,7 @@ pub struct ReplicatedRepository {
     pub name: RepositoryName,
     /// Its name at the source.
     pub path: String,
-    lacks_referrers_api: Arc<AtomicBool>,
+    has_referrers_api: Arc<OnceLock<bool>>,
 }
 
 /// The value of [`crate::upstream::REPLICATION_HEADER`]. A restored copy of a registry has another epoch.
@@ -153,7 +153,7 @@ impl ActiveReplication {
             active: Arc::clone(self),
             name: name.clone(),
             path,
-            lacks_referrers_api: Arc::default(),
+            has_referrers_api: Arc::default(),
         })
     }
 
@@ -163,13 +163,18 @@ impl ActiveReplication {
 }
 
 impl ReplicatedRepository {
-    /// Has a manifest copied next. The pull goes on even if that cannot be recorded.
-    pub async fn add_miss(&self, reference: Reference) {
-        let miss =
-            ReplicationCommand::AddMiss { name: self.active.name.clone(), repository: self.name.clone(), reference };
-        if let Err(error) = self.active.submit(miss).await {
-            tracing::debug!(%error, "could not record a miss of a replication");
-        }
+    /// Has a manifest copied next, and before the replication finishes.
+    pub async fn add_miss(&self, reference: &Reference, digest: Digest) -> Result<(), IndexError> {
+        let tag = if let Reference::Tag(tag) = reference { Some(tag.clone()) } else { None };
+        self.active
+            .submit(ReplicationCommand::AddMiss {
+                name: self.active.name.clone(),
+                repository: self.name.clone(),
+                digest,
+                tag,
+            })
+            .await
+            .map(drop)
     }
 
     pub async fn copy_parts(&self, manifest: &Manifest) -> Result<(), CopyError> {

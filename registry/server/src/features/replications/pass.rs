@@ -13,7 +13,7 @@ use super::tags::RepositoryPass;
 use super::tally::Tally;
 use super::target::IndexTarget;
 use super::{ActiveReplication, ReplicatedRepository, source};
-use roadstead_protocol::replication::{CopyState, GetBacklog, Holder, Miss, ReplicationCommand};
+use roadstead_protocol::replication::{CopyState, Holder, ListMisses, Miss, ReplicationCommand};
 use roadstead_protocol::uses::{ListClusters, ListUsedImages, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
@@ -29,6 +29,7 @@ pub struct Pass {
     pub is_dry: bool,
     /// Whether the content and the attachments of unchanged tags are checked.
     pub is_thorough: bool,
+    pub skips_new_misses: bool,
     pub images: Semaphore,
 }
 
@@ -48,6 +49,7 @@ impl Pass {
             holder: holder.clone(),
             tally: Arc::default(),
             is_dry: false,
+            skips_new_misses: false,
             is_thorough,
             images: Semaphore::new(MAX_TRANSFERS),
         }
@@ -66,7 +68,8 @@ impl Pass {
             );
             used.clear();
         }
-        let misses = self.misses().await?;
+        let mut misses = self.misses().await?;
+        misses.retain(|miss| miss.has_failed || !self.skips_new_misses);
         let mut names = by_repository(&misses);
         for name in listed {
             names.entry(replication.local_name(&name)).or_default();
@@ -84,7 +87,18 @@ impl Pass {
     }
 
     async fn misses(&self) -> CopyResult<Vec<Miss>> {
-        Ok(self.active.index().query(GetBacklog { name: self.active.name.clone() }).await?.misses)
+        let mut all = Vec::new();
+        loop {
+            let page = self
+                .active
+                .index()
+                .query(ListMisses { name: self.active.name.clone(), last: all.last().cloned() })
+                .await?;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
     }
 
     /// Each name has its misses. Without `used`, nothing else is copied.
@@ -130,22 +144,25 @@ impl Pass {
 
     /// No list has an untagged image, so its miss stays until it is here or the source has lost it.
     async fn settle(&self, misses: Vec<Miss>) -> CopyResult {
-        for miss in misses {
-            let has_failed = match (self.active.repository(&miss.repository), &miss.reference) {
-                (Some(repository), Reference::Digest(_)) => {
-                    self.target(&repository).state(miss.reference.clone()).await? == CopyState::Absent
-                        && !matches!(repository.source_digest(&miss.reference).await, Err(CopyError::Lost(_)))
-                }
-                _ => false,
-            };
-            self.active
-                .submit(ReplicationCommand::SettleMiss {
-                    holder: self.holder.clone(),
-                    miss: Miss { has_failed, ..miss },
-                })
-                .await?;
-        }
-        Ok(())
+        for_each(misses, MAX_TRANSFERS, |miss: Miss| {
+            Box::pin(async move {
+                let has_failed = match (self.active.repository(&miss.repository), &miss.reference) {
+                    (Some(repository), Reference::Digest(_)) => {
+                        self.target(&repository).state(miss.reference.clone()).await? == CopyState::Absent
+                            && !matches!(repository.source_digest(&miss.reference).await, Err(CopyError::Lost(_)))
+                    }
+                    _ => false,
+                };
+                self.active
+                    .submit(ReplicationCommand::SettleMiss {
+                        holder: self.holder.clone(),
+                        miss: Miss { has_failed, ..miss },
+                    })
+                    .await?;
+                Ok(())
+            })
+        })
+        .await
     }
 
     async fn used_digests(&self) -> CopyResult<BTreeSet<Digest>> {

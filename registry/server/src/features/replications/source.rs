@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -71,7 +70,12 @@ fn convert(kind: &str, name: impl Display, error: &UpstreamError) -> CopyError {
 impl ReplicatedRepository {
     pub(super) async fn source_tags(&self) -> CopyResult<Vec<Tag>> {
         let listed = self.active.limits.patiently(|| self.active.source.list_tags(&self.path, Account)).await;
-        listed.map_err(|error| convert("repository", &self.path, &error))
+        listed.map_err(|error| match error {
+            UpstreamError::NotFound { is_certain: false } => {
+                CopyError::Failed("a proxy before the source has answered 404 for its tags".into())
+            }
+            _ => convert("repository", &self.path, &error),
+        })
     }
 
     /// `None` if the source does not tell it without a download.
@@ -102,13 +106,15 @@ impl Source for ReplicatedRepository {
     /// Without the API they are under a tag, which is copied with the others.
     fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
         Box::pin(async move {
-            if self.lacks_referrers_api.load(Ordering::Relaxed) {
+            if self.has_referrers_api.get() == Some(&false) {
                 return Ok(Vec::new());
             }
             let listed =
                 self.active.limits.patiently(|| self.active.source.list_referrers_by_api(&self.path, &subject)).await;
             let listed = listed.map_err(|error| convert("referrers of", subject, &error))?;
-            self.lacks_referrers_api.store(listed.is_none(), Ordering::Relaxed);
+            if *self.has_referrers_api.get_or_init(|| listed.is_some()) != listed.is_some() {
+                return Err(CopyError::Failed("the source answers only some requests for referrers".into()));
+            }
             Ok(listed.into_iter().flatten().map(|referrer| referrer.digest).collect())
         })
     }

@@ -88,7 +88,7 @@ impl<'p> RepositoryPass<'p> {
                 match reference(item) {
                     Reference::Tag(tag) => self.pass.record(&format!("{name}:{tag}"), self.tag(&tag, &[]).await).await,
                     Reference::Digest(digest) => {
-                        self.pass.record(&format!("{name}@{digest}"), self.untagged(digest).await).await
+                        self.pass.record(&format!("{name}@{digest}"), self.untagged(digest, &[]).await).await
                     }
                 }
             })
@@ -100,16 +100,16 @@ impl<'p> RepositoryPass<'p> {
     }
 
     /// Copies an image that the source may have.
-    async fn untagged(&self, digest: Digest) -> CopyResult {
+    async fn untagged(&self, digest: Digest, waiting: &[Tag]) -> CopyResult {
         let state = self.target.state(Reference::Digest(digest)).await?;
-        if state == CopyState::Deleted {
+        if state.is_deleted() {
             return Ok(());
         }
         match self.target.repository.source_digest(&Reference::Digest(digest)).await {
             Err(CopyError::Lost(_)) => return Ok(()),
             found => found?,
         };
-        self.image(digest, None, &[]).await?;
+        self.image(digest, None, waiting).await?;
         self.pass.tally.add(0, u64::from(state == CopyState::Absent));
         Ok(())
     }
@@ -138,11 +138,10 @@ impl<'p> RepositoryPass<'p> {
         let reference = Reference::Tag(tag.clone());
         // Before the source is asked, so that no older answer can replace a newer one.
         let state = self.target.state(reference.clone()).await?;
-        let known = match (state.digest(), state.conflict()) {
-            (None, Some(why)) => return Ok(Compared::Conflict(why)),
-            (None, None) if *is_dry => return Err(CopyError::Unusable("the tag is not here".into())),
-            (None, None) => None,
-            (Some(_), _) => repository.source_digest(&reference).await?,
+        let known = match state {
+            CopyState::Absent if *is_dry => return Err(CopyError::Unusable("the tag is not here".into())),
+            CopyState::Absent => None,
+            _ => repository.source_digest(&reference).await?,
         };
         let (digest, downloaded) = match known {
             Some(digest) => (digest, None),
@@ -154,7 +153,17 @@ impl<'p> RepositoryPass<'p> {
             }
             return Ok(Compared::Equal);
         }
+        if state.is_deleted() && state != CopyState::Deleted(digest) {
+            return Ok(Compared::Conflict("it was deleted here, and the source has a new image"));
+        }
         if let Some(why) = state.conflict() {
+            // The referrers that the source lists under this tag need no tag here.
+            if attached_to(tag).is_some() && !state.is_deleted() {
+                for referrer in repository.download(Reference::Digest(digest)).await?.parsed.parts.children.into_keys()
+                {
+                    self.untagged(referrer, waiting).await?;
+                }
+            }
             return Ok(Compared::Conflict(why));
         }
         if *is_dry {

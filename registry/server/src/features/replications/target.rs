@@ -19,7 +19,7 @@ use crate::upstream::api::DownloadedManifest;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{Command, MountBlob, PutManifest, Refusal};
 use roadstead_protocol::query::{BlobRepositories, FindParts, GetBlob, GetManifest};
-use roadstead_protocol::replication::{CopyState, GetBacklog, GetCopies, ReplicationCommand};
+use roadstead_protocol::replication::{CopyState, GetCopies, ListUploads, ReplicationCommand};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
 use roadstead_types::reference::Reference;
@@ -53,6 +53,7 @@ impl From<PushError> for CopyError {
                 Self::Unusable(format!("the blob {expected} is damaged at the source"))
             }
             PushError::Body(error) => Self::Failed(error.to_string()),
+            PushError::Index(IndexError::Full { .. }) => Self::Stopped("the index has no space left".into()),
             PushError::Index(error) => Self::Stopped(error.to_string()),
             PushError::Store(error) => Self::Stopped(format!("could not write to the store: {error}")),
             error => Self::Failed(error.to_string()),
@@ -92,7 +93,7 @@ impl IndexTarget<'_> {
     /// The upload that an earlier attempt has left, or a new one. Also returns its offset.
     async fn open_upload(&self, blob: &str, digest: Digest) -> CopyResult<(SignedUploadId, u64)> {
         let (context, ReplicatedRepository { active, name, .. }) = (self.context(), self.repository);
-        let earlier = active.index().query(GetBacklog { name: active.name.clone() }).await?.uploads.remove(blob);
+        let earlier = active.index().query(ListUploads { name: active.name.clone() }).await?.remove(blob);
         if let Some(Ok(id)) = earlier.map(|text| upload::verify_upload_id(context, name, &RawUploadId(text))) {
             match upload::offset(context, name, &id).await {
                 Err(PushError::UploadUnknown) => {}
@@ -158,7 +159,7 @@ impl Target for IndexTarget<'_> {
     }
 
     fn was_deleted(&self, digest: Digest) -> BoxFuture<'_, CopyResult<bool>> {
-        Box::pin(async move { Ok(self.state(Reference::Digest(digest)).await? == CopyState::Deleted) })
+        Box::pin(async move { Ok(self.state(Reference::Digest(digest)).await?.is_deleted()) })
     }
 
     fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {

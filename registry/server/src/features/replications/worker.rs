@@ -24,6 +24,7 @@ const STEP_INTERVAL: Duration = Duration::from_millis(200);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// After work whose result could not be recorded.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
+const MAX_FINISH_ATTEMPTS: usize = 20;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replicator {
@@ -132,8 +133,15 @@ async fn run(mut pass: Pass, task: Option<Task>, requests: BTreeMap<Task, u64>) 
         record(Task::Sync, result.clone()).await?;
         // Only the sync knows why something is missing.
         if result.0.is_complete() {
-            pass.is_dry = true;
+            (pass.is_dry, pass.skips_new_misses) = (true, true);
             result = report(&pass, is_requested).await;
+        }
+        // Clients go on pulling, and the index refuses the report while a miss is left.
+        for _ in 0..MAX_FINISH_ATTEMPTS {
+            if record(task, result.clone()).await.is_ok() {
+                return Ok(());
+            }
+            Pass::new(&active, &holder, false).new_misses().await?;
         }
     }
     Ok(record(task, result).await.map(drop)?)

@@ -100,3 +100,35 @@ async fn a_caller_who_may_not_pull_causes_no_request_to_the_source() {
     }
     assert_eq!(source.count("", ""), 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_that_comes_back_under_a_new_tag_brings_its_signature_and_a_restored_tag_follows_again() {
+    let (server, source) = moving(&[]).await;
+    let image = add(&source, "app:v1", "image");
+    let signature_tag = format!("sha256-{}.sig", image.digest.hex());
+    let signature = add(&source, &format!("app:{signature_tag}"), "signature");
+    task(&server, "sync").unwrap();
+    for command in ["image delete app:v1", "tag delete app:first", "tag restore app:first"] {
+        cli(&server, command, "").unwrap();
+    }
+    let [moved, ..] = [("app:first", "moved"), ("app:v1", "new"), ("app:v2", "image")]
+        .map(|(name, content)| add(&source, name, content));
+    assert_has(&task(&server, "finish").unwrap(), &["the source has a new image", "1 in conflict"]);
+    pull(&server, "app", &signature_tag, &signature).await;
+    pull(&server, "app", "first", &moved).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn referrers_are_copied_although_the_tag_that_lists_them_cannot_move() {
+    let (server, source) = moving(&[]).await;
+    cli(&server, "policy apply all -", "writeOnce: [{repositories: [app], tags: ['*']}]").unwrap();
+    let (subject, mut referrer) = (add(&source, "app:v1", "image"), add(&source, "app:", "sbom").manifest);
+    let list = format!("sha256-{}", subject.digest.hex());
+    source.add_index("app", &list, &[]);
+    task(&server, "sync").unwrap();
+    referrer["subject"] = descriptor_of(&subject.manifest);
+    let late = source.add_manifest("app", "", &referrer);
+    source.add_index("app", &list, &[&referrer]);
+    assert_has(&task(&server, "finish").unwrap(), &["write-once"]);
+    assert_eq!(digest(&server, "app", late).await, Some(late));
+}
