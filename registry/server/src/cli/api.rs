@@ -198,13 +198,17 @@ impl ApiClient {
             all.extend(items);
             if next.is_none() {
                 drop(progress);
-                if let Self::Http(remote) = self {
-                    remote.say_if_anonymous();
-                }
+                self.say_if_anonymous();
                 return Ok(all);
             }
             progress.show(&format!("read {} entries", all.len()));
             last = next;
+        }
+    }
+
+    pub fn say_if_anonymous(&self) {
+        if let Self::Http(remote) = self {
+            remote.say_if_anonymous();
         }
     }
 

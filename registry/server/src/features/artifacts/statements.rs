@@ -135,6 +135,7 @@ fn provenance(predicate: Json<'_>) -> Provenance {
             vcs.at("source"),
             parameters.at("workflow repository"),
             parameters.at("source"),
+            if dependency.at("digest gitCommit").exists() { dependency.at("uri") } else { Json::default() },
         ]),
         revision: first([config.at("digest sha1"), vcs.at("revision"), dependency.at("digest gitCommit")]),
         builder: first([run.at("builder id"), builder.at("id")]),

@@ -51,6 +51,7 @@ pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
     api.run(|client| async move {
         let patterns: Vec<Pattern> =
             repository.iter().map(|pattern| client.without_host(pattern).parse()).collect::<Result<_, _>>()?;
+        client.say_if_anonymous();
         let mut left = if follow { usize::MAX } else { limit.unwrap_or(usize::MAX) };
         let mut after = match after {
             Some(after) if after.contains('.') => after.parse()?,

@@ -133,6 +133,9 @@ pub(crate) enum ImageCommand {
         /// frees what was deleted before.
         #[arg(long)]
         now: bool,
+        /// Only show which tags would be deleted, and what that would free.
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         sure: Confirmation,
         #[command(flatten)]
@@ -307,8 +310,11 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
                 )
                 .await
         }),
-        ImageCommand::Delete { image, now, sure, api } => api.run(|client| async move {
+        ImageCommand::Delete { image, now, dry_run, sure, api } => api.run(|client| async move {
             let image = image.complete(&client).await?;
+            if dry_run {
+                return questions::try_image_deletion(&client, &image, api.json).await;
+            }
             sure.before_deletion(&client, &image, if now { Deletion::Permanently } else { Deletion::Images }).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
             let request = DeleteImages { permanent: Permanent(now), image: image.clone() };

@@ -145,8 +145,9 @@ impl Download<'_> {
         let bytes =
             offset.saturating_mul(3).saturating_add(FIRST_SEGMENT_BYTES).min(MAX_SEGMENT_BYTES).min(size - offset);
         let steps = self.transfer.progress.borrow().segment_count() / SEGMENTS_PER_TIME_STEP;
-        reader.limit_next_object(bytes, Instant::now() + SEGMENT_TIME * (1 + steps as u32));
         let inline = if size <= app.config.blobs.inline_limit { size } else { 0 };
+        // A blob stays in the index only if its end is seen, which takes room for one more byte.
+        reader.limit_next_object(bytes.max(inline + 1), Instant::now() + SEGMENT_TIME * (1 + steps as u32));
         let key = upload::new_key(&app.index).map_err(|error| self.store_failure(error))?;
         let received =
             receive::receive(&app.cache, Origin::Mirror, key, inline, UploadHashes::new(hasher), reader).await;

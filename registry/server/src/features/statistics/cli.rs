@@ -61,6 +61,7 @@ pub(crate) fn du(DuArgs { path, api }: &DuArgs) -> Result<(), Failure> {
             all.add(client.call(GetSpace { repository: repository.clone(), last: all.next.clone() }).await?);
         }
         drop(progress);
+        client.say_if_anonymous();
         ensure!(path.is_empty() || !all.repositories.is_empty(), "there is no repository at or below {path:?}");
         api.print(&all, print_space)
     })
@@ -104,6 +105,7 @@ pub(crate) fn pulls(PullsArgs { path, days, by_day, limit, api }: &PullsArgs) ->
         let found = client
             .call(GetStatistics { repository: at_or_below(path)?, days, sort: None, limit: Limit(*limit) })
             .await?;
+        client.say_if_anonymous();
         ensure!(path.is_empty() || found.matching > 0, "there is no repository at or below {path:?}");
         api.print(&found, |found| print_repositories(found, *by_day))
     })

@@ -11,6 +11,8 @@ const MAX_EXPLANATION_BYTES: usize = 500;
 const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shorter parts of secrets are words such as `hooks` and `Bearer`.
 const MIN_SECRET_BYTES: usize = 8;
+/// Keys and credentials have no such words.
+const MIN_KEY_PART_BYTES: usize = 3;
 
 pub(super) async fn read(mut response: reqwest::Response, secrets: &Secrets) -> String {
     let mut body = Vec::new();
@@ -35,10 +37,13 @@ fn redacted(text: &str, is_whole: bool, Secrets { url, secret, authorization }: 
         (percent_decode_str(path).decode_utf8_lossy(), authorization.as_deref().unwrap_or_default());
     let (without_query, query) = path.split_once('?').unwrap_or_default();
     let credentials = authorization.split_once(' ').unwrap_or_default().1;
-    let whole = [path, &decoded, without_query, query, secret, authorization, credentials];
+    let key = secret.trim_start_matches("whsec_");
+    let whole = [path, &decoded, without_query, query, secret, key, authorization, credentials];
     // Escaping, as in JSON and HTML, leaves these as they are.
-    let parts =
-        whole.iter().flat_map(|text| text.split(|c| !is_of_token(c))).filter(|part| part.len() >= MIN_SECRET_BYTES);
+    let parts = whole.iter().flat_map(|text| {
+        let least = if [key, credentials].contains(text) { MIN_KEY_PART_BYTES } else { MIN_SECRET_BYTES };
+        text.split(|c| !is_of_token(c)).filter(move |part| part.len() >= least)
+    });
     let mut all: Vec<_> = parts.chain(whole).filter(|text| text.len() > 1).collect();
     all.sort_by_key(|text| Reverse(text.len()));
     // A text that was cut can end with the beginning of a secret.
@@ -68,6 +73,7 @@ mod tests {
             ("a=hunter2, b=c is not whsec_c2VjcmV0", true, "*** is not ***"),
             ("Cannot POST /hooks/T0K3N-12", false, "Cannot POST …"),
             ("Cannot POST /hooks/T0K3N-1234", true, "Cannot POST ***"),
+            ("a%3Dhunter2 is not c2VjcmV0", true, "a%3D*** is not ***"),
             ("got Token a=hunter2, b", false, "got …"),
         ] {
             assert_eq!(redacted(text, is_whole, &secrets), expected);

@@ -83,7 +83,10 @@ async fn a_token_in_place_of_the_password_outlives_the_logout_and_its_revocation
 async fn the_last_login_is_the_default_only_where_nothing_else_names_a_registry() {
     let (server, other, laptop) = (registry().await, registry().await, Laptop::new());
     laptop.log_in(&server, PASSWORD).unwrap();
-    assert_has(&laptop.run(&format!("repository list --url {}", other.url())).unwrap(), &["anonymous"]);
+    for list in ["repository list", "du", "pulls", "events"] {
+        assert_has(&laptop.run(&format!("{list} --url {}", other.url())).unwrap(), &["you are anonymous"]);
+    }
+    assert_has(&laptop.run("image delete team/app:v1 --dry-run").unwrap(), &["team/app:v1", "would free"]);
     assert!(!laptop.run("tag list team/app").unwrap().contains("roadstead:"));
     assert_has(
         &laptop.run("tag move team/app:v2 team/app:v1").unwrap(),

@@ -260,3 +260,16 @@ async fn memory_is_bounded_with_200_cold_layers_at_once() {
     assert!(grown < 150 && most_downloads <= 8.0, "{grown} MiB, {most_downloads} downloads");
     assert_eq!(upstream.blob_bytes_sent(), LAYERS * size);
 }
+
+#[tokio::test]
+async fn a_small_configuration_is_kept_in_the_index_so_that_lists_show_its_platform() {
+    let (registry, upstream) = start("").await;
+    let (config, mut manifest) = (small(r#"{"os": "linux", "architecture": "arm64"}"#), crate::support::image("layer"));
+    manifest["config"] = descriptor("application/vnd.oci.image.config.v1+json", &config);
+    upstream.add_manifest("library/app", "1", &manifest);
+    registry.get(&manifest_path(APP, "1")).await.expect(200);
+    registry.get(&blob_path(APP, upstream.add_blob("library/app", config))).await.expect(200);
+    let list = format!("/api/v1/tags?repository={APP}");
+    eventually("it is listed", async || registry.get(&list).await.json()["tags"][0]["platforms"][0] == "linux/arm64")
+        .await;
+}

@@ -53,6 +53,7 @@ fn source_and_builder_are_found_where_each_builder_puts_them() {
         json!({ "buildDefinition": {}, "runDetails": { "builder": builder, "metadata": { "buildkit_metadata": vcs } } }),
         json!({ "runDetails": { "builder": builder }, "buildDefinition": {
             "externalParameters": { "workflow": { "repository": "s" } }, "resolvedDependencies": [{ "digest": { "gitCommit": "r" } }] } }),
+        json!({ "runDetails": { "builder": builder }, "buildDefinition": { "resolvedDependencies": [{ "uri": "s", "digest": { "gitCommit": "r" } }] } }),
     ] {
         for document in in_each_envelope("https://slsa.dev/provenance/v1", &predicate) {
             assert_eq!(read(document.to_string(), false).unwrap(), expected, "{predicate}");

@@ -6,7 +6,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 
 use crate::cli::api::{ApiClient, is_not_found, print_json};
-use crate::cli::terminal::{confirm, escape_invisible};
+use crate::cli::terminal::{confirm, escape_invisible, print_line};
 use crate::display_size::display_freed;
 use crate::features::uses;
 use roadstead_api::images::TagMoveBody;
@@ -160,4 +160,24 @@ impl Confirmation {
         reasons.extend((more > 0).then(|| format!("and {more} more")));
         ask(&reasons, "Lift this protection?", "nothing was changed")
     }
+}
+
+/// Prints what the deletion of an image or a repository would do.
+pub(super) async fn try_image_deletion(client: &ApiClient, image: &ImageName, json: bool) -> anyhow::Result<()> {
+    let Some(preview) = preview(client, &PlannedChange::Delete(image.to_string())).await? else {
+        bail!("there is no {image}")
+    };
+    if json {
+        return print_json(&preview);
+    }
+    let mut lines = [use_lines(client, image).await?, write_once_lines(&preview)].concat();
+    lines.extend(
+        (preview.tag_count > 0)
+            .then(|| format!("these tags would be deleted: {}", first_names(&preview.tags, preview.tag_count))),
+    );
+    lines.extend(preview.freed.map(|freed| format!("garbage collection would free {}", display_freed(freed))));
+    for line in &lines {
+        print_line(line);
+    }
+    Ok(())
 }
