@@ -130,7 +130,7 @@ fn a_tag_follows_again_after_its_deletion_is_undone_until_it_is_write_once() {
 #[test]
 fn retention_keeps_the_newest_by_their_pushes_in_any_order_of_arrival_and_all_without_a_time() {
     for seed in seeds(10) {
-        let (mut world, mut dice, mut numbers) = (world("pushes: allow"), Dice(seed), Vec::from_iter(10..30));
+        let (mut world, mut dice, mut numbers) = (world("pushes: allow"), Dice(seed), (10..30).collect::<Vec<_>>());
         let began = world.now;
         world.push_tags("a", "early");
         world.later(1000);
@@ -175,6 +175,7 @@ fn a_replication_does_not_finish_while_an_image_that_a_client_got_is_not_copied(
 fn a_manifest_that_expires_before_its_tag_is_set_does_not_count_as_deleted() {
     let mut world = world("");
     world.ok(Command::SetGcSettings(GcSettings { untagged: Some(1000), ..GcSettings::default() }));
+    world.expire();
     let (digest, late) = stage(&mut world, "v1", None);
     world.later(2000);
     world.expire();

@@ -91,11 +91,11 @@ async fn a_backup_pins_only_what_was_pushed_and_a_restored_index_fetches_the_res
     api(server.client(), "POST", "moves", &moves).await.expect(200);
     succeed(&["backup", "now", "--name", "before"], &set, server.data()).await;
     let objects = || bucket.keys().iter().filter(|key| key.contains("blobs/")).count();
-    assert_eq!(objects(), 4, "three layers, and the config that they share");
+    assert_eq!(objects(), 3, "three layers; their config is in the index");
     for repository in ["docker.io/library/promoted", "team/app", "docker.io/library/deleted"] {
         server.client().delete(&format!("/api/v1/images?repository={repository}&now=true")).await.expect(200);
     }
-    eventually("the object that only the mirror had is deleted", async || objects() == 3).await;
+    eventually("the object that only the mirror had is deleted", async || objects() == 2).await;
     succeed(&["backup", "verify", "before", "--objects"], &set, server.data()).await;
     server.kill();
 
@@ -144,5 +144,5 @@ async fn the_check_of_a_backup_needs_the_blobs_of_a_mirror_without_an_upstream()
     eventually("the mirror has no upstream", is_open).await;
     succeed(&["backup", "now", "--name", "after"], &set, server.data()).await;
     let verified = succeed(&["backup", "verify", "after", "--objects"], &set, server.data()).await;
-    assert!(verified.contains("2 objects"), "{verified}");
+    assert!(verified.contains(" 1 object"), "{verified}");
 }
