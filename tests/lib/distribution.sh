@@ -7,7 +7,7 @@ version: 0.1
 storage: {filesystem: {rootdirectory: "$1/registry"}}
 http: {addr: "${2:-127.0.0.1}:0"}
 END
-    OTEL_TRACES_EXPORTER=none registry serve "$1/config.yml" >"$1/registry.log" 2>&1 &
+    env OTEL_TRACES_EXPORTER=none registry serve "$1/config.yml" >"$1/registry.log" 2>&1 &
     # shellcheck disable=SC2034 # the caller stops it
     distribution=$!
     for _ in {1..200}; do
