@@ -142,13 +142,16 @@ impl Pass {
         }
     }
 
-    /// No list has an untagged image, so its miss stays until it is here or the source has lost it.
+    /// No list has an untagged image, so its miss stays until it is here or the source has lost it. If the pass has left
+    /// anything missing, that may be its signature.
     async fn settle(&self, misses: Vec<Miss>) -> CopyResult {
         for_each(misses, MAX_TRANSFERS, |miss: Miss| {
             Box::pin(async move {
                 let has_failed = match (self.active.repository(&miss.repository), &miss.reference) {
                     (Some(repository), Reference::Digest(_)) => {
-                        self.target(&repository).state(miss.reference.clone()).await? == CopyState::Absent
+                        let is_absent =
+                            self.target(&repository).state(miss.reference.clone()).await? == CopyState::Absent;
+                        (is_absent || self.tally.counts().missing > 0)
                             && !matches!(repository.source_digest(&miss.reference).await, Err(CopyError::Lost(_)))
                     }
                     _ => false,

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::support::upstream::FixedAnswer;
 
 /// A replication whose next sync is far away.
 async fn moving(settings: &[&str]) -> (Server, FakeUpstream) {
@@ -131,4 +132,20 @@ async fn referrers_are_copied_although_the_tag_that_lists_them_cannot_move() {
     source.add_index("app", &list, &[&referrer]);
     assert_has(&task(&server, "finish").unwrap(), &["write-once"]);
     assert_eq!(digest(&server, "app", late).await, Some(late));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_miss_without_a_tag_stays_until_its_signature_is_copied_too() {
+    let (server, source) = moving(&[]).await;
+    source.change(|habits| habits.has_referrers_api = true);
+    let pinned = add(&source, "app:", "pinned");
+    let signature = attach(&source, &pinned.manifest, "signature");
+    source.answer([FixedAnswer::new(&signature.to_string(), 500)]);
+    pull(&server, "app", &pinned.digest.to_string(), &pinned).await;
+    for command in ["sync", "finish"] {
+        assert_has(&task(&server, command).unwrap_err(), &[&signature.to_string()]);
+    }
+    source.answer([]);
+    task(&server, "finish").unwrap();
+    assert_eq!(digest(&server, "app", signature).await, Some(signature));
 }
