@@ -16,6 +16,7 @@ use crate::upstream::api::DownloadedManifest;
 use roadstead_protocol::replication::{CopiedTag, CopyState, ReplicationCommand};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
+use roadstead_types::image_document::ImageDocument;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::time::{self, Time};
 
@@ -214,22 +215,13 @@ impl<'p> RepositoryPass<'p> {
     /// When a stored image says that it was built (OCI image specification, `config.md` and `annotations.md`).
     async fn created(&self, digest: Digest) -> Option<Time> {
         #[derive(Deserialize)]
-        struct Document {
-            config: Option<Descriptor>,
-            manifests: Option<Vec<Descriptor>>,
-        }
-        #[derive(Deserialize)]
-        struct Descriptor {
-            digest: Digest,
-        }
-        #[derive(Deserialize)]
         struct Config {
             created: String,
         }
         let manifest = self.target.stored(digest).await.ok()??;
-        let mut document: Document = serde_json::from_slice(&manifest.bytes).ok()?;
-        if let Some(platform) = document.manifests.as_ref().and_then(|all| all.first()) {
-            document = serde_json::from_slice(&self.target.stored(platform.digest).await.ok()??.bytes).ok()?;
+        let mut document = ImageDocument::read(&manifest.bytes);
+        if let Some(platform) = document.manifests.first() {
+            document = ImageDocument::read(&self.target.stored(platform.digest).await.ok()??.bytes);
         }
         let context = ApiContext::of(&self.pass.active.context);
         let config = context
