@@ -25,3 +25,12 @@ build_registry() {
 
 # Enables fail points, deliberate bugs and the next feature level.
 FEATURES_OF_CRASHES=roadstead/failpoints,roadstead/mutants,roadstead/next-level
+
+# Sets FAULTY to the binary with these features, unless it is set. The ordinary one is put back in its place.
+build_faulty() {
+    local build=(cargo build --locked --workspace --bin roadstead --quiet) target
+    [ -z "${FAULTY:-}" ] || return 0
+    target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+    export FAULTY=$target/faulty/roadstead
+    "${build[@]}" --features "$FEATURES_OF_CRASHES" && install -D "$target/debug/roadstead" "$FAULTY" && "${build[@]}"
+}
