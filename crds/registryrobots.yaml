@@ -168,6 +168,14 @@ spec:
                 minLength: 1
                 pattern: ^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*$
                 type: string
+              tokenSecret:
+                description: |-
+                  A Secret with the label `roadstead.dev/robot-token=true`. Its key `token` has a token of Roadstead, or 32 or more random characters
+                  from which one is derived. With the same Secret, one pull secret works at two sites. The token changes only with the Secret.
+                maxLength: 253
+                minLength: 1
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
             required:
             - registry
             type: object

@@ -16,6 +16,7 @@ mod release;
 mod replication;
 mod retention;
 pub mod robot;
+mod shared_token;
 mod stored;
 pub mod token_rotation;
 pub mod user;

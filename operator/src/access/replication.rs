@@ -32,10 +32,11 @@ impl ReconciledKind for Replications {
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &wanted);
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         let Some(mut named) = before.filter(|_| found == Found::Same) else { return Ok(working(&name, "copying")) };
-        if reconciliation.take_request(FINISH_ANNOTATION).await? && named.state != ReplicationState::Finished {
-            admin_client
-                .send(RunReplication { name }, &TaskRequest { task: Task::Finish, accept_missing: false })
-                .await?;
+        // A failover is repeated until it has happened.
+        let force = reconciliation.object.annotations().get(FINISH_ANNOTATION).is_some_and(|value| value == "force");
+        if (force || reconciliation.take_request(FINISH_ANNOTATION).await?) && named.state != ReplicationState::Finished
+        {
+            admin_client.send(RunReplication { name }, &TaskRequest { force, ..Task::Finish.into() }).await?;
             named.pending.push(Task::Finish);
         }
         condition(&named)
@@ -51,7 +52,12 @@ fn condition(named: &NamedReplication) -> Result<Reconciled, ReconcileError> {
     match (named.state, last.and_then(|report| Some((report.problem()?, report.differences.first())))) {
         (ReplicationState::Finished, _) => Ok(Reconciled::new(format!("the replication {name} is finished"))),
         _ if named.pending.contains(&Task::Finish) => Ok(working(name, "finishing")),
-        (ReplicationState::Copying, _) => Ok(working(name, "copying")),
+        (ReplicationState::Copying | ReplicationState::Comparing, _) => Ok(working(name, "copying")),
+        (ReplicationState::Diverged, _) => Err(ReconcileError::new("Diverged", named.problem().unwrap_or_default())),
+        (ReplicationState::Blocked, _) => Err(ReconcileError::new("Blocked", named.problem().unwrap_or_default())),
+        (ReplicationState::Following, _) if last.is_none_or(|report| report.task == Task::Sync) => {
+            Ok(Reconciled::new(format!("the replication {name} is following")))
+        }
         (_, Some((why, first))) => {
             let example =
                 first.filter(|first| !first.conflict).map(|first| format!("; {}: {}", first.image, first.reason));

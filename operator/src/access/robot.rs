@@ -15,7 +15,7 @@ use super::index_client::AdminClient;
 use super::pull_secret::{self, DesiredPullSecret};
 use super::reconcile::Reconciliation;
 use super::token_rotation::{self, ROTATE_ANNOTATION, TokenAction, TokenState};
-use super::{AccessResource, ReconcileError, Reconciled, user};
+use super::{AccessResource, ReconcileError, Reconciled, shared_token, user};
 use crate::crd::robot::{Grant, PullSecret, RobotToken, SecretLocation};
 use crate::crd::{RegistryRobot, RegistryRobotStatus};
 use crate::runtime::operator::RESYNC_INTERVAL;
@@ -222,7 +222,7 @@ impl TokenRotation<'_, '_> {
         let Some(wanted) = self.reconciliation.object.spec.pull_secret.clone() else {
             merge_errors(delete_pull_secrets(self.reconciliation, |_| true).await)?;
             // Only delete the tokens for pull secrets. Users may have issued other tokens.
-            if self.reconciliation.status.token.take().is_some() {
+            if self.shared_token().await?.is_none() && self.reconciliation.status.token.take().is_some() {
                 self.delete_other_tokens(&self.tokens().await?, &[]).await?;
             }
             return Ok(Reconciled::new(format!("the robot {} matches this object", self.name)));
@@ -240,7 +240,9 @@ impl TokenRotation<'_, '_> {
         let (targets, mut errors) = target_namespaces(self.reconciliation, &wanted, &secret).await;
         record_locations(self.reconciliation, &targets, &secret).await?;
         let mut requeue_after = RESYNC_INTERVAL;
-        if !targets.is_empty() {
+        if let Some(token) = self.shared_token().await? {
+            errors.extend(self.write_pull_secrets(&targets, &secret, &token, Timestamp::MAX).await.1);
+        } else if !targets.is_empty() {
             let failures = self.refresh_token(&targets, &secret, period).await?;
             errors.extend(failures);
             if let Some(token) = &self.reconciliation.status.token {
@@ -254,6 +256,33 @@ impl TokenRotation<'_, '_> {
         let message =
             format!("the robot {} matches this object, and its pull secret is in {}", self.name, namespaces.join(", "));
         Ok(Reconciled { message, requeue_after })
+    }
+
+    /// Makes the token of `spec.tokenSecret` valid. The one before it stays so, since two sites do not change at the same moment.
+    async fn shared_token(&mut self) -> Result<Option<String>, ReconcileError> {
+        let Some(name) = &self.reconciliation.object.spec.token_secret else { return Ok(None) };
+        let secret =
+            Api::<Secret>::namespaced(self.reconciliation.operator.client.clone(), &self.reconciliation.namespace())
+                .get_opt(name)
+                .await;
+        let secret = secret.map_err(|error| ReconcileError::api(&format!("read the Secret {name}"), &error))?;
+        let token = shared_token::read(&self.name, name, secret.as_ref())?;
+        let valid = self.admin_client.call(ListTokens { kind: Robot, name: self.name.clone() }).await?;
+        if valid.is_none_or(|valid| valid.tokens.iter().all(|known| known.id != token.id)) {
+            let new =
+                NewToken { description: self.reconciliation.title(), token: Some(token.text()), ..NewToken::default() };
+            self.admin_client.send(CreateToken { kind: Robot, name: self.name.clone() }, &new).await?;
+        }
+        let previous = self.reconciliation.status.token.as_ref().map(|recorded| recorded.id.clone());
+        if previous.as_ref() != Some(&token.id) {
+            let kept: Vec<_> = previous.iter().chain([&token.id]).cloned().collect();
+            self.delete_other_tokens(&self.tokens().await?, &kept).await?;
+            let issued = Time(Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default());
+            let sum = token_rotation::token_checksum(&token.text());
+            self.reconciliation.status.token =
+                Some(RobotToken { id: token.id.clone(), issued, sum, previous, asked: None });
+        }
+        Ok(Some(token.text()))
     }
 
     /// Makes sure that all pull secrets have a fresh token. Returns the failures of individual namespaces.

@@ -141,14 +141,15 @@ impl DocumentKind for Replications {
     const SHORT_NAMES: &[&str] = &["rsdrep"];
 
     fn columns() -> [Vec<Value>; 2] {
-        [vec![column("From", ".spec.from.url")], Vec::new()]
+        [vec![column("From", ".spec.from.url"), column("To", ".spec.to.url")], Vec::new()]
     }
 
     fn schema_changes() -> Value {
         json!({
             "": {
-                "description": "Copies the repositories of another registry. Its account is in `spec.credentialsSecrets` of the \
-                                Registry. A new value of the annotation `roadstead.dev/finish` finishes it, if nothing is missing.",
+                "description": "Copies repositories from or to another registry. Its account is in `spec.credentialsSecrets` of the \
+                                Registry. A new value of the annotation `roadstead.dev/finish` finishes it, if nothing is missing. \
+                                The value `force` finishes it at once, without the source.",
             },
         })
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::no_value::Nullable;
 use crate::crd::quantity;
-use roadstead_api::mirrors::{MirrorBody, SourceBody, TagsBody};
+use roadstead_api::mirrors::{MirrorBody, RouteBody, SourceBody, TagsBody};
 use roadstead_config::input::quantities::{format_bytes, parse_bytes};
 
 /// A pull-through cache of another registry. Durations are written as `90s`, `5m`, `7d` or `forever`.
@@ -53,6 +53,19 @@ pub struct Mirror {
     /// The most bytes to store, such as `500Gi`. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<String>,
+    /// Makes it a group, which has only `hosts` besides. The first route that matches a name decides which repository answers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
+}
+
+/// Where a group finds some repositories.
+#[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+pub struct Route {
+    /// Patterns of the names that clients use, such as `library/*`.
+    pub repositories: Vec<String>,
+    /// The prefix that these names get, such as the name of a mirror. By default they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub into: Option<String>,
 }
 
 /// An address of an upstream.
@@ -108,8 +121,9 @@ fn size_for_server(text: String) -> String {
 impl Mirror {
     /// The definition as the server reads it.
     pub fn body(&self) -> MirrorBody {
-        let Self { name, from, aliases, hosts, repositories, fresh, tags, stale, vanished, unused, bytes, .. } =
-            self.clone();
+        let Self {
+            name, from, aliases, hosts, repositories, fresh, tags, stale, vanished, unused, bytes, routes, ..
+        } = self.clone();
         let source = |Source { url, ca, realms, public }| SourceBody { url, ca, realms, public };
         let rule = |Tags { pattern, repositories, fresh }| TagsBody { pattern, repositories, fresh };
         MirrorBody {
@@ -127,11 +141,13 @@ impl Mirror {
             },
             unused: unused.value().cloned(),
             bytes: bytes.map(size_for_server),
+            routes: routes.into_iter().map(|Route { repositories, into }| RouteBody { repositories, into }).collect(),
         }
     }
 
     /// Whether image names with this host mean the upstream of this mirror.
     pub fn answers_for(&self, host: &str) -> bool {
-        self.name == host || self.aliases.iter().any(|alias| alias.trim().eq_ignore_ascii_case(host))
+        (self.name == host && self.routes.is_empty())
+            || self.aliases.iter().any(|alias| alias.trim().eq_ignore_ascii_case(host))
     }
 }

@@ -52,6 +52,11 @@ pub struct RegistryRobotSpec {
     /// rotate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<PullSecret>,
+    /// A Secret with the label `roadstead.dev/robot-token=true`. Its key `token` has a token of Roadstead, or 32 or more random characters
+    /// from which one is derived. With the same Secret, one pull secret works at two sites. The token changes only with the Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = r"^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$"))]
+    pub token_secret: Option<String>,
 }
 
 /// Permissions on repositories: either a role or a list of verbs.

@@ -14,6 +14,7 @@ pub mod grants;
 pub mod history;
 pub mod image_list;
 pub mod images;
+pub mod inventory;
 pub mod issuers;
 pub mod managed_by;
 pub mod mirrors;
@@ -63,6 +64,7 @@ pub type AllEndpoints = endpoint::list![
     preview::Endpoints,
     releases::Endpoints,
     replications::Endpoints,
+    inventory::Endpoints,
     retention::Endpoints,
     selection::Endpoints,
     statistics::Endpoints,

@@ -1,6 +1,7 @@
 //! Mirrors as users write them in files, custom resources and requests, and as the API returns them. Pure.
 
 mod address;
+mod groups;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::endpoint::endpoints;
 use crate::resource::{ConnectionTest, RepositoryAdminAccess, Resource};
 pub use address::check_name;
+pub use groups::RouteBody;
+pub(crate) use groups::parse_prefix;
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::{pem, quantities};
 use roadstead_protocol::access::pattern::Pattern;
@@ -98,6 +101,9 @@ pub struct MirrorBody {
     /// The most bytes, such as `500Gi`. The default is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<String>,
+    /// Makes it a group: at its `hosts`, the first route that matches a name decides which repository answers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<RouteBody>,
 }
 
 impl Definition for MirrorBody {
@@ -175,9 +181,10 @@ pub struct LimitBody {
 }
 
 impl NamedMirror {
-    /// The URLs of the upstreams, for people.
+    /// The URLs of the upstreams or the routes, for people.
     pub fn upstreams(&self) -> String {
-        self.definition.from.iter().flatten().map(|source| source.url.as_str()).collect::<Vec<_>>().join(", ")
+        let urls = self.definition.from.iter().flatten().map(|source| source.url.clone());
+        urls.chain(self.definition.routes.iter().map(ToString::to_string)).collect::<Vec<_>>().join(", ")
     }
 
     /// The pull limits, for people: `76/100`.
@@ -247,6 +254,13 @@ impl MirrorBody {
 
     /// A stored definition, with all defaults written out.
     pub fn of(mirror: &Mirror) -> Self {
+        if mirror.is_group() {
+            return Self {
+                hosts: mirror.hosts.clone(),
+                routes: mirror.routes.iter().map(RouteBody::of).collect(),
+                ..Self::default()
+            };
+        }
         let duration = |time: Option<u64>| time.map_or_else(|| FOREVER.to_owned(), quantities::format_milliseconds);
         let texts = |patterns: &[Pattern]| patterns.iter().map(ToString::to_string).collect();
         let source = |source: &MirrorSource| SourceBody {
@@ -272,6 +286,7 @@ impl MirrorBody {
             vanished: mirror.vanished,
             unused: Some(duration(mirror.unused)),
             bytes: mirror.bytes.map(quantities::format_bytes),
+            routes: Vec::new(),
         }
     }
 
@@ -283,6 +298,7 @@ impl MirrorBody {
         }
         let from = match &self.from {
             Some(from) => from.iter().map(SourceBody::parse).collect::<Result<_, _>>()?,
+            None if !self.routes.is_empty() => Vec::new(),
             None if name.contains('.') => vec![SourceBody { url: name.to_owned(), ..SourceBody::default() }.parse()?],
             None => return Err(format!("from: it is missing, and {name} is not a host name; add the upstream's URL")),
         };
@@ -304,6 +320,7 @@ impl MirrorBody {
             vanished: self.vanished,
             unused: duration("unused", self.unused.as_deref().unwrap_or(DEFAULT_UNUSED))?,
             bytes: self.bytes.as_ref().map(size).transpose()?,
+            routes: self.parse_routes()?,
         };
         if mirror.unused.is_some_and(|unused| unused < MIN_UNUSED_MS) {
             return Err("unused: images stay for a day after any pull; write 1d or more".into());

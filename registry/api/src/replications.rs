@@ -1,4 +1,6 @@
-//! Replications as users write them in files, custom resources and requests, and as the API returns them. Pure.
+//! Replications as users write them in files, custom resources and requests. Pure.
+
+mod status;
 
 use std::collections::BTreeMap;
 
@@ -6,16 +8,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::mirrors::SourceBody;
+use crate::mirrors::{SourceBody, parse_prefix};
 use crate::resource::{ConnectionTest, RepositoryAdminAccess, Resource};
 use crate::retention::{repository_patterns, tag_patterns};
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_config::input::quantities::{format_bytes, format_milliseconds, parse_bytes, parse_milliseconds};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::mirror::MirrorSource;
-use roadstead_protocol::replication::{Difference, Replication, ReplicationRecord, TagCounts, Task};
+use roadstead_protocol::replication::{Difference, Replication, Task};
 use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::{Time, rfc3339};
+pub use status::{NamedReplication, ReplicationState, TaskReport};
 
 #[derive(Clone, Debug)]
 pub struct Replications;
@@ -53,12 +55,16 @@ endpoints! {
         name "api_import_tags", needs Index, about repository;
 }
 
-/// Copies the repositories of another registry, with unchanged digests, signatures and push times.
+/// Copies repositories from or to another registry, with unchanged digests, signatures and push times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplicationBody {
-    /// The source.
-    pub from: ReplicationSource,
+    /// The registry to copy from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<RemoteRegistry>,
+    /// The registry to push to, instead of `from`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<RemoteRegistry>,
     /// Patterns of repositories at the source, such as `team/**`. The default is all. Only patterns with `*` need its catalog.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 255)))]
@@ -67,9 +73,12 @@ pub struct ReplicationBody {
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 128)))]
     pub tags: Option<Vec<String>>,
-    /// A prefix for the names of the repositories here. By default they stay.
+    /// A prefix for the names of the repositories at the target. By default they stay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub into: Option<String>,
+    /// With `follow`, what the source deletes is deleted at the target. With a Roadstead in `from`, that makes this a second site.
+    #[serde(default)]
+    pub deletions: Deletions,
     /// With `allow`, clients can push to these repositories, and their tags are never overwritten.
     #[serde(default)]
     pub pushes: Pushes,
@@ -90,7 +99,7 @@ impl Definition for ReplicationBody {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ReplicationSource {
+pub struct RemoteRegistry {
     /// `https://host`. A path is the prefix of the repositories, unless it contains `/v2`.
     pub url: String,
     /// CA certificates to trust, in PEM.
@@ -121,11 +130,32 @@ pub enum OnMiss {
     Fetch,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Deletions {
+    #[default]
+    #[serde(alias = "Keep")]
+    Keep,
+    #[serde(alias = "Follow")]
+    Follow,
+}
+
 impl ReplicationBody {
+    /// `from URL` or `to URL`, for people.
+    pub fn direction(&self) -> String {
+        let both = [("from", &self.from), ("to", &self.to)];
+        both.iter().find_map(|(word, remote)| Some(format!("{word} {}", remote.as_ref()?.url))).unwrap_or_default()
+    }
+
     /// The error names the field and says what to write.
     pub fn parse(&self) -> Result<Replication, String> {
-        let ReplicationSource { url, ca, realms } = self.from.clone();
-        let into = self.into.as_deref().map(|text| text.trim().trim_matches('/')).filter(|text| !text.is_empty());
+        let RemoteRegistry { url, ca, realms } =
+            self.from.clone().xor(self.to.clone()).ok_or("from: set either `from` or `to`")?;
+        let is_outbound = self.to.is_some();
+        if is_outbound && (self.pushes == Pushes::Allow || self.on_miss == OnMiss::Fetch) {
+            return Err("to: `pushes` and `onMiss` have an effect only with `from`; remove them".into());
+        }
+        let remote = SourceBody { url, ca, realms, public: false }.parse();
         let interval = self.interval.as_deref().unwrap_or("15m");
         let bandwidth = |text: &String| {
             let bytes = parse_bytes(text.trim().trim_end_matches("/s")).filter(|bytes| *bytes >= 64 << 10);
@@ -136,10 +166,12 @@ impl ReplicationBody {
             })
         };
         Ok(Replication {
-            from: SourceBody { url, ca, realms, public: false }.parse()?,
+            remote: remote.map_err(|why| if is_outbound { why.replacen("from", "to", 1) } else { why })?,
+            is_outbound,
+            follows_deletions: self.deletions == Deletions::Follow,
             repositories: self.repositories.as_deref().map_or_else(|| Ok(vec![Pattern::any()]), repository_patterns)?,
             tags: self.tags.as_deref().map_or(Ok(Vec::new()), |tags| tag_patterns("tags", tags, 1))?,
-            into: into.map(str::parse).transpose().map_err(|why| format!("into: {why}"))?,
+            into: parse_prefix(self.into.as_deref())?,
             allows_pushes: self.pushes == Pushes::Allow,
             fetches_misses: self.on_miss == OnMiss::Fetch,
             interval_ms: parse_milliseconds(interval).filter(|milliseconds| *milliseconds >= 1000).ok_or_else(
@@ -150,9 +182,13 @@ impl ReplicationBody {
     }
 
     pub fn of(replication: &Replication) -> Self {
-        let MirrorSource { url, ca, realms, .. } = replication.from.clone();
+        let MirrorSource { url, ca, realms, .. } = replication.remote.clone();
+        let remote = Some(RemoteRegistry { url, ca, realms });
+        let (from, to) = if replication.is_outbound { (None, remote) } else { (remote, None) };
         Self {
-            from: ReplicationSource { url, ca, realms },
+            from,
+            to,
+            deletions: if replication.follows_deletions { Deletions::Follow } else { Deletions::Keep },
             repositories: Some(replication.repositories.iter().map(ToString::to_string).collect()),
             tags: Some(replication.tags.clone()).filter(|tags| !tags.is_empty()),
             into: replication.into.as_ref().map(ToString::to_string),
@@ -171,97 +207,17 @@ pub struct TaskRequest {
     /// Finishes although something is missing.
     #[serde(default)]
     pub accept_missing: bool,
+    /// For `sync`: replaces and deletes the tags that differ from the source, even if only this registry has them.
+    #[serde(default)]
+    pub accept_source: bool,
+    /// For `finish`: detaches at once, without the source.
+    #[serde(default)]
+    pub force: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
-pub enum ReplicationState {
-    /// The first sync has not ended.
-    Copying,
-    Synced,
-    /// The last sync has failed, or has left something missing.
-    Incomplete,
-    Finished,
-}
-
-/// A replication with its status.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct NamedReplication {
-    pub name: String,
-    pub definition: ReplicationBody,
-    pub state: ReplicationState,
-    /// When the last sync began that has left nothing missing.
-    pub synced: Option<String>,
-    /// The tasks that were requested, and have not ended.
-    pub pending: Vec<Task>,
-    /// How far the running tasks have come, a few seconds ago.
-    pub running: BTreeMap<Task, TagCounts>,
-    /// The last report of each task, the newest first.
-    pub reports: Vec<TaskReport>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct TaskReport {
-    pub task: Task,
-    pub ended: String,
-    pub counts: TagCounts,
-    /// Why it has not seen all of the source.
-    pub error: Option<String>,
-    /// At most 1,000, those that are missing first. Empty in the list of replications.
-    pub differences: Vec<Difference>,
-}
-
-impl TaskReport {
-    pub fn problem(&self) -> Option<String> {
-        self.error.clone().or_else(|| {
-            (self.counts.missing > 0).then(|| format!("the copy is incomplete: {} missing", self.counts.missing))
-        })
-    }
-}
-
-impl NamedReplication {
-    pub fn of(name: String, record: &ReplicationRecord, now: Time) -> Self {
-        let mut reports: Vec<_> = record.reports.iter().collect();
-        reports.sort_by_key(|(_, report)| report.ended);
-        let reports = reports.into_iter().rev().map(|(task, report)| TaskReport {
-            task: *task,
-            ended: rfc3339(report.ended),
-            counts: report.counts,
-            error: report.error.clone(),
-            differences: Vec::new(),
-        });
-        Self {
-            name,
-            definition: ReplicationBody::of(&record.replication),
-            state: match record.reports.get(&Task::Sync) {
-                _ if record.finished.is_some() => ReplicationState::Finished,
-                None => ReplicationState::Copying,
-                Some(report) if report.is_complete() => ReplicationState::Synced,
-                Some(_) => ReplicationState::Incomplete,
-            },
-            synced: record.synced.map(rfc3339),
-            pending: record.requests.keys().copied().collect(),
-            running: record.lease_at(now).map(|lease| lease.running.clone()).unwrap_or_default(),
-            reports: reports.collect(),
-        }
-    }
-
-    pub fn report(&self, task: Task) -> Option<&TaskReport> {
-        self.reports.iter().find(|report| report.task == task)
-    }
-
-    /// What is wrong, for people.
-    pub fn problem(&self) -> Option<String> {
-        self.report(Task::Sync).filter(|_| self.state == ReplicationState::Incomplete)?.problem()
-    }
-
-    /// Those of a running task, or else of the last one.
-    pub fn counts(&self) -> TagCounts {
-        self.running
-            .values()
-            .chain(self.reports.iter().map(|report| &report.counts))
-            .next()
-            .copied()
-            .unwrap_or_default()
+impl From<Task> for TaskRequest {
+    fn from(task: Task) -> Self {
+        Self { task, accept_missing: false, accept_source: false, force: false }
     }
 }
 

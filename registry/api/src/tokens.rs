@@ -41,6 +41,9 @@ pub struct NewToken {
     /// How many of the account's older tokens to keep, newest first. Absent: all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep: Option<u32>,
+    /// A token of another registry, which is to work here too. Only for registry administrators. Absent: a random one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
 }
 
 /// A new token with its secret, which is shown only once.

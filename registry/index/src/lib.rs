@@ -23,7 +23,7 @@ pub mod local;
 mod manifest_cache;
 pub mod metrics;
 #[cfg(feature = "mutants")]
-mod mutants;
+pub mod mutants;
 pub mod raft;
 pub mod rebuild;
 pub mod remote;

@@ -19,15 +19,30 @@ pub enum Mutant {
     SkippedEntry,
     /// A late answer of an upstream replaces a newer one.
     LateTagCheck,
+    /// A second site keeps the tags that its source deletes.
+    IgnoredDeletion,
+    /// A second site commits tag by tag.
+    TornRelease,
+    /// A second site copies only what has a tag.
+    LateAttachment,
+    /// A second site counts as up to date when its source does not answer.
+    HiddenLag,
+    /// A second site leaves the blobs at its source.
+    HollowImage,
 }
 
-const MUTANT_NAMES: [(&str, Mutant); 6] = [
+const MUTANT_NAMES: [(&str, Mutant); 11] = [
     ("stale_read", Mutant::StaleRead),
     ("lease_without_pause_check", Mutant::LeaseWithoutPauseCheck),
     ("ack_before_fsync", Mutant::AckBeforeFsync),
     ("lost_deduplication", Mutant::LostDeduplication),
     ("skipped_entry", Mutant::SkippedEntry),
     ("late_tag_check", Mutant::LateTagCheck),
+    ("ignored_deletion", Mutant::IgnoredDeletion),
+    ("torn_release", Mutant::TornRelease),
+    ("late_attachment", Mutant::LateAttachment),
+    ("hidden_lag", Mutant::HiddenLag),
+    ("hollow_image", Mutant::HollowImage),
 ];
 
 /// How long [`Mutant::AckBeforeFsync`] delays the write of an acknowledged append.

@@ -60,6 +60,16 @@ pub struct Mirror {
     pub unused: Option<u64>,
     /// The most bytes. `None` means no limit.
     pub bytes: Option<u64>,
+    /// With these it is a group, which has only `hosts` besides. Needs [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<GroupRoute>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupRoute {
+    pub repositories: Vec<Pattern>,
+    /// The prefix that the names get.
+    pub into: Option<RepositoryName>,
 }
 
 /// An address of the upstream.
@@ -194,6 +204,15 @@ fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
 }
 
 impl Mirror {
+    pub const fn is_group(&self) -> bool {
+        !self.routes.is_empty()
+    }
+
+    /// The first route that matches.
+    pub fn route(&self, name: &RepositoryName) -> Option<&GroupRoute> {
+        self.routes.iter().find(|route| matches_any(&route.repositories, name.as_str()))
+    }
+
     pub const fn has_upstream(&self) -> bool {
         !self.from.is_empty()
     }

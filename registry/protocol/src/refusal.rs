@@ -130,7 +130,7 @@ pub enum Refusal {
     #[error("{name} does not exist")]
     ResourceUnknown { name: String },
     #[error(
-        "the replication {replication} fills this repository, and refuses pushes; push to its source, or ask a registry administrator"
+        "the replication {replication} fills this repository, and refuses pushes; make the change at its source, or ask a registry administrator"
     )]
     Replicated { replication: String },
 }

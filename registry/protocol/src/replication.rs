@@ -3,6 +3,7 @@
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need
 //! [`crate::feature_level::DRAFT_LEVEL`].
 
+mod inventory;
 mod tasks;
 
 use std::collections::BTreeMap;
@@ -12,24 +13,35 @@ use serde::{Deserialize, Serialize};
 use crate::access::pattern::{Pattern, matches_glob};
 use crate::mirror::MirrorSource;
 use crate::retention::matches_any;
+pub use inventory::{
+    ATTACHMENT_PREFIX, Checkpoint, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope,
+    ItemKey, ItemName, ListInventory, ListInventoryChanges,
+};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
-pub use tasks::{Difference, Lease, MAX_DIFFERENCES, ReplicationRecord, Report, TagCounts, Task};
+pub use tasks::{
+    Backlog, Difference, Following, Lease, MAX_DIFFERENCES, Phase, ReplicationRecord, Report, TagCounts, Task,
+};
 
 pub const MAX_REPLICATIONS: usize = 100;
+/// More than a release has tags.
+pub const MAX_COMMITTED_ITEMS: usize = 4000;
 
-/// Copies repositories of another registry into this one.
+/// Copies repositories of another registry into this one, or the other way.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {
-    pub from: MirrorSource,
+    pub remote: MirrorSource,
+    /// This registry is the source.
+    pub is_outbound: bool,
     /// By their names at the source.
     pub repositories: Vec<Pattern>,
     /// Empty means all.
     pub tags: Vec<String>,
-    /// The prefix of the names here.
+    /// The prefix of the names at the target.
     pub into: Option<RepositoryName>,
+    pub follows_deletions: bool,
     pub allows_pushes: bool,
     pub fetches_misses: bool,
     pub interval_ms: u64,
@@ -38,8 +50,13 @@ pub struct Replication {
 }
 
 impl Replication {
-    /// A name or a pattern of the source, as it is here.
-    pub fn local_name(&self, name: &str) -> String {
+    /// Whether its repositories are to equal those of the source. Then it follows events, if the source has them.
+    pub const fn is_exact(&self) -> bool {
+        self.follows_deletions && !self.allows_pushes && self.tags.is_empty() && !self.is_outbound
+    }
+
+    /// A name or a pattern of the source, as it is at the target.
+    pub fn target_name(&self, name: &str) -> String {
         self.into.as_ref().map_or_else(|| name.to_owned(), |prefix| format!("{prefix}/{name}"))
     }
 
@@ -54,7 +71,10 @@ impl Replication {
 
     /// `None` if one is too long with the prefix.
     pub fn local_patterns(&self) -> Option<Vec<Pattern>> {
-        self.repositories.iter().map(|pattern| self.local_name(pattern.as_str()).parse().ok()).collect()
+        if self.is_outbound {
+            return Some(self.repositories.clone());
+        }
+        self.repositories.iter().map(|pattern| self.target_name(pattern.as_str()).parse().ok()).collect()
     }
 
     pub fn selects(&self, tag: &Tag) -> bool {
@@ -71,17 +91,83 @@ pub fn subject_of(name: &str) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplicationCommand {
     /// Takes or renews the lease, unless the definition has changed since `revision`. No `milliseconds` give it back.
-    Claim { holder: Holder, revision: u64, milliseconds: u64, running: BTreeMap<Task, TagCounts> },
+    Claim {
+        holder: Holder,
+        revision: u64,
+        milliseconds: u64,
+        running: BTreeMap<Task, TagCounts>,
+        backlog: Backlog,
+    },
     /// Sets tags whose content is here. Without a holder it is an import, which needs a caller.
-    CopyTags { holder: Option<Holder>, repository: RepositoryName, tags: Vec<CopiedTag> },
+    CopyTags {
+        holder: Option<Holder>,
+        repository: RepositoryName,
+        tags: Vec<CopiedTag>,
+    },
+    Commit(Commit),
+    /// Sets and deletes the tags of an export. Needs a caller.
+    ImportExport(ExportedTags),
     /// Ends a task. That of [`Task::Finish`] detaches the replication, if the report allows it.
-    Report { holder: Holder, task: Task, report: Report, differences: Vec<Difference> },
+    Report {
+        holder: Holder,
+        task: Task,
+        report: Report,
+        differences: Vec<Difference>,
+    },
     /// Records that a client gets a manifest from the source: by its digest, and maybe by a tag.
-    AddMiss { name: String, repository: RepositoryName, digest: Digest, tag: Option<Tag> },
+    AddMiss {
+        name: String,
+        repository: RepositoryName,
+        digest: Digest,
+        tag: Option<Tag>,
+    },
     /// Removes a miss, or marks that it could not be copied.
-    SettleMiss { holder: Holder, miss: Miss },
+    SettleMiss {
+        holder: Holder,
+        miss: Miss,
+    },
     /// Records the ID of the upload that receives a large blob, or removes it.
-    SetUpload { name: String, blob: String, id: Option<String> },
+    SetUpload {
+        name: String,
+        blob: String,
+        id: Option<String>,
+    },
+}
+
+/// Makes changes of the source, and records how far that is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commit {
+    pub holder: Holder,
+    /// The condition: a commit whose sender has given up on it can arrive late.
+    pub before: Option<Following>,
+    pub after: Option<Following>,
+    /// At most [`MAX_COMMITTED_ITEMS`].
+    pub items: Vec<InventoryItem>,
+    /// When the source had nothing later.
+    pub synced: Option<Time>,
+    /// Something was left behind.
+    pub needs_sync: bool,
+}
+
+/// Each list has at most 1,000 items.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExportedTags {
+    pub checkpoint: Checkpoint,
+    pub tags: Vec<InventoryItem>,
+    /// Other repositories of the export. Like those of the tags, they refuse older exports from now on.
+    #[schemars(with = "Vec<String>")]
+    pub repositories: Vec<RepositoryName>,
+    /// Only checks the permissions and the age.
+    pub dry_run: bool,
+    /// Accepts an older export.
+    pub force: bool,
+}
+
+impl ExportedTags {
+    pub fn all_repositories(&self) -> std::collections::BTreeSet<&RepositoryName> {
+        self.repositories.iter().chain(self.tags.iter().map(|item| &item.repository)).collect()
+    }
 }
 
 /// The process that works on a replication.
@@ -144,7 +230,7 @@ pub struct GetCopies {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copies {
-    /// The unfinished replication of the repository.
+    /// The unfinished replication of the repository, unless it has diverged.
     pub replication: Option<String>,
     /// One for each reference.
     pub states: Vec<CopyState>,

@@ -72,7 +72,14 @@ pub enum ResourceChange {
 pub enum ReplicationChange {
     Put(Box<Replication>),
     Delete,
-    Request { task: Task, accepts_missing: bool },
+    Request {
+        task: Task,
+        accepts_missing: bool,
+    },
+    /// Requests a sync that may replace and delete what only this registry has.
+    AcceptSource,
+    /// Finishes at once, without the source.
+    Detach,
 }
 
 impl ResourceChange {

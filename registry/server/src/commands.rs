@@ -94,11 +94,13 @@ enum CliCommand {
     /// Send pushes and deletions to other programs.
     #[command(subcommand)]
     Webhook(webhooks::cli::WebhookCommand),
-    /// Copy the repositories of another registry, and serve them meanwhile.
+    /// Move in from another registry, follow one as a second site, or push to one.
     #[command(subcommand)]
     Replication(replications::cli::ReplicationCommand),
-    /// Copy the images in the storage directory of distribution (`registry:2`, `registry:3`).
-    Import(replications::import::ImportArgs),
+    /// Write images into a directory, to carry them across an air gap.
+    Export(replications::directories::ExportArgs),
+    /// Copy the images of an export, or of the storage directory of distribution.
+    Import(replications::directories::ImportArgs),
     /// List the repositories.
     #[command(subcommand)]
     Repository(browse::cli::RepositoryCommand),
@@ -213,7 +215,8 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Retention(verb) => retention::cli::run(verb),
         CliCommand::Webhook(verb) => webhooks::cli::run(verb),
         CliCommand::Replication(verb) => replications::cli::run(&verb),
-        CliCommand::Import(arguments) => replications::import::run(&arguments),
+        CliCommand::Import(arguments) => replications::directories::import(&arguments),
+        CliCommand::Export(arguments) => replications::directories::export(&arguments),
         CliCommand::Undo(arguments) => images::cli::undo::run(arguments),
         CliCommand::Events(arguments) => events::cli::run(arguments),
         CliCommand::Uses(arguments) => uses::cli::run(arguments),

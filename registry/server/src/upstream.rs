@@ -13,7 +13,9 @@ pub mod credentials;
 mod error;
 mod lists;
 mod login;
+mod own_api;
 pub(crate) mod proxies;
+pub mod push;
 mod push_times;
 mod retry;
 #[cfg(feature = "simulation")]
@@ -23,6 +25,7 @@ pub mod transport;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::header::{AUTHORIZATION, LOCATION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use reqwest::{Response, Url};
@@ -30,7 +33,9 @@ use tokio::time::Instant;
 
 use challenge::Challenge;
 pub use error::{Reason, UpstreamError};
+pub use lists::referrers_tag;
 use login::Login;
+pub use own_api::if_offered;
 use retry::{RETRY_DELAYS_MS, RetryingSender};
 use roadstead_protocol::mirror::MirrorSource;
 use transport::{Network, Transport};
@@ -109,8 +114,19 @@ impl Upstream {
     async fn send(
         &self,
         method: Method,
-        mut url: Url,
+        url: Url,
         headers: &HeaderMap,
+        repository: &str,
+        identity: Identity,
+    ) -> Result<Response, UpstreamError> {
+        self.send_with_body(method, url, (headers, None), repository, identity).await
+    }
+
+    async fn send_with_body(
+        &self,
+        method: Method,
+        mut url: Url,
+        (headers, body): (&HeaderMap, Option<Bytes>),
         repository: &str,
         identity: Identity,
     ) -> Result<Response, UpstreamError> {
@@ -125,6 +141,7 @@ impl Upstream {
             sender: RetryingSender { transport: &self.transport, delays_ms, last_refusal: &self.last_refusal },
             method,
             headers,
+            body,
             repository: format!("{}{repository}", self.prefix),
             identity: if has_account { identity } else { Identity::Anonymous },
         };
@@ -219,6 +236,7 @@ struct Request<'r> {
     sender: RetryingSender<'r>,
     method: Method,
     headers: HeaderMap,
+    body: Option<Bytes>,
     /// With the prefix of the upstream.
     repository: String,
     identity: Identity,
@@ -228,7 +246,7 @@ impl Request<'_> {
     async fn send_once(&self, url: &Url, authorization: Option<HeaderValue>) -> Result<Response, UpstreamError> {
         let mut headers = self.headers.clone();
         headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
-        self.sender.send(&self.method, url, &headers, None).await
+        self.sender.send(&self.method, url, &headers, self.body.clone()).await
     }
 
     /// Sends it to the target of a redirect. That may be another registry, which gets no credentials.

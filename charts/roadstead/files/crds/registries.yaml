@@ -1261,6 +1261,27 @@ spec:
                       items:
                         type: string
                       type: array
+                    routes:
+                      description: >-
+                        Makes it a group, which has only `hosts` besides. The first route that matches
+                        a name decides which repository answers.
+                      items:
+                        description: Where a group finds some repositories.
+                        properties:
+                          into:
+                            description: >-
+                              The prefix that these names get, such as the name of a mirror. By default they
+                              stay.
+                            type: string
+                          repositories:
+                            description: Patterns of the names that clients use, such as `library/*`.
+                            items:
+                              type: string
+                            type: array
+                        required:
+                        - repositories
+                        type: object
+                      type: array
                     stale:
                       description: >-
                         How long after `fresh` a tag is still served if the upstream fails. Defaults to

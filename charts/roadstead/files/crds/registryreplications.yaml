@@ -21,6 +21,9 @@ spec:
     - jsonPath: .spec.from.url
       name: From
       type: string
+    - jsonPath: .spec.to.url
+      name: To
+      type: string
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
@@ -34,23 +37,34 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Copies the repositories of another registry. Its account is in
-          `spec.credentialsSecrets` of the Registry. A new value of the annotation `roadstead.dev/finish`
-          finishes it, if nothing is missing.
+          Copies repositories from or to another registry. Its account is in
+          `spec.credentialsSecrets` of the Registry. A new value of the annotation
+          `roadstead.dev/finish` finishes it, if nothing is missing. The value `force` finishes it at once,
+          without the source.
         properties:
           spec:
             description: >-
-              Copies the repositories of another registry. Its account is in
-              `spec.credentialsSecrets` of the Registry. A new value of the annotation `roadstead.dev/finish`
-              finishes it, if nothing is missing.
+              Copies repositories from or to another registry. Its account is in
+              `spec.credentialsSecrets` of the Registry. A new value of the annotation
+              `roadstead.dev/finish` finishes it, if nothing is missing. The value `force` finishes it at once,
+              without the source.
             properties:
               bandwidth:
                 description: >-
                   The most bytes a second for all copies together, such as `20Mi`. The default is
                   no limit.
                 type: string
+              deletions:
+                default: keep
+                description: >-
+                  With `follow`, what the source deletes is deleted at the target. With a
+                  Roadstead in `from`, that makes this a second site.
+                enum:
+                - keep
+                - follow
+                type: string
               from:
-                description: The source.
+                description: The registry to copy from.
                 properties:
                   ca:
                     description: CA certificates to trust, in PEM.
@@ -70,7 +84,7 @@ spec:
                 description: The pause between two comparisons with the source. The default is `15m`.
                 type: string
               into:
-                description: A prefix for the names of the repositories here. By default they stay.
+                description: A prefix for the names of the repositories at the target. By default they stay.
                 nullable: true
                 type: string
               onMiss:
@@ -118,9 +132,25 @@ spec:
                 minItems: 1
                 nullable: true
                 type: array
+              to:
+                description: The registry to push to, instead of `from`.
+                properties:
+                  ca:
+                    description: CA certificates to trust, in PEM.
+                    type: string
+                  realms:
+                    description: Other hosts whose token service may get the credentials.
+                    items:
+                      type: string
+                    type: array
+                  url:
+                    description: "`https://host`. A path is the prefix of the repositories, unless it contains `/v2`."
+                    type: string
+                required:
+                - url
+                type: object
             required:
             - registry
-            - from
             type: object
             x-kubernetes-validations:
             - fieldPath: .registry

@@ -78,6 +78,8 @@ fn resource(change: &ResourceChange) -> Option<String> {
             ReplicationChange::Put(replication) => Some(json(&ReplicationBody::of(replication))),
             ReplicationChange::Request { task, accepts_missing: true } => Some(format!("{task} --accept-missing")),
             ReplicationChange::Request { task, .. } => Some(task.to_string()),
+            ReplicationChange::AcceptSource => Some("sync --accept-source".into()),
+            ReplicationChange::Detach => Some("finish --force".into()),
             ReplicationChange::Delete => None,
         },
         ResourceChange::DeleteRetention { .. }

@@ -100,6 +100,8 @@ queries! {
         query::ListBlobs,
         query::ListRepositories,
         replication::ListDifferences,
+        replication::ListInventory,
+        replication::ListInventoryChanges,
         replication::ListMisses,
         replication::ListReplications,
         replication::ListUploads,

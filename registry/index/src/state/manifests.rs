@@ -393,7 +393,9 @@ pub fn expire_untagged(
     if is_copy || is_in_use(transaction, name, digest, &record)? {
         return Ok(());
     }
-    if entry.level >= CHANGES_LEVEL && retention::usage::postpones_expiry(transaction, entry, name, digest, age)? {
+    if replications::follows_events(transaction, name)?
+        || (entry.level >= CHANGES_LEVEL && retention::usage::postpones_expiry(transaction, entry, name, digest, age)?)
+    {
         return schedule_untagged_expiry(transaction, entry, name, digest);
     }
     remove(transaction, entry, name, digest, entry.time)

@@ -18,7 +18,7 @@ use super::access::guard::bounds;
 use super::access::invalid;
 use super::queries::parse_key_text;
 use super::resources::Summary;
-use super::{Entry, repositories};
+use super::{Entry, replications, repositories};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::ObjectKind;
@@ -78,6 +78,9 @@ pub fn all(records: &dyn Records) -> Result<Arc<Retentions>, RecordsError> {
 /// kept stays, and it has no readers.
 pub fn of_repository(records: &dyn Records, repository: &RepositoryName) -> Result<Retentions, RecordsError> {
     let mut found = Retentions::new();
+    if replications::follows_deletions(records, repository)? {
+        return Ok(found);
+    }
     for (name, retention) in all(records)?.iter() {
         if matches_any(&retention.repositories, repository.as_str()) {
             let mut retention = retention.clone();

@@ -41,11 +41,14 @@ pub struct TagRecord {
 }
 
 /// The origin of a tag that was copied from another registry, and has not been set here since.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copied {
     /// `None` for an import.
     pub replication: Option<String>,
     pub pushed: Option<Time>,
+    /// The registry whose export had it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub export: Option<String>,
 }
 
 impl TagRecord {

@@ -206,6 +206,12 @@ impl TokenSecret {
         Ok(Self { id: hex::encode(id), secret })
     }
 
+    /// The same token wherever an account of this name has the same random text.
+    pub fn derive(account: &str, text: &str) -> Self {
+        let sum = Sha256::digest(format!("roadstead shared token\0{account}\0{text}"));
+        Self { id: hex::encode(&sum[..TOKEN_ID_BYTES]), secret: std::array::from_fn(|at| sum[TOKEN_ID_BYTES + at]) }
+    }
+
     /// Parses a token. `None` if the format or the checksum is wrong.
     pub fn parse(text: &str) -> Option<Self> {
         let (id, rest) = text.strip_prefix(TOKEN_PREFIX)?.split_once('_')?;

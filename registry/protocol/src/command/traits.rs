@@ -213,8 +213,10 @@ fn of_access(change: &AccessChange) -> Traits {
         // A registry process sends the mirrors of its configuration.
         AccessChange::PutMirror { mirror, .. } => {
             let certificates: usize = mirror.from.iter().filter_map(|source| source.ca.as_ref()).map(String::len).sum();
-            let items = mirror.from.len() + mirror.repositories.len() + mirror.tags.len();
-            row("put_mirror", MIRRORS_LEVEL, Registry).with_content(certificates + 128 * items)
+            let items = mirror.from.len() + mirror.repositories.len() + mirror.tags.len() + mirror.routes.len();
+            row("put_mirror", MIRRORS_LEVEL, Registry)
+                .with_content(certificates + 128 * items)
+                .raised_if(mirror.is_group(), DRAFT_LEVEL)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
         AccessChange::Resource(change) => {
@@ -240,7 +242,9 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::Replication { change, .. } => match change {
             ReplicationChange::Put(_) => row("put_replication", DRAFT_LEVEL, Caller),
             ReplicationChange::Delete => row("delete_replication", DRAFT_LEVEL, Caller),
-            ReplicationChange::Request { .. } => row("run_replication", DRAFT_LEVEL, Caller),
+            ReplicationChange::Request { .. } | ReplicationChange::AcceptSource | ReplicationChange::Detach => {
+                row("run_replication", DRAFT_LEVEL, Caller)
+            }
         },
     }
 }
@@ -253,6 +257,12 @@ fn of_replication(command: &ReplicationCommand) -> Traits {
                 .with_content(512 * tags.len())
                 .adding_data()
         }
+        ReplicationCommand::Commit(commit) => row("replicate", DRAFT_LEVEL, Registry)
+            .with_content(512 * commit.items.len())
+            .adding_data_if(commit.items.iter().any(|item| !item.deleted)),
+        ReplicationCommand::ImportExport(export) => row("import_export", DRAFT_LEVEL, Caller)
+            .with_content(512 * (export.tags.len() + export.repositories.len()))
+            .adding_data(),
         ReplicationCommand::Report { differences, .. } => {
             row("report_replication", DRAFT_LEVEL, Registry).with_content(1024 * differences.len())
         }

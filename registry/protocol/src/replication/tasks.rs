@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Replication;
+use super::{Checkpoint, Replication};
 use crate::statistics::day_of;
 use roadstead_types::backoff::backoff;
 use roadstead_types::time::Time;
@@ -14,6 +14,10 @@ use roadstead_types::time::Time;
 /// The most that a report names.
 pub const MAX_DIFFERENCES: usize = 1000;
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// While nothing is followed until a comparison has ended.
+const MAX_COMPARING_DELAY: Duration = Duration::from_secs(30);
+/// No event tells a follower that its permissions have changed.
+const FOLLOWER_INTERVAL: Duration = Duration::from_hours(24);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema, strum::Display)]
 #[serde(rename_all = "lowercase")]
@@ -34,14 +38,21 @@ pub struct ReplicationRecord {
     /// The log positions of its creation and of its last change.
     pub created: u64,
     pub revision: u64,
+    /// The time of that change, and the epoch of the cluster then.
+    pub changed: Time,
+    pub epoch: u64,
     pub finished: Option<Time>,
     pub lease: Option<Lease>,
     /// The log position of the last request for each task that no report has answered.
     pub requests: BTreeMap<Task, u64>,
     /// Of the last request to finish.
     pub accepts_missing: bool,
+    /// Of the open request to sync.
+    pub accepts_source: bool,
+    /// `None` if it only polls, or has not begun.
+    pub following: Option<Following>,
     pub reports: BTreeMap<Task, Report>,
-    /// When the last sync began that has left nothing missing, and how many have ended since.
+    /// When the target last had all that the source had, and how many syncs in a row have failed.
     pub synced: Option<Time>,
     pub failed_syncs: u32,
     /// The misses that were not attempted yet.
@@ -53,6 +64,33 @@ pub struct Lease {
     pub holder: u64,
     pub until: Time,
     pub running: BTreeMap<Task, TagCounts>,
+    pub backlog: Backlog,
+}
+
+/// How far a replication has read the events of its source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Following {
+    pub checkpoint: Checkpoint,
+    pub phase: Phase,
+    /// Why it does not go on.
+    pub problem: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Phase {
+    /// The tags are not yet those of the checkpoint.
+    Comparing,
+    Following,
+    /// To follow could destroy something. Only an administrator ends this.
+    Diverged,
+}
+
+/// What is known to wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Backlog {
+    pub tags: u64,
+    /// The size of the blobs that are being copied.
+    pub bytes: u64,
 }
 
 /// What a task has found. An untagged image, or a repository that cannot be read, counts as one tag.
@@ -99,11 +137,15 @@ pub struct Difference {
 }
 
 impl ReplicationRecord {
-    pub const fn new(replication: Replication, position: u64) -> Self {
+    pub const fn new(replication: Replication, position: u64, changed: Time, epoch: u64) -> Self {
         Self {
             replication,
             created: position,
             revision: position,
+            changed,
+            epoch,
+            accepts_source: false,
+            following: None,
             finished: None,
             lease: None,
             requests: BTreeMap::new(),
@@ -119,20 +161,54 @@ impl ReplicationRecord {
         self.lease.as_ref().filter(|lease| now < lease.until)
     }
 
+    pub fn phase(&self) -> Option<Phase> {
+        self.following.as_ref().map(|following| following.phase)
+    }
+
+    pub fn missing(&self) -> u64 {
+        self.reports.get(&Task::Sync).map_or(0, |report| report.counts.missing)
+    }
+
+    /// Counts from the last change of the definition at first, and stops when it finishes.
+    pub fn lag_seconds(&self, now: Time) -> u64 {
+        self.finished.unwrap_or(now).0.saturating_sub(self.synced.unwrap_or(self.changed).0) / 1000
+    }
+
     pub fn is_due(&self, task: Task, now: Time) -> bool {
         let interval = Duration::from_millis(self.replication.interval_ms);
-        let pause =
-            self.failed_syncs.checked_sub(1).map_or(interval, |earlier| backoff(FIRST_RETRY_DELAY, interval, earlier));
+        let (usual, longest_retry) = match self.phase() {
+            Some(Phase::Comparing) => (Duration::ZERO, MAX_COMPARING_DELAY),
+            Some(Phase::Following) if !self.replication.is_outbound => (FOLLOWER_INTERVAL, interval),
+            _ => (interval, interval),
+        };
+        let pause = self
+            .failed_syncs
+            .checked_sub(1)
+            .map_or(usual, |earlier| backoff(FIRST_RETRY_DELAY, longest_retry, earlier));
         let is_old = self.reports.get(&task).is_none_or(|last| last.ended.after(pause.as_millis() as u64) <= now);
-        self.finished.is_none() && (self.requests.contains_key(&task) || (task == Task::Sync && is_old))
+        let is_regular = task == Task::Sync && is_old && self.phase() != Some(Phase::Diverged);
+        self.finished.is_none() && (self.requests.contains_key(&task) || is_regular)
+    }
+
+    /// Whether events are read outside of a task. The sync of a follower reads them itself.
+    pub fn waits_for_events(&self, now: Time) -> bool {
+        self.phase() == Some(Phase::Following)
+            && (self.replication.is_outbound || !(self.is_due(Task::Sync, now) || self.is_due(Task::Finish, now)))
+    }
+
+    pub fn has_misses(&self) -> bool {
+        self.misses > 0 && self.phase() != Some(Phase::Diverged)
     }
 
     pub fn has_work(&self, now: Time) -> bool {
-        self.misses > 0 || [Task::Sync, Task::Diff, Task::Finish].into_iter().any(|task| self.is_due(task, now))
+        self.has_misses()
+            || self.waits_for_events(now)
+            || [Task::Sync, Task::Diff, Task::Finish].into_iter().any(|task| self.is_due(task, now))
     }
 
     /// Whether a task also checks the content and the attachments of unchanged tags.
     pub fn is_thorough(&self, task: Task, now: Time) -> bool {
-        self.requests.contains_key(&task) || self.failed_syncs > 0 || self.synced.map(day_of) != Some(day_of(now))
+        let last_day = self.reports.get(&Task::Sync).map(|report| day_of(report.began));
+        self.requests.contains_key(&task) || self.failed_syncs > 0 || last_day != Some(day_of(now))
     }
 }

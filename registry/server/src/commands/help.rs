@@ -7,7 +7,7 @@ use crate::cli::ConfigArgs;
 /// The headings of the commands, with their names.
 const GROUPS: [(&str, &str); 6] = [
     ("Login commands", "login logout whoami"),
-    ("Image commands", "search repository tag image du pulls uses events note promote release undo import"),
+    ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
     ("Access commands", "user robot group token session person policy issuer audit"),
     (OF_STORED_KINDS, "retention webhook mirror replication quota"),
     ("Server commands", "serve overview status config backup restore scrub index certificates"),
@@ -54,6 +54,9 @@ mirror check docker.io
 replication apply old replication.yaml
 replication diff old
 replication finish old
+replication finish primary --force
+export /media/disk --since roadstead-receipt.json --volume-size 25GB
+import /media/disk --deletions follow
 import /var/lib/registry --url registry.example.com
 user import htpasswd
 image packages team/app:1.4 openssl

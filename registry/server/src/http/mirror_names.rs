@@ -14,6 +14,7 @@ use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 
 use super::action::Action;
+use super::groups::GroupRequest;
 use super::permission::{RequiredPermission, required_permission};
 use crate::api_error::{ActionError, ApiError, Code};
 use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
@@ -35,6 +36,7 @@ pub struct MirrorTarget {
     pub has_mirror_host: bool,
     /// The parameter `ns`, if it names the mirror.
     namespace: Option<String>,
+    group: Option<GroupRequest>,
 }
 
 /// What the parameter `ns` names.
@@ -59,9 +61,11 @@ fn namespace<'m>(mirrors: &'m ActiveMirrors, text: &str, server: &roadstead_conf
     // A port alone must not match the host of another registry.
     let is_mirror_host = |pattern: &String| host.matches(pattern) && (has_own_name || !pattern.starts_with(':'));
     let found = mirrors.all.iter().find(|mirror| {
-        (is_named(&mirror.defined) && !is_own) || mirror.defined.mirror.hosts.iter().any(is_mirror_host)
+        (is_named(&mirror.defined) && !is_own && !mirror.defined.mirror.is_group())
+            || mirror.defined.mirror.hosts.iter().any(is_mirror_host)
     });
     match found {
+        Some(group) if group.defined.mirror.is_group() => Namespace::Own,
         Some(mirror) => Namespace::Mirror(mirror),
         None if has_own_name => Namespace::Own,
         None => Namespace::Unknown,
@@ -120,11 +124,15 @@ pub fn resolve(
             }
         }
     }
-    target.is_transparent = target.mirror.is_some();
     let Ok(action) = action else { return Ok(MirrorTarget::default()) };
+    if let Some(group) = target.mirror.take_if(|mirror| mirror.defined.mirror.is_group()) {
+        target.group = Some(GroupRequest::route(mirrors, group, action)?);
+    }
+    target.is_transparent = target.mirror.is_some();
     let verb = match required_permission(action) {
         RequiredPermission::On(verb, _) => verb,
         RequiredPermission::Identity => Verb::Pull,
+        _ if target.group.is_some() && matches!(action, Action::IssueToken { .. }) => return Ok(target),
         RequiredPermission::Nothing | RequiredPermission::Filter => return Ok(MirrorTarget::default()),
     };
     let prefixed = action.repository().and_then(split_mirror).and_then(|(first, _)| mirrors.get(first));
@@ -133,8 +141,16 @@ pub fn resolve(
     if let Some((_, text)) = ns.filter(|(_, text)| verb == Verb::Pull && !text.is_empty()) {
         match namespace(mirrors, &text, server) {
             Namespace::Own => {}
-            Namespace::Mirror(named) if target.mirror.as_ref().is_none_or(|other| Arc::ptr_eq(other, named)) => {
-                target.is_transparent |= prefixed.is_none_or(|prefixed| !Arc::ptr_eq(prefixed, named));
+            // It must not lead past the routes of a group.
+            Namespace::Mirror(named)
+                if target
+                    .mirror
+                    .as_ref()
+                    .or(target.group.as_ref().and(prefixed))
+                    .map_or(target.group.is_none(), |other| Arc::ptr_eq(other, named)) =>
+            {
+                target.is_transparent |=
+                    target.group.is_some() || prefixed.is_none_or(|prefixed| !Arc::ptr_eq(prefixed, named));
                 (target.mirror, target.namespace) = (Some(Arc::clone(named)), Some(text.into_owned()));
             }
             Namespace::Mirror(_) | Namespace::Unknown => {
@@ -183,6 +199,9 @@ impl MirrorTarget {
     }
 
     pub fn add_headers(&self, headers: &mut HeaderMap) {
+        if let Some(group) = &self.group {
+            group.rewrite_headers(headers);
+        }
         if let Some(Ok(namespace)) = self.namespace.as_deref().map(HeaderValue::from_str) {
             headers.insert(OCI_NAMESPACE, namespace);
         }

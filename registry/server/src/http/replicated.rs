@@ -147,7 +147,7 @@ impl Pull<'_> {
         let (Self { call, repository }, app) = (self, &self.call.context.app);
         let is_selected = !matches!(&reference, Reference::Tag(tag) if !self.selects(tag));
         if is_selected && self.is_absent(reference.clone()).await? {
-            let request = repository.active.source.get_manifest(
+            let request = repository.active.remote.get_manifest(
                 &repository.path,
                 &reference,
                 Account,
@@ -173,7 +173,7 @@ impl Pull<'_> {
 
     async fn blob(&self, digest: Digest) -> HandlerResult {
         let Self { call, repository } = self;
-        let request = |range| repository.active.source.blob(Method::GET, &repository.path, &digest, range, Account);
+        let request = |range| repository.active.remote.blob(Method::GET, &repository.path, &digest, range, Account);
         let range = call.headers.get(RANGE).filter(|_| conditions::range_applies(&call.headers, &digest));
         if self.states(Vec::new()).await?.is_some()
             && let Some(response) = ask(request(range.cloned())).await?
@@ -194,7 +194,7 @@ impl Pull<'_> {
         let name = repository.name.clone();
         let stored = call.context.query(ListTags { repository: name.clone(), last: page.last.clone(), limit }).await?;
         let (stored, mut listed) =
-            match (stored, ask(repository.active.source.list_tags(&repository.path, Account)).await) {
+            match (stored, ask(repository.active.remote.list_tags(&repository.path, Account)).await) {
                 (Some(stored), Err(_)) => return tags::respond(incomplete(), name, stored, limit),
                 (Some(stored), Ok(listed)) => (stored, listed.unwrap_or_default()),
                 (None, listed) => {
@@ -217,7 +217,7 @@ impl Pull<'_> {
             Err(error) if access::hides_repository(&error) => return referrers::respond_hidden(&query),
             stored => stored?,
         };
-        let listed = match ask(repository.active.source.list_referrers(&repository.path, &query.subject, Account)).await
+        let listed = match ask(repository.active.remote.list_referrers(&repository.path, &query.subject, Account)).await
         {
             Ok(listed) => {
                 self.undeleted(listed.unwrap_or_default(), usize::MAX, |referrer| Reference::Digest(referrer.digest))

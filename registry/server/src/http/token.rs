@@ -144,7 +144,9 @@ pub async fn issue(
     // Clients name the repository as in the path, which may lack `library/`.
     for scope in &mut request.scopes {
         if let Some((name, _)) = scope.repository_verbs() {
-            scope.name = mirror_names::canonical(mirrors, &name).to_string();
+            scope.name = super::groups::routed_scope(mirrors, query, &name)
+                .unwrap_or_else(|| mirror_names::canonical(mirrors, &name))
+                .to_string();
         }
     }
     let service = &app.index.cluster().id;

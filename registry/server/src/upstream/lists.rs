@@ -56,6 +56,11 @@ fn next_page(response: &Response, list: &Url) -> Option<Url> {
     Some(next)
 }
 
+/// "Referrers Tag Schema" in the distribution specification.
+pub fn referrers_tag(subject: &Digest) -> String {
+    format!("{}-{:.64}", subject.algorithm().name(), subject.hex())
+}
+
 /// Reads the pages of one list.
 #[derive(Clone)]
 struct Pager<'p> {
@@ -212,7 +217,7 @@ impl Upstream {
             Err(error @ (NotFound { .. } | Denied(_) | Rejected(_))) if api.pages == 0 => error,
             listed => return listed,
         };
-        let tag = format!("manifests/{}-{:.64}", subject.algorithm().name(), subject.hex());
+        let tag = format!("manifests/{}", referrers_tag(subject));
         match self.pager(repository, &tag, identity)?.referrers().await {
             // It answers 404 for what it lacks, so it has referrers to hide.
             Err(NotFound { is_certain: true }) if matches!(refusal, Denied(_)) => Err(refusal),

@@ -49,6 +49,8 @@ pub struct Login {
     /// The hosts that may get the credentials.
     realms: Vec<String>,
     is_https: bool,
+    /// Otherwise its tokens can only read.
+    pub writes: bool,
     challenge: Mutex<Option<Challenge>>,
     /// The scopes that challenges have named, by repository.
     scopes: Cache<String, Vec<String>>,
@@ -64,6 +66,7 @@ impl Login {
         Self {
             realms: known.chain(source.realms.iter().cloned()).chain([host.clone()]).collect(),
             is_https: root.scheme() == "https",
+            writes: false,
             account: Account::new(files, host),
             challenge: Mutex::default(),
             scopes: Cache::new(MAX_CACHED_TOKENS),
@@ -89,12 +92,20 @@ impl Login {
         if repository.rsplit('/').next() == Some(CATALOG) {
             return vec!["registry:catalog:*".to_owned()];
         }
-        self.scopes.get(repository).unwrap_or_else(|| vec![format!("repository:{repository}:pull")])
+        self.scopes
+            .get(repository)
+            .unwrap_or_else(|| vec![format!("repository:{repository}:pull{}", if self.writes { ",push" } else { "" })])
     }
 
     /// Remembers the challenge to a request for a repository. Returns whether that changes the scopes of its tokens.
     pub fn set_challenge(&self, challenge: Challenge, repository: &str) -> bool {
-        let named = if let Challenge::Bearer(service) = &challenge { service.read_scopes() } else { Vec::new() };
+        let named = match &challenge {
+            Challenge::Bearer(service) if self.writes => {
+                service.scope.iter().flat_map(|all| all.split_whitespace()).map(str::to_owned).collect()
+            }
+            Challenge::Bearer(service) => service.read_scopes(),
+            Challenge::Basic => Vec::new(),
+        };
         *self.challenge.lock().unwrap_or_else(PoisonError::into_inner) = Some(challenge);
         let before = self.scopes(repository);
         let mut scopes: Vec<String> = before.iter().filter(|scope| !named.contains(scope)).cloned().collect();
@@ -232,7 +243,8 @@ pub async fn request_token(
             ("refresh_token", token),
             ("client_id", "roadstead"),
         ];
-        form = Some(form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters.chain(grant)).finish());
+        form =
+            Some(form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters.chain(grant)).finish().into());
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
     } else {
         url.query_pairs_mut().extend_pairs(parameters).extend_pairs(scopes.iter().map(|scope| ("scope", scope)));

@@ -2,20 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use http::header::AUTHORIZATION;
-use http::{Method, StatusCode};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 
-use super::content::read_document;
-use super::retry::{RETRY_DELAYS_MS, RetryingSender};
-use super::{Upstream, UpstreamError};
+use super::{Upstream, UpstreamError, if_offered};
 use roadstead_api::browse::{ListQuery, ListTags, TagPage};
-use roadstead_api::call;
 use roadstead_api::parameters::Limit;
 use roadstead_types::time::{self, Time};
 
-const MAX_PAGE_BYTES: u64 = 16 << 20;
 const MAX_PAGES: usize = 10_000;
 const HARBOR_PAGE_SIZE: usize = 100;
 
@@ -33,35 +26,17 @@ struct HarborTag {
 impl Upstream {
     /// By tag. Empty for other registries.
     pub async fn push_times(&self, repository: &str) -> Result<BTreeMap<String, Time>, UpstreamError> {
-        let (base, name) = (self.root.as_str().trim_end_matches("/v2/"), format!("{}{repository}", self.prefix));
-        let (ours, harbors) = tokio::try_join!(self.roadstead_times(base, &name), self.harbor_times(base, &name))?;
+        let (base, name) = (self.base(), format!("{}{repository}", self.prefix));
+        let (ours, harbors) = tokio::try_join!(self.roadstead_times(&name), self.harbor_times(base, &name))?;
         Ok(ours.into_iter().chain(harbors).collect())
     }
 
-    /// `None` if there is no such API, or the account may not use it.
-    async fn page<T: DeserializeOwned>(&self, url: &str, repository: &str) -> Result<Option<T>, UpstreamError> {
-        let Ok(url) = url.parse() else { return Ok(None) };
-        let headers = self.login.password(repository).await?.into_iter().map(|value| (AUTHORIZATION, value)).collect();
-        let sender = RetryingSender {
-            transport: &self.transport,
-            delays_ms: &RETRY_DELAYS_MS,
-            last_refusal: &self.last_refusal,
-        };
-        let response = sender.send(&Method::GET, &url, &headers, None).await?;
-        match response.status() {
-            StatusCode::OK => Ok(serde_json::from_slice(&read_document(response, MAX_PAGE_BYTES).await?).ok()),
-            status if status.is_server_error() => Err(UpstreamError::of(response).await),
-            _ => Ok(None),
-        }
-    }
-
-    async fn roadstead_times(&self, base: &str, name: &str) -> Result<Vec<(String, Time)>, UpstreamError> {
+    async fn roadstead_times(&self, name: &str) -> Result<Vec<(String, Time)>, UpstreamError> {
         let Ok(repository) = name.parse() else { return Ok(Vec::new()) };
         let (mut times, mut request) =
             (Vec::new(), ListTags { repository, list: ListQuery { limit: Limit(1000), ..ListQuery::default() } });
         for _ in 0..MAX_PAGES {
-            let encoded = call::encode(&request, &()).map_err(|error| UpstreamError::Invalid(error.to_string()))?;
-            let Some(TagPage { tags, next, .. }) = self.page(&call::url(base, &encoded), name).await? else { break };
+            let Some(TagPage { tags, next, .. }) = if_offered(self.call(&request, name).await)? else { break };
             times.extend(tags.into_iter().filter_map(|tag| Some((tag.tag, time::parse(&tag.pushed)?))));
             let Some(next) = next else { break };
             request.list.last = Some(next);
@@ -77,7 +52,7 @@ impl Upstream {
             let url = format!(
                 "{base}/api/v2.0/projects/{project}/repositories/{rest}/artifacts?page={page}&page_size={HARBOR_PAGE_SIZE}"
             );
-            let artifacts: Vec<HarborArtifact> = self.page(&url, name).await?.unwrap_or_default();
+            let artifacts: Vec<HarborArtifact> = if_offered(self.get_json(&url, name).await)?.unwrap_or_default();
             let tags = artifacts.iter().flat_map(|artifact| artifact.tags.iter().flatten());
             times.extend(tags.filter_map(|tag| Some((tag.name.clone(), time::parse(&tag.push_time)?))));
             if artifacts.len() < HARBOR_PAGE_SIZE {

@@ -36,7 +36,7 @@ impl RetryingSender<'_> {
         method: &Method,
         url: &Url,
         headers: &HeaderMap,
-        body: Option<String>,
+        body: Option<bytes::Bytes>,
     ) -> Result<Response, UpstreamError> {
         let (mut delays, mut waited) = (self.delays_ms.iter(), Duration::ZERO);
         loop {

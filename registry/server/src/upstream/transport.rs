@@ -4,10 +4,14 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use http::header::ACCEPT_ENCODING;
 use http::{HeaderMap, HeaderValue, Method};
-use reqwest::{Client, Response, Url};
-use tokio::sync::OnceCell;
+use reqwest::{Body, Client, Response, Url};
+use tokio::sync::{Notify, OnceCell};
+use tokio::time::timeout;
 
 use super::address_filter::{AddressFilter, FilteringResolver, Trust, authority};
 use super::credentials::CredentialFiles;
@@ -16,6 +20,10 @@ use super::{ResponseObserver, UpstreamError};
 use roadstead_config::input::certificates::reqwest_certificates;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// After the last byte, a registry may copy the whole blob before it answers.
+const UPLOAD_TIMEOUT: Duration = Duration::from_mins(10);
+
+pub type UploadStream = BoxStream<'static, Result<Bytes, Box<dyn std::error::Error + Send + Sync>>>;
 
 /// How this process reaches other hosts.
 pub struct Network {
@@ -82,6 +90,8 @@ pub struct Transport {
     ca: Option<String>,
     /// By [`Route`]. A client loads the CA certificates of the system, so it is made when it is needed.
     clients: [OnceCell<Client>; 3],
+    /// The timeout of the others would also limit the time in which a body is sent.
+    upload_clients: [OnceCell<Client>; 3],
     observer: ResponseObserver,
 }
 
@@ -93,17 +103,19 @@ impl fmt::Debug for Transport {
 
 impl Transport {
     pub fn new(network: Arc<Network>, ca: Option<String>, observer: ResponseObserver) -> Self {
-        Self { network, ca, clients: Default::default(), observer }
+        Self { network, ca, clients: Default::default(), upload_clients: Default::default(), observer }
     }
 
-    async fn build_client(&self, route: Route) -> Result<Client, UpstreamError> {
+    async fn build_client(&self, route: Route, is_upload: bool) -> Result<Client, UpstreamError> {
         // With HTTP/1.1 each download has a connection of its own, and a slow client holds up no other.
         let mut builder = Client::builder()
             .http1_only()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(self.network.silence_timeout)
             .user_agent(concat!("roadstead/", env!("CARGO_PKG_VERSION")));
+        if !is_upload {
+            builder = builder.read_timeout(self.network.silence_timeout);
+        }
         let resolver = |trust| FilteringResolver(Arc::clone(&self.network.filter), trust);
         builder = match route {
             Route::Public => builder.no_proxy().dns_resolver(resolver(Trust::Public)),
@@ -123,8 +135,36 @@ impl Transport {
         &self,
         method: Method,
         url: Url,
+        headers: HeaderMap,
+        body: Option<Bytes>,
+    ) -> Result<Response, UpstreamError> {
+        self.exchange(method, url, headers, body.map(Body::from)).await
+    }
+
+    /// Sends a body of any size, as long as the other host takes it.
+    pub async fn upload(
+        &self,
+        method: Method,
+        url: Url,
+        headers: HeaderMap,
+        content: UploadStream,
+    ) -> Result<Response, UpstreamError> {
+        let progress = Arc::new(Notify::new());
+        let taken = Arc::clone(&progress);
+        let body = Body::wrap_stream(content.inspect(move |_| taken.notify_one()));
+        let silence = async { while timeout(UPLOAD_TIMEOUT, progress.notified()).await.is_ok() {} };
+        tokio::select! {
+            response = self.exchange(method, url, headers, Some(body)) => response,
+            () = silence => Err(UpstreamError::unavailable("timed out")),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        url: Url,
         mut headers: HeaderMap,
-        body: Option<String>,
+        body: Option<Body>,
     ) -> Result<Response, UpstreamError> {
         #[cfg(feature = "simulation")]
         if let Some(response) = super::simulated::answer(&method, &url, &headers) {
@@ -132,7 +172,9 @@ impl Transport {
         }
         let route = self.network.route(&url).map_err(UpstreamError::Invalid)?;
         let is_proxied = matches!(route, Route::Proxied);
-        let client = self.clients[route as usize].get_or_try_init(|| self.build_client(route)).await?;
+        let is_upload = body.as_ref().is_some_and(|body| body.as_bytes().is_none());
+        let clients = if is_upload { &self.upload_clients } else { &self.clients };
+        let client = clients[route as usize].get_or_try_init(|| self.build_client(route, is_upload)).await?;
         // Some registries compress responses otherwise, and then the length is not that of the content.
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         let target = format!("{}{}", authority(&url), if is_proxied { " through the proxy" } else { "" });

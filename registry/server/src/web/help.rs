@@ -39,6 +39,8 @@ static GUIDES: &[Guide] = &[
     guide!("how-to/mirror-docker-hub", "mirrors"),
     guide!("how-to/move-from-distribution", "replications"),
     guide!("how-to/move-from-harbor"),
+    guide!("how-to/second-site"),
+    guide!("how-to/cross-an-air-gap"),
     guide!("how-to/retention", "retentions"),
     guide!("how-to/webhooks", "webhooks"),
     guide!("how-to/notes", "notes"),
@@ -53,6 +55,7 @@ static GUIDES: &[Guide] = &[
     guide!("reference/delegation"),
     guide!("reference/mirrors"),
     guide!("reference/replication"),
+    guide!("reference/exports"),
     guide!("reference/retention"),
     guide!("reference/webhooks"),
 ];

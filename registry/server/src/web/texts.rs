@@ -188,6 +188,12 @@ pub struct Texts {
     pub accept_missing: &'static str,
     pub delete_replication_hint: &'static str,
 
+    pub lag_seconds: &'static str,
+    pub waiting_tags: &'static str,
+    pub accept_source: &'static str,
+    pub follow_again: &'static str,
+    pub finish_by_force: &'static str,
+
     pub changes: &'static str,
     pub no_changes: &'static str,
     pub change: &'static str,

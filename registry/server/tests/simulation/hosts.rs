@@ -35,6 +35,7 @@ use turmoil::net::TcpListener;
 
 use super::network::{CLIENT_PORT, PEER_PORT, SimulatedDial, SimulatedListener};
 use super::store::SimulatedStore;
+use super::world::Extra;
 
 /// The start of the simulated time, in milliseconds since 1970.
 const SIMULATION_START_MS: u64 = 1_790_000_000_000;
@@ -168,8 +169,9 @@ pub async fn run_registry_process(
     number: usize,
     nodes: Vec<String>,
     store: SimulatedStore,
-    mirror: Option<&str>,
+    extra: Extra,
 ) -> HostResult {
+    let mirror = if let Extra::Mirror(name) = extra { Some(name) } else { None };
     let metrics = prometheus::Registry::new();
     let index = connect(number, nodes, &metrics).await?;
     let mut config = Config::default();
@@ -197,6 +199,10 @@ pub async fn run_registry_process(
     let app = roadstead::features::mirrors::Mirrors::open(app, &metrics).await?;
     while mirror.is_some() && app.apply_configured(&configured).await.is_err() {
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    if extra == Extra::Replication {
+        let app = Arc::clone(&app);
+        tokio::spawn(async move { app.replications.run(&CancellationToken::new()).await });
     }
     let listener = TcpListener::bind((IpAddr::from(Ipv4Addr::UNSPECIFIED), CLIENT_PORT)).await?;
     loop {

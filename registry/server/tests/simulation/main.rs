@@ -12,6 +12,7 @@ mod faults;
 mod hosts;
 mod mirrors;
 mod network;
+mod second_site;
 mod seeds;
 mod store;
 mod undo;
@@ -92,4 +93,25 @@ fn retention_spares_what_is_pushed_or_used_meanwhile_and_webhooks_miss_nothing_u
         seeds::single().is_some() || (deleted > 10 && spared > 3 && repeated > 0),
         "INVALID: {deleted} deleted, {spared} spared, {repeated} repeated"
     );
+}
+
+#[test]
+fn a_second_site_has_only_whole_states_of_its_primary_under_faults() {
+    seeds::run_each(&seeds::chosen(&[1]), |seed| assert_eq!(second_site::run(seed), [""; 0], "seed {seed}"));
+}
+
+#[test]
+fn each_guarantee_of_a_second_site_has_a_deliberate_bug_that_breaks_it() {
+    use second_site::check::{HONEST_LAG, REAL_STATES, SELF_SUFFICIENT, WHOLE_IMAGES, WHOLE_RELEASES};
+    let all = [
+        ("torn_release", WHOLE_RELEASES),
+        ("ignored_deletion", REAL_STATES),
+        ("late_attachment", WHOLE_IMAGES),
+        ("hidden_lag", HONEST_LAG),
+        ("hollow_image", SELF_SUFFICIENT),
+    ];
+    for (mutant, guarantee) in &all[..if seeds::is_short() { 1 } else { all.len() }] {
+        let broken = seeds::run_mutant(mutant, &[1], second_site::run).concat();
+        assert!(broken.iter().any(|text| text == guarantee), "{mutant} was not detected: {broken:?}");
+    }
 }

@@ -103,23 +103,32 @@ pub enum Extra {
     Mirror(&'static str),
     /// The leader runs retention and webhooks.
     Worker,
+    Replication,
 }
 
 pub fn cluster(seed: u64, extra: Extra) -> Cluster {
-    let mirror = if let Extra::Mirror(name) = extra { Some(name) } else { None };
     roadstead_types::random::seed(seed);
-    let directory = tempfile::tempdir().unwrap();
     let mut random = SmallRng::seed_from_u64(seed);
-    let mut sim = turmoil::Builder::new()
+    let sim = turmoil::Builder::new()
         .simulation_duration(MAX_SIMULATED_TIME)
         .tick_duration(Duration::from_millis(1))
         .min_message_latency(Duration::from_micros(200))
         .max_message_latency(Duration::from_millis(random.random_range(2..15)))
         .rng_seed(seed)
         .build();
-    let store = SimulatedStore::default();
-    let index: Vec<String> = (1..=INDEX_NODE_COUNT).map(|id| format!("index-{id}")).collect();
-    let registries: Vec<String> = (1..=REGISTRY_COUNT).map(|number| format!("registry-{number}")).collect();
+    add_cluster(sim, "", (seed, random), extra)
+}
+
+/// The names of its hosts begin with `site`.
+pub fn add_cluster(
+    mut sim: turmoil::Sim<'static>,
+    site: &str,
+    (seed, mut random): (u64, SmallRng),
+    extra: Extra,
+) -> Cluster {
+    let (store, directory) = (SimulatedStore::default(), tempfile::tempdir().unwrap());
+    let index: Vec<String> = (1..=INDEX_NODE_COUNT).map(|id| format!("{site}index-{id}")).collect();
+    let registries: Vec<String> = (1..=REGISTRY_COUNT).map(|number| format!("{site}registry-{number}")).collect();
     // In most runs the clock of one host is a year off. A majority of the clocks must agree to bootstrap a cluster.
     let wrong = random.random_range(0..=INDEX_NODE_COUNT);
     let off = if random.random_bool(0.5) { YEAR_MS } else { -YEAR_MS };
@@ -143,9 +152,9 @@ pub fn cluster(seed: u64, extra: Extra) -> Cluster {
     let addresses: Vec<String> = index.iter().map(|name| address(name)).collect();
     for (number, name) in registries.iter().enumerate() {
         let (nodes, store) = (addresses.clone(), store.clone());
-        sim.host(name.clone(), move || hosts::run_registry_process(number, nodes.clone(), store.clone(), mirror));
+        sim.host(name.clone(), move || hosts::run_registry_process(number, nodes.clone(), store.clone(), extra));
     }
-    sim.client("admin", bootstrap(seed, index.clone()));
+    sim.client(format!("{site}admin"), bootstrap(seed, index.clone()));
     Cluster { sim, store, index, registries, directory }
 }
 

@@ -143,10 +143,12 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             audited.tags = fetched.tag.iter().map(|asked| asked.tag.clone()).collect();
             audited.digest = Some(fetched.manifest.digest);
         }
-        Command::Replication(command) => {
-            let ReplicationCommand::CopyTags { repository, .. } = &**command else { return None };
-            audited.repository = Some(repository.clone());
-        }
+        Command::Replication(command) => match &**command {
+            ReplicationCommand::CopyTags { repository, .. } => audited.repository = Some(repository.clone()),
+            ReplicationCommand::Commit(commit) if !commit.items.is_empty() => {}
+            ReplicationCommand::ImportExport(export) if !export.dry_run && !export.tags.is_empty() => {}
+            _ => return None,
+        },
         Command::Worker(command) if matches!(**command, WorkerCommand::ApplyRetention(_)) => {}
         Command::Access(change) => {
             match &**change {

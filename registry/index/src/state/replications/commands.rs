@@ -1,6 +1,6 @@
 //! Applies the work of replications and imports. Only the holder of the lease can set tags and report.
 
-use super::{MISS_KIND, UPLOADS_KIND, detach, differences_key, get, item_key, key, local_changes, save, scope_of};
+use super::{MISS_KIND, UPLOADS_KIND, differences_key, finish, get, item_key, key, local_changes, save, scope_of};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 use crate::state::manifests::{self, ManifestRecord};
@@ -10,10 +10,11 @@ use crate::state::{Entry, push_refusal};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::replication::{
-    CopiedTag, CopyState, Difference, Lease, ListMisses, ListUploads, Miss, ReplicationCommand, ReplicationRecord,
-    Report, Task, subject_of,
+    Commit, CopiedTag, CopyState, Difference, Lease, ListMisses, ListUploads, Miss, ReplicationCommand,
+    ReplicationRecord, Report, Task, subject_of,
 };
-use roadstead_types::reference::Reference;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 
 /// More than run at once. The others were abandoned.
@@ -29,7 +30,9 @@ pub fn apply(
         CopyTags { holder: None, repository, tags } => return copy_tags(transaction, entry, None, repository, tags),
         CopyTags { holder: Some(holder), .. }
         | ReplicationCommand::Report { holder, .. }
+        | ReplicationCommand::Commit(Commit { holder, .. })
         | SettleMiss { holder, .. } => (&holder.name, Some(holder.id)),
+        ReplicationCommand::ImportExport(export) => return super::items::import(transaction, entry, export),
         Claim { holder, .. } => (&holder.name, None),
         AddMiss { name, .. } | SetUpload { name, .. } => (name, None),
     };
@@ -39,16 +42,23 @@ pub fn apply(
     };
     let Some(mut record) = get(transaction, name)?.filter(is_allowed) else { return Ok(Err(Refusal::Outdated)) };
     match command {
-        Claim { holder, revision, milliseconds, running } => {
+        Claim { holder, revision, milliseconds, running, backlog } => {
             if *revision != record.revision
                 || record.lease_at(entry.time).is_some_and(|lease| lease.holder != holder.id)
             {
                 return Ok(Err(Refusal::Outdated));
             }
-            let lease = Lease { holder: holder.id, until: entry.time.after(*milliseconds), running: running.clone() };
+            let lease = Lease {
+                holder: holder.id,
+                until: entry.time.after(*milliseconds),
+                running: running.clone(),
+                backlog: *backlog,
+            };
             record.lease = (*milliseconds > 0).then_some(lease);
         }
         CopyTags { repository, tags, .. } => return copy_tags(transaction, entry, Some(name), repository, tags),
+        ReplicationCommand::Commit(commit) => return super::items::commit(transaction, entry, record, commit),
+        ReplicationCommand::ImportExport(_) => {}
         ReplicationCommand::Report { task, report, differences, .. } => {
             return end_task(transaction, entry, (name, record), *task, report, differences);
         }
@@ -105,8 +115,11 @@ fn end_task(
     // A request that came while the task ran is still open.
     let is_answer = record.requests.get(&task) == report.request.as_ref() && record.requests.remove(&task).is_some();
     let is_accepted = report.is_complete() || (report.error.is_none() && record.accepts_missing);
+    record.accepts_source &= record.requests.contains_key(&Task::Sync);
     match task {
-        Task::Sync if report.is_complete() => (record.synced, record.failed_syncs) = (Some(report.began), 0),
+        Task::Sync if report.is_complete() => {
+            (record.synced, record.failed_syncs) = (record.synced.max(Some(report.began)), 0);
+        }
         Task::Sync => record.failed_syncs = record.failed_syncs.saturating_add(1),
         Task::Finish if is_answer && is_accepted => {
             // A client has just got something from the source.
@@ -114,9 +127,7 @@ fn end_task(
             if record.misses > 0 || (has_misses && !record.accepts_missing) {
                 return Ok(Err(Refusal::Outdated));
             }
-            detach(transaction, entry, name, record.created)?;
-            (record.finished, record.lease) = (Some(entry.time), None);
-            record.requests.clear();
+            finish(transaction, entry, name, &mut record)?;
         }
         Task::Finish | Task::Diff => {}
     }
@@ -174,20 +185,34 @@ fn copy_tags(
         if !is_wanted {
             continue;
         }
-        let Some(manifest) = manifests::get(transaction, name, digest)? else {
-            return Ok(Err(Refusal::ManifestUnknown));
-        };
-        // Lists of images show the first push of a manifest.
-        if let Some(time) = pushed.filter(|time| *time < manifest.time && manifest.who.as_deref() == entry.who) {
-            transaction.save(
-                Table::Manifests,
-                &keys::in_repository(name, digest),
-                &ManifestRecord { time, ..manifest },
-            );
-        }
-        let copied = Copied { replication: replication.cloned(), pushed: pushed.map(|time| time.min(entry.time)) };
-        tags::set_with_origin(transaction, &entry, (name, tag), digest, Some(copied))?;
+        set_copy(
+            transaction,
+            &entry,
+            (name, tag),
+            digest,
+            Copied { replication: replication.cloned(), pushed: *pushed, export: None },
+        )?;
         changed.tags += 1;
     }
     Ok(Ok(Outcome::Changed(changed)))
+}
+
+/// Refuses the entry if the manifest is not here.
+pub(super) fn set_copy(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    (name, tag): (&RepositoryName, &Tag),
+    digest: &Digest,
+    origin: Copied,
+) -> Result<(), RecordsError> {
+    let Some(manifest) = manifests::get(transaction, name, digest)? else {
+        transaction.refuse_entry(Refusal::ManifestUnknown);
+        return Ok(());
+    };
+    // Lists of images show the first push of a manifest.
+    if let Some(time) = origin.pushed.filter(|time| *time < manifest.time && manifest.who.as_deref() == entry.who) {
+        transaction.save(Table::Manifests, &keys::in_repository(name, digest), &ManifestRecord { time, ..manifest });
+    }
+    let origin = Copied { pushed: origin.pushed.map(|time| time.min(entry.time)), ..origin };
+    tags::set_with_origin(transaction, entry, (name, tag), digest, Some(origin))
 }

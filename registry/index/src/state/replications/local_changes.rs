@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 
-use super::{DELETION_KIND, Scope, item_key, scope_of};
+use super::{DELETION_KIND, Scope, follows_events, item_key, scope_of};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix};
 use crate::state::access::policies;
 use crate::state::tags::{self, Copied, TagRecord};
-use crate::state::{Entry, undo};
+use crate::state::{Entry, tag_history, undo};
 use roadstead_protocol::changes::{MAX_TAG_MOVES, RESTORE_CAUSE};
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::replication::CopyState;
+use roadstead_protocol::replication::{CopyState, subject_of};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
@@ -46,10 +46,17 @@ pub fn set_tag(
     let key = item_key(scope.created, DELETION_KIND, name, tag);
     let deleted: Option<TagRecord> = load(transaction, Table::Replications, &key)?;
     transaction.remove_existing(Table::Replications, &key)?;
-    if let Some(deleted) = deleted.filter(|deleted| {
-        deleted.digest == *digest && entry.cause.is_some_and(|cause| undo::is_cause(cause) || cause == RESTORE_CAUSE)
-    }) {
-        return Ok(deleted.copied);
+    if entry.cause.is_some_and(|cause| undo::is_cause(cause) || cause == RESTORE_CAUSE) {
+        if let Some(deleted) = deleted.filter(|deleted| deleted.digest == *digest) {
+            return Ok(deleted.copied);
+        }
+        // What the source has deleted comes back as a tag of this registry.
+        if scope.follows_deletions
+            && tags::get(transaction, name, tag)?.is_none()
+            && tag_history::has_pointed_at(transaction, name, tag, digest)?
+        {
+            return Ok(None);
+        }
     }
     if let Some(refusal) = scope.refusal() {
         transaction.refuse_entry(refusal);
@@ -64,8 +71,12 @@ pub fn remove_tag(
     tag: &Tag,
     before: &TagRecord,
 ) -> Result<(), RecordsError> {
-    if let Some(scope) = Scope::of_entry(transaction, entry, name)? {
+    let scope = Scope::of_entry(transaction, entry, name)?;
+    let Some(scope) = scope.filter(|scope| entry.who != Some(&subject_of(&scope.name))) else { return Ok(()) };
+    if !follows_events(transaction, name)? {
         transaction.save(Table::Replications, &item_key(scope.created, DELETION_KIND, name, tag), before);
+    } else if before.copied.is_some() {
+        transaction.refuse_entry(Refusal::Replicated { replication: scope.name });
     }
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! The table of replications, and the changes that administrators make to it.
 
 pub mod commands;
+mod inventory;
+pub mod items;
 pub mod local_changes;
 mod queries;
 
@@ -8,13 +10,13 @@ use serde::{Deserialize, Serialize};
 
 use super::access::invalid;
 use super::queue::{self, Item};
-use super::{Entry, mirrors};
+use super::{Entry, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
-use roadstead_protocol::replication::{MAX_REPLICATIONS, Replication, ReplicationRecord, Task};
+use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
 use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
@@ -24,6 +26,8 @@ use roadstead_types::time::Time;
 const RECORD_KIND: u8 = b'r';
 const UPLOADS_KIND: u8 = b'u';
 const DIFFERENCES_KIND: u8 = b'd';
+/// A repository follows. The value is the checkpoint of the last export that was imported into it.
+const EXPORT_KIND: u8 = b'e';
 /// The position of the creation follows, and one of the next two kinds. So a new replication of the same name sees none of these.
 const ITEM_KIND: u8 = b'i';
 /// The value is the last record of a tag, or empty for a manifest.
@@ -40,6 +44,7 @@ struct Scope {
     created: u64,
     repositories: Vec<Pattern>,
     allows_pushes: bool,
+    follows_deletions: bool,
 }
 
 fn key(kind: u8, name: &str) -> Vec<u8> {
@@ -71,6 +76,10 @@ fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, Record
     Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key[1..]).into_owned(), record)).collect())
 }
 
+fn epoch(records: &dyn Records) -> Result<u64, RecordsError> {
+    Ok(settings::cluster(records)?.map_or(0, |cluster| cluster.epoch))
+}
+
 fn scopes(records: &dyn Records) -> Result<Vec<Scope>, RecordsError> {
     Ok(load(records, Table::Settings, SCOPES_KEY)?.unwrap_or_default())
 }
@@ -81,6 +90,17 @@ fn scope_of(records: &dyn Records, name: &RepositoryName) -> Result<Option<Scope
     Ok(if scope.is_some() && mirrors::definitions::push_refusal(records, name)?.is_none() { scope } else { None })
 }
 
+/// Then the source decides what is retained.
+pub fn follows_deletions(records: &dyn Records, name: &RepositoryName) -> Result<bool, RecordsError> {
+    Ok(scope_of(records, name)?.is_some_and(|scope| scope.follows_deletions))
+}
+
+/// Then it also decides about untagged manifests.
+pub fn follows_events(records: &dyn Records, name: &RepositoryName) -> Result<bool, RecordsError> {
+    let Some(scope) = scope_of(records, name)? else { return Ok(false) };
+    Ok(get(records, &scope.name)?.is_some_and(|record| record.following.is_some()))
+}
+
 pub fn change(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
@@ -88,7 +108,9 @@ pub fn change(
     change: &ReplicationChange,
 ) -> Result<Reply, RecordsError> {
     match (change, get(transaction, name)?) {
-        (ReplicationChange::Put(new), Some(before)) if before.replication == **new => {}
+        (ReplicationChange::Put(new), Some(before))
+            if before.replication == **new
+                && (before.epoch == epoch(transaction)? || !new.is_outbound || before.finished.is_some()) => {}
         (ReplicationChange::Delete, Some(record)) => {
             detach(transaction, entry, name, record.created)?;
             for task in [Task::Sync, Task::Diff, Task::Finish] {
@@ -107,6 +129,18 @@ pub fn change(
             }
             save(transaction, name, &record);
         }
+        (ReplicationChange::AcceptSource, Some(mut record)) => {
+            if !record.replication.follows_deletions || record.replication.is_outbound {
+                return Ok(invalid("only a replication with `from` and `deletions: follow` can accept its source"));
+            }
+            record.requests.insert(Task::Sync, entry.position);
+            record.accepts_source = true;
+            save(transaction, name, &record);
+        }
+        (ReplicationChange::Detach, Some(mut record)) => {
+            finish(transaction, entry, name, &mut record)?;
+            save(transaction, name, &record);
+        }
         (_, None) => return Ok(Err(Refusal::ResourceUnknown { name: format!("the replication {name}") })),
     }
     Ok(Ok(Outcome::Done))
@@ -122,32 +156,70 @@ fn put(
     let Some(repositories) = replication.local_patterns().filter(|_| is_account_name(name)) else {
         return Ok(invalid("the name or a pattern of the replication is not valid"));
     };
-    if before.is_none() && all(transaction)?.len() >= MAX_REPLICATIONS {
+    let others: Vec<_> = all(transaction)?.into_iter().filter(|(other, _)| other != name).collect();
+    if others.len() >= MAX_REPLICATIONS {
         return Ok(invalid(format!("there can be at most {MAX_REPLICATIONS} replications")));
     }
-    let mut scopes = scopes(transaction)?;
-    scopes.retain(|scope| scope.name != name);
-    for Scope { name: other, repositories: taken, .. } in &scopes {
-        if let Some(taken) = taken.iter().find(|taken| repositories.iter().any(|own| own.overlaps(taken))) {
+    for (other, ReplicationRecord { replication: theirs, .. }) in
+        others.iter().filter(|(_, other)| other.finished.is_none())
+    {
+        let mut taken = theirs.local_patterns().into_iter().flatten();
+        let Some(taken) = taken.find(|taken| repositories.iter().any(|own| own.overlaps(taken))) else { continue };
+        if !theirs.is_outbound && !replication.is_outbound {
             return Ok(invalid(format!(
                 "the replication {other} fills {taken} already; choose other repositories, or set `into`"
             )));
         }
+        if theirs.is_outbound != replication.is_outbound && theirs.remote.url == replication.remote.url {
+            return Ok(invalid(format!(
+                "with the replication {other}, this would send {taken} back to its source; choose other repositories"
+            )));
+        }
     }
     // The lease and the reports were for the earlier definition.
-    let mut record = ReplicationRecord::new(replication.clone(), entry.position);
-    if let Some(ReplicationRecord { created, misses, .. }) = before {
-        record = ReplicationRecord { created, misses, ..record };
+    let mut record = ReplicationRecord::new(replication.clone(), entry.position, entry.time, epoch(transaction)?);
+    if let Some(ReplicationRecord { created, misses, mut following, replication: earlier, .. }) = before {
+        // Without its checkpoint, a follower would not notice that its source has gone back.
+        if earlier.is_outbound != replication.is_outbound
+            || (following.is_some() && earlier.is_exact() != replication.is_exact())
+        {
+            return Ok(invalid(format!(
+                "the replication {name} cannot change its direction, or stop following events; finish it, or delete it and apply it"
+            )));
+        }
+        match &mut following {
+            Some(following) if earlier.is_outbound => (following.phase, following.problem) = (Phase::Following, None),
+            Some(following) if following.phase == Phase::Following => following.phase = Phase::Comparing,
+            _ => {}
+        }
+        record = ReplicationRecord { created, following, misses, ..record };
     }
-    scopes.push(Scope {
-        name: name.to_owned(),
-        created: record.created,
-        repositories,
-        allows_pushes: replication.allows_pushes,
-    });
+    let mut scopes = scopes(transaction)?;
+    scopes.retain(|scope| scope.name != name);
+    let Replication { allows_pushes, follows_deletions, is_outbound, .. } = *replication;
+    if !is_outbound {
+        scopes.push(Scope {
+            name: name.to_owned(),
+            created: record.created,
+            repositories,
+            allows_pushes,
+            follows_deletions,
+        });
+    }
     transaction.save(Table::Settings, SCOPES_KEY, &scopes);
     save(transaction, name, &record);
     Ok(Ok(Outcome::Done))
+}
+
+fn finish(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    record: &mut ReplicationRecord,
+) -> Result<(), RecordsError> {
+    (record.finished, record.lease) = (Some(entry.time), None);
+    record.requests.clear();
+    detach(transaction, entry, name, record.created)
 }
 
 /// Makes its repositories ordinary ones.

@@ -8,7 +8,8 @@ use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, load, p
 use crate::state::query::{Query, RepositoryQuery};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::replication::{
-    Copies, Difference, GetCopies, ListDifferences, ListMisses, ListReplications, ListUploads, Miss, ReplicationRecord,
+    Copies, Difference, GetCopies, ListDifferences, ListMisses, ListReplications, ListUploads, Miss, Phase,
+    ReplicationRecord,
 };
 use roadstead_types::repository_name::RepositoryName;
 
@@ -86,7 +87,13 @@ impl Query for GetCopies {
         let scope = scope_of(records, &self.repository)?;
         let state = |reference| local_changes::state(records, scope.as_ref(), &self.repository, reference);
         let states = self.references.iter().map(state).collect::<Result<_, _>>()?;
-        Ok(Copies { replication: scope.map(|scope| scope.name), states })
+        let record = scope
+            .as_ref()
+            .filter(|scope| scope.follows_deletions)
+            .map(|scope| get(records, &scope.name))
+            .transpose()?;
+        let has_diverged = record.flatten().is_some_and(|record| record.phase() == Some(Phase::Diverged));
+        Ok(Copies { replication: scope.filter(|_| !has_diverged).map(|scope| scope.name), states })
     }
 }
 

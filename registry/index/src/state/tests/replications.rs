@@ -1,5 +1,7 @@
 //! Replications: their leases, local changes, and the order of copied tags.
 
+mod following;
+
 use std::collections::BTreeMap;
 
 use super::changes::undo;
@@ -13,7 +15,8 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::RaiseLevel;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
-    CopiedTag, CopyState, GetCopies, Holder, ListMisses, ListReplications, Miss, ReplicationCommand, Report, Task,
+    Backlog, CopiedTag, CopyState, GetCopies, Holder, ListMisses, ListReplications, Miss, ReplicationCommand, Report,
+    Task,
 };
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::reference::Reference;
@@ -37,7 +40,13 @@ fn holder(id: u64) -> Holder {
 
 fn claim(world: &World, id: u64) -> Command {
     let revision = world.ask(ListReplications { allow_stale: false })[0].1.revision;
-    work(ReplicationCommand::Claim { holder: holder(id), revision, milliseconds: 15_000, running: BTreeMap::new() })
+    work(ReplicationCommand::Claim {
+        holder: holder(id),
+        revision,
+        milliseconds: 15_000,
+        running: BTreeMap::new(),
+        backlog: Backlog::default(),
+    })
 }
 
 fn world(yaml: &str) -> World {

@@ -35,6 +35,7 @@ fn repository() -> RepositoryName {
 fn definitions() -> Vec<AccessChange> {
     let source = MirrorSource { url: URL.into(), ca: Some("PEM".into()), realms: vec!["a".into()], is_public: false };
     let mirror = Box::new(Mirror {
+        routes: Vec::new(),
         from: vec![source],
         aliases: vec!["hub:5000".into()],
         hosts: vec![":5003".into()],

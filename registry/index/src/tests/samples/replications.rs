@@ -5,7 +5,8 @@ use roadstead_api::replications::ReplicationBody;
 use roadstead_config::input::document;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::replication::{
-    CopiedTag, Difference, Holder, Lease, Miss, ReplicationCommand, ReplicationRecord, Report, TagCounts, Task,
+    Backlog, Checkpoint, Commit, CopiedTag, Difference, ExportedTags, Following, Holder, InventoryItem, Lease, Miss,
+    Phase, ReplicationCommand, ReplicationRecord, Report, TagCounts, Task,
 };
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::digest::Digest;
@@ -21,6 +22,8 @@ fn replications_of_all_released_versions_can_be_read() {
         ReplicationChange::Put(Box::new(replication.clone())),
         ReplicationChange::Request { task, accepts_missing: true },
         ReplicationChange::Delete,
+        ReplicationChange::AcceptSource,
+        ReplicationChange::Detach,
     ];
     check("replication-changes", &changes.map(|change| ResourceChange::Replication { name: name(), change }));
 
@@ -30,12 +33,37 @@ fn replications_of_all_released_versions_can_be_read() {
     let miss = Miss { repository: repository(), reference: Reference::Digest(digest), has_failed: true };
     let tags = vec![CopiedTag { tag: "v1".parse().unwrap(), digest, pushed: Some(TIME), before: Some(digest) }];
     let differences = vec![Difference { conflict: true, image: "app:v1".into(), reason: "it was deleted here".into() }];
+    let (checkpoint, backlog) =
+        (Checkpoint { registry: "primary".into(), epoch: 1, position: 5, time: TIME }, Backlog { tags: 1, bytes: 2 });
+    let following =
+        Some(Following { checkpoint: checkpoint.clone(), phase: Phase::Diverged, problem: Some("restored".into()) });
+    let items = vec![InventoryItem {
+        pushed: Some(TIME),
+        deleted: true,
+        ..InventoryItem::new(repository(), "v1".parse().ok(), digest)
+    }];
     let commands = [
+        ReplicationCommand::Commit(Commit {
+            holder: holder(),
+            before: None,
+            after: following.clone(),
+            items: items.clone(),
+            synced: Some(TIME),
+            needs_sync: true,
+        }),
+        ReplicationCommand::ImportExport(ExportedTags {
+            checkpoint,
+            tags: items,
+            repositories: vec![repository()],
+            dry_run: false,
+            force: true,
+        }),
         ReplicationCommand::Claim {
             holder: holder(),
             revision: 7,
             milliseconds: 15_000,
             running: [(task, counts)].into(),
+            backlog,
         },
         ReplicationCommand::CopyTags { holder: Some(holder()), repository: repository(), tags },
         ReplicationCommand::Report { holder: holder(), task, report: report.clone(), differences },
@@ -45,12 +73,13 @@ fn replications_of_all_released_versions_can_be_read() {
     ];
     check("replication-commands", &commands.map(|command| Command::Replication(Box::new(command))));
 
-    let lease = Some(Lease { holder: 9, until: TIME, running: [(task, counts)].into() });
+    let lease = Some(Lease { holder: 9, until: TIME, running: [(task, counts)].into(), backlog });
     let record = ReplicationRecord {
         lease,
+        following,
         requests: [(task, 8)].into(),
         reports: [(task, report)].into(),
-        ..ReplicationRecord::new(replication, 7)
+        ..ReplicationRecord::new(replication, 7, TIME, 1)
     };
     check("replication-records", &(record, miss));
 }

@@ -37,7 +37,8 @@ pub(crate) enum Credentials {
 }
 
 pub(crate) struct Remote {
-    client: reqwest::Client,
+    /// Without the credentials.
+    pub client: reqwest::Client,
     pub url: String,
     credentials: Credentials,
     /// Whether the output is text, beside which a remark does no harm.

@@ -383,6 +383,7 @@ pub(crate) fn token(verb: TokenCommand) -> Result<(), Failure> {
                 expires: expires.and_then(|expiry| expiry.0),
                 limits: (!limits.is_empty()).then_some(limits),
                 keep: None,
+                token: None,
             };
             issue(&client, find_account(&client, account).await?, &new, api.json).await
         }),

@@ -98,7 +98,7 @@ impl Texts {
     /// The action of a record, for people.
     fn action_name(&self, action: &str) -> String {
         let name = match action {
-            "put_manifest" | "mount_manifest" | "copy_tags" => self.change_pushed,
+            "put_manifest" | "mount_manifest" | "copy_tags" | "import_export" => self.change_pushed,
             "move_tags" => self.change_moved,
             "delete_tag" | "delete_manifest" | "delete_images" | "delete_selected" | "delete_blob" => {
                 self.change_deleted
@@ -110,7 +110,7 @@ impl Texts {
             "deprecate" => self.deprecated,
             "raise_level" => self.level,
             "apply_retention" => self.retentions,
-            "run_replication" => self.replications,
+            "run_replication" | "replicate" => self.replications,
             "undo" => self.undo,
             "set_password" => self.new_password,
             "put_token" => self.new_token,

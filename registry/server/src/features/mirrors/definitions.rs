@@ -38,8 +38,9 @@ pub struct ActiveMirrors {
 }
 
 impl ActiveMirrors {
+    /// The name of a group is no part of any address.
     pub fn get(&self, name: &str) -> Option<&Arc<ActiveMirror>> {
-        self.all.iter().find(|mirror| mirror.defined.name == name)
+        self.all.iter().find(|mirror| mirror.defined.name == name && !mirror.defined.mirror.is_group())
     }
 }
 

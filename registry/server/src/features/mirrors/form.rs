@@ -17,6 +17,12 @@ pub const FORM: &[Field] = &[
     rare("aliases", "Other names of the upstream", "上游的其他名稱", Words("")),
     rare("hosts", "Hosts that serve only this mirror", "此鏡像站專用的主機名稱", Words("")),
     rare("tags", "Exceptions for tags", "標籤的例外", Rows(EXCEPTION)),
+    rare("routes", "Routes of a group", "群組的路由", Rows(ROUTE)),
+];
+
+const ROUTE: &[Field] = &[
+    field("repositories", "Names", "名稱", Words("library/*")),
+    field("into", "Prefix that they get", "加上的前綴", Text("docker.io")),
 ];
 
 const UPSTREAM: &[Field] = &[
@@ -49,5 +55,10 @@ pub const PRESETS: &[Preset] = &[
         title: title("Another registry", "其他 registry"),
         name: "",
         yaml: "{from: 'https://', fresh: 5m, unused: 30d}",
+    },
+    Preset {
+        title: title("Group", "群組"),
+        name: "all",
+        yaml: "{hosts: [docker.example.com], routes: [{repositories: ['team/**']}, {repositories: ['library/*'], into: docker.io}]}",
     },
 ];

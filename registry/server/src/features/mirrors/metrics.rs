@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::StatusCode;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-use roadstead_protocol::mirror::MirrorTraffic;
+use roadstead_protocol::mirror::{GroupRoute, MirrorTraffic};
 
 /// How a request for a manifest or a blob was answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,7 @@ const OUTCOMES: [&str; 6] = ["cached", "stale", "fetched", "passed", "missing", 
 #[derive(Clone, Debug)]
 pub struct MirrorMetrics {
     requests: IntCounterVec,
+    group_requests: IntCounterVec,
     served_bytes: IntCounterVec,
     upstream_requests: IntCounterVec,
     upstream_bytes: IntCounterVec,
@@ -64,6 +65,11 @@ impl MirrorMetrics {
                 "roadstead_mirror_requests_total",
                 "Requests for manifests and blobs of mirrors, by outcome",
                 &["mirror", "outcome"],
+            )?,
+            group_requests: counter(
+                "roadstead_mirror_group_requests_total",
+                "Requests at the hosts of groups, by route",
+                &["mirror", "route"],
             )?,
             served_bytes: counter("roadstead_mirror_served_bytes_total", "Bytes of those responses", &["mirror"])?,
             upstream_requests: counter(
@@ -122,6 +128,11 @@ impl MirrorCounters {
     pub fn count(&self, served: Served, bytes: u64) {
         self.requests[served as usize].inc();
         self.served_bytes.inc_by(bytes);
+    }
+
+    pub fn count_routed(&self, route: Option<&GroupRoute>) {
+        let first = route.and_then(|route| route.repositories.first()).map_or("", |pattern| pattern.as_str());
+        self.all.group_requests.with_label_values(&[self.name.as_str(), first]).inc();
     }
 
     pub(super) fn count_response(&self, status: Option<StatusCode>) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::{REFRESH_INTERVAL, source};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use crate::api_error::bad_request;
-use crate::upstream::Identity;
 use crate::upstream::transport::Network;
+use crate::upstream::{Identity, UpstreamError};
 use roadstead_api::replications::{
     CheckReplication, ImportTags, ImportedTag, ImportedTags, NamedReplication, ReplicationBody, Replications,
     RunReplication, TagImport, TaskRequest,
@@ -17,7 +17,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Command, Outcome};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
-    CopiedTag, Difference, GetCopies, ListDifferences, ListReplications, Replication, ReplicationCommand,
+    CopiedTag, Difference, GetCopies, ListDifferences, ListReplications, Replication, ReplicationCommand, Task,
 };
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::reference::Reference;
@@ -32,7 +32,7 @@ async fn change(context: ApiContext<'_>, name: String, change: ReplicationChange
 
 /// An index node has neither the credentials nor the network of registry processes, so it checks only the form of the address.
 async fn check(context: ApiContext<'_>, replication: &Replication) -> Result<(), String> {
-    let (network, url) = (Arc::new(Network::new(&context.config.mirrors)), &replication.from.url);
+    let (network, url) = (Arc::new(Network::new(&context.config.mirrors)), &replication.remote.url);
     let unusable = |error| format!("could not use {url}: {error}");
     let source = source::connect(replication, &network, context.index).map_err(unusable)?;
     if !context.serves_clients() {
@@ -40,6 +40,16 @@ async fn check(context: ApiContext<'_>, replication: &Replication) -> Result<(),
     }
     source.check().await.map_err(unusable)?;
     let login = async {
+        // Neither a target nor the source of a second site needs to have a repository yet.
+        if replication.is_outbound || replication.is_exact() {
+            let name =
+                replication.repositories.first().map(|pattern| pattern.as_str().replace('*', "x")).unwrap_or_default();
+            let name = if replication.is_outbound { replication.target_name(&name) } else { name };
+            return match source.check_visible(&name, Identity::Account).await {
+                Err(error @ (UpstreamError::Login(_) | UpstreamError::Rejected(_))) => Err(unusable(error)),
+                _ => Ok(()),
+            };
+        }
         source::list_repositories(replication, &network, context.index).await?;
         let Some(name) = replication.repositories.iter().find(|pattern| !pattern.as_str().contains('*')) else {
             return Ok(());
@@ -75,9 +85,11 @@ impl ResourceHandler for Replications {
     async fn store(context: ApiContext<'_>, name: &str, body: ReplicationBody) -> ApiResult<NamedReplication> {
         check_name("replication", name)?;
         let replication = body.parse().map_err(bad_request)?;
-        let (from, fetches_misses) = (ReplicationBody::of(&replication).from, replication.fetches_misses);
+        let (new, fetches_misses) = (ReplicationBody::of(&replication), replication.fetches_misses);
         // The other fields can be changed while the source is down.
-        if !Self::all(context).await?.iter().any(|before| before.name == name && before.definition.from == from) {
+        if !Self::all(context).await?.iter().any(|before| {
+            before.name == name && (&before.definition.from, &before.definition.to) == (&new.from, &new.to)
+        }) {
             check(context, &replication).await.map_err(bad_request)?;
         }
         change(context, name.to_owned(), ReplicationChange::Put(Box::new(replication))).await?;
@@ -99,13 +111,19 @@ impl Handler for CheckReplication {
             return Err(bad_request("an index node does not connect to upstreams; run the command with --url"));
         }
         let replication = body.parse().map_err(bad_request)?;
-        Ok(ConnectionTest { error: check(context, &replication).await.err(), address: replication.from.url })
+        Ok(ConnectionTest { error: check(context, &replication).await.err(), address: replication.remote.url })
     }
 }
 
 impl Handler for RunReplication {
-    async fn handle(self, context: ApiContext<'_>, TaskRequest { task, accept_missing }: TaskRequest) -> ApiResult {
-        change(context, self.name, ReplicationChange::Request { task, accepts_missing: accept_missing }).await
+    async fn handle(self, context: ApiContext<'_>, request: TaskRequest) -> ApiResult {
+        let wanted = match (request.task, request.accept_source, request.force) {
+            (task, false, false) => ReplicationChange::Request { task, accepts_missing: request.accept_missing },
+            (Task::Sync, true, false) => ReplicationChange::AcceptSource,
+            (Task::Finish, false, true) => ReplicationChange::Detach,
+            _ => return Err(bad_request("acceptSource belongs to the task sync, and force to finish")),
+        };
+        change(context, self.name, wanted).await
     }
 }
 

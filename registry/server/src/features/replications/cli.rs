@@ -28,12 +28,18 @@ const MAX_SILENCE: Duration = Duration::from_mins(1);
 pub(crate) enum ReplicationCommand {
     #[command(flatten)]
     Common(ResourceCommand<Replications>),
-    /// Check the address of the source, and the login.
+    /// Check the address of the other registry, and the login.
     Check(TestArgs),
-    /// Compare tags, manifests, layers and signatures with the source. Exits with 0 if the copy is complete.
+    /// Compare tags, manifests, layers and signatures of both sides. Exits with 0 if the copy is complete.
     Diff(TaskArgs),
     /// Copy now what is missing or damaged, and wait for the end.
-    Sync(TaskArgs),
+    Sync {
+        #[command(flatten)]
+        task: TaskArgs,
+        /// Replace and delete the tags and manifests that differ from the source, even if only this registry has them.
+        #[arg(long)]
+        accept_source: bool,
+    },
     /// Sync, compare, and stop using the source if nothing is missing.
     Finish {
         #[command(flatten)]
@@ -41,6 +47,9 @@ pub(crate) enum ReplicationCommand {
         /// Finish although some images could not be copied.
         #[arg(long)]
         accept_missing: bool,
+        /// Finish at once, because the source is lost. What was not copied stays behind.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -61,8 +70,12 @@ impl ResourceCommands for Replications {
     fn read(name: &str, FileArg { file }: &FileArg) -> anyhow::Result<ReplicationBody> {
         let mut body: ReplicationBody = read_document(file, Some(name), "roadstead replication delete")?;
         // A private key among the certificates is not sent.
-        let ca = body.from.ca.as_deref().map(pem::inline_certificates).transpose();
-        body.from.ca = ca.map_err(|why| anyhow!("{}: from.ca: {why}", display_name(file)))?;
+        for (field, remote) in [("from", &mut body.from), ("to", &mut body.to)] {
+            if let Some(ca) = remote.as_mut().and_then(|remote| remote.ca.as_mut()) {
+                *ca =
+                    pem::inline_certificates(ca).map_err(|why| anyhow!("{}: {field}.ca: {why}", display_name(file)))?;
+            }
+        }
         Ok(body)
     }
 
@@ -71,26 +84,29 @@ impl ResourceCommands for Replications {
             let NamedReplication { name, definition, state, .. } = named;
             [
                 name.clone(),
-                definition.from.url.clone(),
+                definition.direction(),
                 state.to_string(),
+                format!("{}s", named.lag_seconds),
                 named.counts().to_string(),
                 named.problem().unwrap_or_default(),
             ]
         };
-        print_rows(["NAME", "FROM", "STATE", "TAGS", "PROBLEM"], all.iter().map(row));
+        print_rows(["NAME", "COPIES", "STATE", "LAG", "LAST COMPARISON", "PROBLEM"], all.iter().map(row));
     }
 
     fn print_applied(NamedReplication { name, definition, state, .. }: &NamedReplication) {
         print_line(&match (state, definition.pushes) {
             (ReplicationState::Finished, _) => format!("replication {name} is finished"),
-            (_, Pushes::Allow) => format!("replication {name} is applied"),
-            (_, Pushes::Refuse) => format!("replication {name} is applied; its repositories refuse pushes"),
+            (_, Pushes::Refuse) if definition.to.is_none() => {
+                format!("replication {name} is applied; its repositories refuse pushes")
+            }
+            _ => format!("replication {name} is applied"),
         });
     }
 }
 
 pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
-    let (TaskArgs { name, api }, task, accept_missing) = match command {
+    let (TaskArgs { name, api }, request) = match command {
         ReplicationCommand::Common(common) => return common.run(),
         ReplicationCommand::Check(test) => {
             return test.run::<Replications>(
@@ -98,17 +114,25 @@ pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
                 async |client, body| Ok(vec![client.send(CheckReplication { name: test.name.clone() }, &body).await?]),
             );
         }
-        ReplicationCommand::Diff(arguments) => (arguments, Task::Diff, false),
-        ReplicationCommand::Sync(arguments) => (arguments, Task::Sync, false),
-        ReplicationCommand::Finish { task, accept_missing } => (task, Task::Finish, *accept_missing),
+        ReplicationCommand::Diff(arguments) => (arguments, Task::Diff.into()),
+        ReplicationCommand::Sync { task, accept_source } => {
+            (task, TaskRequest { accept_source: *accept_source, ..Task::Sync.into() })
+        }
+        ReplicationCommand::Finish { task, accept_missing, force } => {
+            (task, TaskRequest { accept_missing: *accept_missing, force: *force, ..Task::Finish.into() })
+        }
     };
+    let task = request.task;
     api.run(|client| async move {
         let before = client.call(Replications::get(name)).await?;
         if task != Task::Finish || before.state != ReplicationState::Finished {
-            client.send(RunReplication { name: name.clone() }, &TaskRequest { task, accept_missing }).await?;
+            client.send(RunReplication { name: name.clone() }, &request).await?;
         }
         let after = wait(&client, name, task).await?;
         let is_finished = after.state == ReplicationState::Finished;
+        if is_finished && task == Task::Finish && (request.force || after.report(task).is_none()) {
+            return api.print(&after, print_detached);
+        }
         let report = after
             .report(if is_finished { Task::Finish } else { task })
             .filter(|_| after.definition == before.definition);
@@ -124,10 +148,24 @@ pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
             Some(why) if task == Task::Finish && report.error.is_none() => {
                 bail!("{why}; repair it, or finish with --accept-missing")
             }
+            Some(why) if task == Task::Finish => {
+                bail!("{}; if the source is lost, finish with --force", escape_invisible(&why))
+            }
             Some(why) => bail!("{}", escape_invisible(&why)),
             None => Ok(()),
         }
     })
+}
+
+fn print_detached(NamedReplication { name, position, synced, .. }: &NamedReplication) {
+    let position = position
+        .filter(|_| synced.is_some())
+        .map(|position| format!(" at position {position} of its source"))
+        .unwrap_or_default();
+    let loss = synced
+        .as_ref()
+        .map_or_else(|| "it was never complete".to_owned(), |time| format!("changes after {time} may be missing"));
+    print_line(&format!("replication {name} is finished{position}; {loss}"));
 }
 
 async fn wait(client: &ApiClient, name: &str, task: Task) -> anyhow::Result<NamedReplication> {

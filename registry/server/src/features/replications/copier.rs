@@ -44,18 +44,25 @@ pub type BlobStream = BoxStream<'static, CopyResult<Bytes>>;
 /// A repository that is read.
 pub trait Source: Sync {
     fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>>;
-    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>>;
+    /// None for a source that lists all its manifests.
+    fn referrers(&self, _subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
     /// The bytes from an offset on. The target verifies them.
     fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>>;
     /// Succeeds if the repository has the blob.
-    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult>;
+    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult> {
+        Box::pin(async move { self.blob(digest, None, 0).await.map(drop) })
+    }
 }
 
 /// A repository that is written.
 pub trait Target: Sync {
     /// The manifest, if it need not be put.
     fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>>;
-    fn was_deleted(&self, digest: Digest) -> BoxFuture<'_, CopyResult<bool>>;
+    fn was_deleted(&self, _digest: Digest) -> BoxFuture<'_, CopyResult<bool>> {
+        Box::pin(async { Ok(false) })
+    }
     /// Copies a blob, unless it is there. `size` is what a manifest claims.
     fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult>;
     fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult>;
@@ -114,8 +121,8 @@ impl<'c> Copier<'c> {
         Ok(image)
     }
 
-    /// Also completes a manifest that is there.
-    fn manifest(
+    /// Without its referrers. Also completes a manifest that is there.
+    pub fn manifest(
         &self,
         digest: Digest,
         downloaded: Option<DownloadedManifest>,

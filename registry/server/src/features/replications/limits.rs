@@ -1,15 +1,20 @@
 //! What all transfers of a replication or an import share: their number, their bandwidth, and the pause that a source has asked for.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
 use crate::upstream::UpstreamError;
+use roadstead_protocol::replication::{Backlog, InventoryEntry};
 
 pub const MAX_TRANSFERS: usize = 32;
+const MIN_TRANSFERS: usize = 4;
+/// Each connection reads ahead into its buffers, so a low bandwidth gets few.
+const BANDWIDTH_PER_TRANSFER: u64 = 1 << 20;
 /// After status 429 without `Retry-After`, and at most.
 const DEFAULT_PAUSE: Duration = Duration::from_mins(1);
 const MAX_PAUSE: Duration = Duration::from_hours(1);
@@ -18,7 +23,9 @@ const BURST: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub struct Limits {
-    pub transfers: Semaphore,
+    transfers: Semaphore,
+    waiting_tags: AtomicU64,
+    waiting_bytes: AtomicU64,
     bandwidth: Option<u64>,
     /// When the received bytes will be within the bandwidth.
     paid: Mutex<Instant>,
@@ -26,15 +33,49 @@ pub struct Limits {
     locks: Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>,
 }
 
+/// Counts the bytes of a blob as waiting.
+pub struct Transfer<'l> {
+    limits: &'l Limits,
+    bytes: u64,
+    permit: Option<SemaphorePermit<'l>>,
+}
+
+impl Drop for Transfer<'_> {
+    fn drop(&mut self) {
+        self.limits.waiting_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
 impl Limits {
     pub fn new(bandwidth: Option<u64>) -> Self {
         Self {
-            transfers: Semaphore::new(MAX_TRANSFERS),
+            transfers: Semaphore::new(bandwidth.map_or(MAX_TRANSFERS, |bytes| {
+                ((bytes / BANDWIDTH_PER_TRANSFER) as usize).clamp(MIN_TRANSFERS, MAX_TRANSFERS)
+            })),
             bandwidth,
+            waiting_tags: AtomicU64::new(0),
+            waiting_bytes: AtomicU64::new(0),
             paid: Mutex::new(Instant::now()),
             paused_until: Mutex::default(),
             locks: Mutex::default(),
         }
+    }
+
+    /// Waits for the turn of a blob.
+    pub async fn transfer(&self, size: Option<u64>) -> Transfer<'_> {
+        let mut transfer = Transfer { limits: self, bytes: size.unwrap_or(0), permit: None };
+        self.waiting_bytes.fetch_add(transfer.bytes, Ordering::Relaxed);
+        transfer.permit = self.transfers.acquire().await.ok();
+        transfer
+    }
+
+    pub fn set_waiting_tags(&self, entries: &[InventoryEntry]) {
+        let tags = entries.iter().flat_map(|entry| &entry.items).filter(|item| item.tag.is_some());
+        self.waiting_tags.store(tags.count() as u64, Ordering::Relaxed);
+    }
+
+    pub fn backlog(&self) -> Backlog {
+        Backlog { tags: self.waiting_tags.load(Ordering::Relaxed), bytes: self.waiting_bytes.load(Ordering::Relaxed) }
     }
 
     pub async fn throttle(&self, bytes: usize) {
@@ -64,7 +105,7 @@ impl Limits {
                     if paused_until().replace(Instant::now() + pause) == until {
                         tracing::warn!(
                             seconds = pause.as_secs(),
-                            "a replication pauses, since its source limits requests"
+                            "a replication pauses, since the other registry limits requests"
                         );
                     }
                 }

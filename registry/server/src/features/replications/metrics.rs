@@ -2,13 +2,18 @@
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
-use roadstead_protocol::replication::{ReplicationRecord, Task};
+use roadstead_protocol::replication::{Phase, ReplicationRecord};
+use roadstead_types::time::Time;
 
 #[derive(Debug)]
 pub struct Metrics {
     bytes: IntCounterVec,
     missing: IntGaugeVec,
-    synced: IntGaugeVec,
+    lag: IntGaugeVec,
+    diverged: IntGaugeVec,
+    following: IntGaugeVec,
+    pending_tags: IntGaugeVec,
+    pending_bytes: IntGaugeVec,
 }
 
 impl Metrics {
@@ -17,14 +22,20 @@ impl Metrics {
             let gauge = IntGaugeVec::new(Opts::new(name, help), &["replication"])?;
             registry.register(Box::new(gauge.clone())).map(|()| gauge)
         };
-        let bytes =
-            Opts::new("roadstead_replication_bytes_total", "Bytes of blobs that this process got from the source.");
+        let bytes = Opts::new(
+            "roadstead_replication_bytes_total",
+            "Bytes of blobs that this process has copied or passed through.",
+        );
         let bytes = IntCounterVec::new(bytes, &["replication", "outcome"])?;
         registry.register(Box::new(bytes.clone()))?;
         Ok(Self {
             bytes,
             missing: gauge("roadstead_replication_missing_tags", "Tags that the last sync could not copy.")?,
-            synced: gauge("roadstead_replication_synced_timestamp_seconds", "When the last complete sync began.")?,
+            lag: gauge("roadstead_replication_lag_seconds", "Time since the target last had all that the source had.")?,
+            diverged: gauge("roadstead_replication_diverged", "1 if a second site waits for an administrator.")?,
+            following: gauge("roadstead_replication_follows_events", "1 if it follows events, and 0 if it polls.")?,
+            pending_tags: gauge("roadstead_replication_pending_tags", "Changes of tags that are known to wait.")?,
+            pending_bytes: gauge("roadstead_replication_pending_bytes", "Size of the blobs that are being copied.")?,
         })
     }
 
@@ -32,13 +43,18 @@ impl Metrics {
         self.bytes.with_label_values(&[name, outcome])
     }
 
-    pub fn show(&self, records: &[(String, ReplicationRecord)]) {
-        self.missing.reset();
-        self.synced.reset();
-        for (name, record) in records {
-            let missing = record.reports.get(&Task::Sync).map_or(0, |report| report.counts.missing);
-            self.missing.with_label_values(&[name]).set(missing.cast_signed());
-            self.synced.with_label_values(&[name]).set((record.synced.unwrap_or_default().0 / 1000).cast_signed());
-        }
+    pub fn show(&self, records: &[(String, ReplicationRecord)], now: Time) {
+        let set = |gauge: &IntGaugeVec, value: &dyn Fn(&ReplicationRecord) -> u64| {
+            gauge.reset();
+            for (name, record) in records {
+                gauge.with_label_values(&[name]).set(value(record).cast_signed());
+            }
+        };
+        set(&self.missing, &ReplicationRecord::missing);
+        set(&self.lag, &|record| record.lag_seconds(now));
+        set(&self.diverged, &|record| (record.phase() == Some(Phase::Diverged)).into());
+        set(&self.following, &|record| record.following.is_some().into());
+        set(&self.pending_tags, &|record| record.lease_at(now).map_or(0, |lease| lease.backlog.tags));
+        set(&self.pending_bytes, &|record| record.lease_at(now).map_or(0, |lease| lease.backlog.bytes));
     }
 }

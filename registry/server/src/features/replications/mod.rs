@@ -1,15 +1,19 @@
-//! Replications and imports: they copy the repositories of another registry, which become ordinary content.
+//! Replications, exports and imports: they copy ordinary repositories between this registry, another one and a directory.
 //!
-//! `copier` copies one image from a source to a target. For a replication these are `source` and `target`; `pass` goes through all its
-//! repositories, in the process to which `worker` has given its lease. `import` runs the copier in a command, from a directory.
+//! `copier` copies one image from a source to a target. `worker` gives the lease of a replication to one process. There, `pass` polls
+//! any registry, `second_site` follows the events of a Roadstead, and `pushing` those of this registry. `directories` has the commands.
 
 mod api;
 pub(crate) mod cli;
 mod copier;
-pub(crate) mod import;
+mod deletions;
+pub(crate) mod directories;
+mod inventory;
 mod limits;
 mod metrics;
 mod pass;
+mod pushing;
+mod second_site;
 mod source;
 mod tags;
 mod tally;
@@ -21,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use moka::sync::Cache;
 use prometheus::{IntCounter, Registry};
 
 use crate::app::App;
@@ -40,8 +45,22 @@ use roadstead_types::manifest::Manifest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
+/// Whether a deliberate bug is active, which the simulation must detect.
+macro_rules! is_mutant {
+    ($name:ident) => {{
+        #[cfg(feature = "mutants")]
+        let is_active = roadstead_index::mutants::is_active(roadstead_index::mutants::Mutant::$name);
+        #[cfg(not(feature = "mutants"))]
+        let is_active = false;
+        is_active
+    }};
+}
+use is_mutant;
+
 /// How often a process reads the replications.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How many pushed blobs can be mounted.
+const REMEMBERED_BLOBS: u64 = 100_000;
 
 /// The replications as this process knows them.
 #[derive(Debug)]
@@ -57,13 +76,15 @@ pub struct Replicator {
 pub struct ActiveReplication {
     pub name: String,
     pub replication: Replication,
-    pub source: Upstream,
+    pub remote: Upstream,
     pub passed_bytes: IntCounter,
     copied_bytes: IntCounter,
     revision: u64,
     context: RequestContext,
     network: Arc<Network>,
     limits: Limits,
+    /// For pushes: a repository of the target that has each blob.
+    places: Cache<Digest, String>,
 }
 
 /// A repository of a replication.
@@ -105,7 +126,7 @@ impl Replicator {
             answer => answer?.answer,
         };
         records.retain(|(_, record)| record.finished.is_none());
-        self.metrics.show(&records);
+        self.metrics.show(&records, self.app.index.time());
         let (mut all, mut waiting, now) = (Vec::new(), Vec::new(), self.app.index.time());
         for (name, record) in &records {
             let known = self.active.load().iter().find(|active| active.revision == record.revision).cloned();
@@ -122,12 +143,13 @@ impl Replicator {
         Some(Arc::new(ActiveReplication {
             name: name.to_owned(),
             replication: record.replication.clone(),
-            source: source::connect(&record.replication, &self.network, &self.app.index).ok()?,
+            remote: source::connect(&record.replication, &self.network, &self.app.index).ok()?,
             passed_bytes: self.metrics.bytes(name, "passed"),
             copied_bytes: self.metrics.bytes(name, "copied"),
             revision: record.revision,
             context: RequestContext::internal(Arc::clone(&self.app), subject_of(name)),
             network: Arc::clone(&self.network),
+            places: Cache::new(REMEMBERED_BLOBS),
             limits: Limits::new(record.replication.bandwidth),
         }))
     }
@@ -155,6 +177,12 @@ impl ActiveReplication {
             path,
             has_referrers_api: Arc::default(),
         })
+    }
+
+    async fn record(&self) -> Result<ReplicationRecord, CopyError> {
+        let mut all = self.index().query(ListReplications { allow_stale: false }).await?.into_iter();
+        let found = all.find(|(_, record)| record.revision == self.revision && record.finished.is_none());
+        found.map(|(_, record)| record).ok_or_else(|| CopyError::Stopped("the replication was changed".into()))
     }
 
     async fn submit(&self, command: ReplicationCommand) -> Result<Outcome, IndexError> {

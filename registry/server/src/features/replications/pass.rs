@@ -13,7 +13,7 @@ use super::tags::RepositoryPass;
 use super::tally::Tally;
 use super::target::IndexTarget;
 use super::{ActiveReplication, ReplicatedRepository, source};
-use roadstead_protocol::replication::{CopyState, Holder, ListMisses, Miss, ReplicationCommand};
+use roadstead_protocol::replication::{Commit, CopyState, Following, Holder, ListMisses, Miss, ReplicationCommand};
 use roadstead_protocol::uses::{ListClusters, ListUsedImages, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
@@ -29,6 +29,7 @@ pub struct Pass {
     pub is_dry: bool,
     /// Whether the content and the attachments of unchanged tags are checked.
     pub is_thorough: bool,
+    pub accepts_source: bool,
     pub skips_new_misses: bool,
     pub images: Semaphore,
 }
@@ -49,10 +50,20 @@ impl Pass {
             holder: holder.clone(),
             tally: Arc::default(),
             is_dry: false,
+            accepts_source: false,
             skips_new_misses: false,
             is_thorough,
             images: Semaphore::new(MAX_TRANSFERS),
         }
+    }
+
+    /// A commit that changes no content.
+    pub fn step(&self, before: Option<Following>, after: Option<Following>) -> Commit {
+        Commit { holder: self.holder.clone(), before, after, items: Vec::new(), synced: None, needs_sync: false }
+    }
+
+    pub async fn commit(&self, commit: Commit) -> CopyResult {
+        Ok(self.active.submit(ReplicationCommand::Commit(commit)).await.map(drop)?)
     }
 
     /// Goes through all that the source lists, and all misses. It can also search for the untagged images that clusters use.
@@ -72,7 +83,7 @@ impl Pass {
         misses.retain(|miss| miss.has_failed || !self.skips_new_misses);
         let mut names = by_repository(&misses);
         for name in listed {
-            names.entry(replication.local_name(&name)).or_default();
+            names.entry(replication.target_name(&name)).or_default();
         }
         self.repositories(names, Some(&used)).await?;
         if self.is_dry { Ok(()) } else { self.settle(misses).await }
@@ -86,7 +97,7 @@ impl Pass {
         self.settle(misses).await
     }
 
-    async fn misses(&self) -> CopyResult<Vec<Miss>> {
+    pub async fn misses(&self) -> CopyResult<Vec<Miss>> {
         let mut all = Vec::new();
         loop {
             let page = self
@@ -124,7 +135,7 @@ impl Pass {
         .await
     }
 
-    const fn target<'t>(&self, repository: &'t ReplicatedRepository) -> IndexTarget<'t> {
+    pub const fn target<'t>(&self, repository: &'t ReplicatedRepository) -> IndexTarget<'t> {
         IndexTarget { repository, is_dry: self.is_dry }
     }
 
@@ -132,7 +143,7 @@ impl Pass {
     pub async fn record(&self, image: &str, result: CopyResult) -> CopyResult {
         match result {
             Ok(()) | Err(CopyError::Stopped(_) | CopyError::Refused(_)) => result,
-            Err(CopyError::Failed(why)) if Box::pin(self.active.source.check()).await.is_err() => {
+            Err(CopyError::Failed(why)) if Box::pin(self.active.remote.check()).await.is_err() => {
                 Err(CopyError::Stopped(why))
             }
             Err(error) => {
@@ -144,7 +155,7 @@ impl Pass {
 
     /// No list has an untagged image, so its miss stays until it is here or the source has lost it. If the pass has left
     /// anything missing, that may be its signature.
-    async fn settle(&self, misses: Vec<Miss>) -> CopyResult {
+    pub async fn settle(&self, misses: Vec<Miss>) -> CopyResult {
         for_each(misses, MAX_TRANSFERS, |miss: Miss| {
             Box::pin(async move {
                 let has_failed = match (self.active.repository(&miss.repository), &miss.reference) {

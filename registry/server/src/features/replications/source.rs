@@ -26,8 +26,11 @@ use roadstead_types::reference::{Reference, Tag};
 const MAX_FRUITLESS_REQUESTS: u32 = 3;
 
 pub fn connect(replication: &Replication, network: &Arc<Network>, index: &Index) -> Result<Upstream, UpstreamError> {
-    let mut source = Upstream::new(&replication.from, Arc::clone(network), Box::new(|_| {}))?;
+    let mut source = Upstream::new(&replication.remote, Arc::clone(network), Box::new(|_| {}))?;
     source.headers.extend(HeaderValue::try_from(own_mark(index)).map(|mark| (REPLICATION_HEADER, mark)));
+    if replication.is_outbound {
+        source.allow_writes();
+    }
     Ok(source)
 }
 
@@ -38,7 +41,7 @@ pub async fn list_repositories(
     index: &Index,
 ) -> Result<BTreeSet<String>, String> {
     const ADVICE: &str = "check the account in mirrors.credentials, or name the repositories without *";
-    let (url, patterns) = (&replication.from.url, replication.repositories.iter().map(ToString::to_string));
+    let (url, patterns) = (&replication.remote.url, replication.repositories.iter().map(ToString::to_string));
     let (wildcards, mut names): (BTreeSet<_>, BTreeSet<_>) = patterns.partition(|pattern| pattern.contains('*'));
     if wildcards.is_empty() {
         return Ok(names);
@@ -69,7 +72,7 @@ fn convert(kind: &str, name: impl Display, error: &UpstreamError) -> CopyError {
 
 impl ReplicatedRepository {
     pub(super) async fn source_tags(&self) -> CopyResult<Vec<Tag>> {
-        let listed = self.active.limits.patiently(|| self.active.source.list_tags(&self.path, Account)).await;
+        let listed = self.active.limits.patiently(|| self.active.remote.list_tags(&self.path, Account)).await;
         listed.map_err(|error| match error {
             UpstreamError::NotFound { is_certain: false } => {
                 CopyError::Failed("a proxy before the source has answered 404 for its tags".into())
@@ -81,19 +84,19 @@ impl ReplicatedRepository {
     /// `None` if the source does not tell it without a download.
     pub(super) async fn source_digest(&self, reference: &Reference) -> CopyResult<Option<Digest>> {
         let head =
-            self.active.limits.patiently(|| self.active.source.head_manifest(&self.path, reference, Account)).await;
+            self.active.limits.patiently(|| self.active.remote.head_manifest(&self.path, reference, Account)).await;
         Ok(head.map_err(|error| convert("manifest", reference, &error))?.digest)
     }
 
     pub(super) async fn download(&self, reference: Reference) -> CopyResult<DownloadedManifest> {
         let limit = self.active.context.app.config.manifests.max_bytes;
-        let request = || self.active.source.get_manifest(&self.path, &reference, Account, limit);
+        let request = || self.active.remote.get_manifest(&self.path, &reference, Account, limit);
         self.active.limits.patiently(request).await.map_err(|error| convert("manifest", &reference, &error))
     }
 
     async fn request_blob(&self, method: Method, digest: Digest, offset: u64) -> CopyResult<reqwest::Response> {
         let range = HeaderValue::try_from(format!("bytes={offset}-")).ok().filter(|_| offset > 0);
-        let request = || self.active.source.blob(method.clone(), &self.path, &digest, range.clone(), Account);
+        let request = || self.active.remote.blob(method.clone(), &self.path, &digest, range.clone(), Account);
         self.active.limits.patiently(request).await.map_err(|error| convert("blob", digest, &error))
     }
 }
@@ -110,7 +113,7 @@ impl Source for ReplicatedRepository {
                 return Ok(Vec::new());
             }
             let listed =
-                self.active.limits.patiently(|| self.active.source.list_referrers_by_api(&self.path, &subject)).await;
+                self.active.limits.patiently(|| self.active.remote.list_referrers_by_api(&self.path, &subject)).await;
             let listed = listed.map_err(|error| convert("referrers of", subject, &error))?;
             if *self.has_referrers_api.get_or_init(|| listed.is_some()) != listed.is_some() {
                 return Err(CopyError::Failed("the source answers only some requests for referrers".into()));

@@ -59,6 +59,9 @@ impl<'p> RepositoryPass<'p> {
             Err(CopyError::Lost(_)) if !is_named => Vec::new(),
             tags => tags?,
         };
+        if replication.follows_deletions && used.is_some() && !pass.is_dry {
+            Box::pin(pass.follow_deletions(target.repository, &tags)).await?;
+        }
         let mut attachments: BTreeMap<_, Vec<_>> = BTreeMap::new();
         tags.retain(|tag| {
             attached_to(tag).map(|subject| attachments.entry(subject).or_default().push(tag.clone())).is_none()
@@ -171,7 +174,7 @@ impl<'p> RepositoryPass<'p> {
             return Err(CopyError::Unusable(format!("the source has moved the tag to {digest}")));
         }
         self.image(digest, downloaded, waiting).await?;
-        let times = || async { active.limits.patiently(|| active.source.push_times(&repository.path)).await.ok() };
+        let times = || async { active.limits.patiently(|| active.remote.push_times(&repository.path)).await.ok() };
         let pushed = match self.push_times.get_or_init(times).await.as_ref().map(|times| times.get(tag.as_str())) {
             Some(Some(time)) => Some(*time),
             // It was moved since the last pass.

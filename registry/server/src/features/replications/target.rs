@@ -8,8 +8,8 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use tokio::sync::Mutex;
 
-use super::ReplicatedRepository;
 use super::copier::{BlobStream, CopyError, CopyResult, Source, Target};
+use super::{ReplicatedRepository, is_mutant};
 use crate::push::receive::RequestBody;
 use crate::push::upload::{self, MAX_UPLOAD_SEGMENTS};
 use crate::push::upload_id::{RawUploadId, SignedUploadId};
@@ -59,6 +59,20 @@ impl From<PushError> for CopyError {
             error => Self::Failed(error.to_string()),
         }
     }
+}
+
+pub async fn stored_manifest(
+    context: &RequestContext,
+    name: &RepositoryName,
+    reference: Reference,
+) -> CopyResult<Option<DownloadedManifest>> {
+    let query =
+        GetManifest { repository: name.clone(), reference, bytes: true, cached_digest: None, allow_stale: false };
+    let Some(stored) = context.query(query).await?.into_option() else { return Ok(None) };
+    let bytes = stored.bytes.unwrap_or_default();
+    let parsed =
+        manifest::parse(Some(&stored.media_type), &bytes).map_err(|error| CopyError::Unusable(error.to_string()))?;
+    Ok(Some(DownloadedManifest { digest: stored.digest, bytes, parsed, limit: None }))
 }
 
 fn body(content: BlobStream) -> RequestBody {
@@ -142,19 +156,10 @@ impl IndexTarget<'_> {
 impl Target for IndexTarget<'_> {
     fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
         Box::pin(async move {
-            let (repository, reference) = (self.repository.name.clone(), Reference::Digest(digest));
-            let query = GetManifest { repository, reference, bytes: true, cached_digest: None, allow_stale: false };
-            let Some(stored) = self.context().query(query).await?.into_option() else {
-                return if self.is_dry {
-                    Err(CopyError::Unusable(format!("the manifest {digest} is not here")))
-                } else {
-                    Ok(None)
-                };
-            };
-            let bytes = stored.bytes.unwrap_or_default();
-            let parsed = manifest::parse(Some(&stored.media_type), &bytes)
-                .map_err(|error| CopyError::Unusable(error.to_string()))?;
-            Ok(Some(DownloadedManifest { digest, bytes, parsed, limit: None }))
+            match stored_manifest(self.context(), &self.repository.name, Reference::Digest(digest)).await? {
+                None if self.is_dry => Err(CopyError::Unusable(format!("the manifest {digest} is not here"))),
+                stored => Ok(stored),
+            }
         })
     }
 
@@ -165,7 +170,7 @@ impl Target for IndexTarget<'_> {
     fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {
         Box::pin(async move {
             let (context, limits, name) = (self.context(), &self.repository.active.limits, &self.repository.name);
-            if self.has_blob(name, digest).await? {
+            if is_mutant!(HollowImage) || self.has_blob(name, digest).await? {
                 return Ok(());
             }
             if self.is_dry {
@@ -184,7 +189,7 @@ impl Target for IndexTarget<'_> {
                 let mount = MountBlob { repository: name.clone(), digest, from: vec![from] };
                 return Ok(context.submit(Command::MountBlob(mount)).await.map(drop)?);
             }
-            let _transfer = limits.transfers.acquire().await;
+            let _transfer = limits.transfer(size).await;
             match size.filter(|size| *size > CHUNK_BYTES) {
                 Some(size) => Box::pin(self.receive_in_chunks(source, digest, size)).await,
                 None => {
@@ -204,7 +209,8 @@ impl Target for IndexTarget<'_> {
             // As for a push, the entry has the real sizes.
             let sizes = self.context().query(FindParts { repository: name.clone(), digests: digests.clone() }).await?;
             parsed.correct(&digests.into_iter().zip(sizes).collect());
-            let put = PutManifest { sparse: false, ..manifest_command(name, digest, &bytes, &parsed) };
+            let put =
+                PutManifest { sparse: is_mutant!(HollowImage), ..manifest_command(name, digest, &bytes, &parsed) };
             Ok(self.context().submit(Command::PutManifest(Box::new(put))).await.map(drop)?)
         })
     }

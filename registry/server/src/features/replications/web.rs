@@ -5,7 +5,7 @@ use axum::extract::Path;
 use axum::routing::post;
 use axum::{Extension, Form, Router};
 
-use crate::web::documents::fields::Input::{OneOf, Text, Words};
+use crate::web::documents::fields::Input::{Lines, OneOf, Text, Words};
 use crate::web::documents::fields::{CA, Field, Preset, REPOSITORIES, field, rare, title};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
@@ -29,6 +29,16 @@ impl ResourcePages for Replications {
             yaml: "{from: {url: 'https://'}, pushes: allow, onMiss: fetch}",
         },
         Preset {
+            title: title("Second site", "第二站點"),
+            name: "primary",
+            yaml: "{from: {url: 'https://'}, deletions: follow}",
+        },
+        Preset {
+            title: title("Push to another registry", "推送至其他 registry"),
+            name: "",
+            yaml: "{to: {url: 'https://'}}",
+        },
+        Preset {
             title: title("Keep a copy", "保存副本"),
             name: "",
             yaml: "{from: {url: 'https://'}, into: vendor, interval: 1h}",
@@ -36,15 +46,24 @@ impl ResourcePages for Replications {
     ];
     const FORM: &[Field] = &[
         field("from.url", "Source", "來源", Text("https://old.example.com")),
+        field("to.url", "Or push to", "或推送至", Text("https://other.example.com")),
         REPOSITORIES,
+        field("deletions", "Deletions at the origin", "來源刪除時", OneOf(&["keep", "follow"])),
         field("pushes", "Pushes to these repositories", "推送至這些儲存庫", OneOf(&["refuse", "allow"])),
         field("onMiss", "If an image is not copied yet", "映像檔尚未複製時", OneOf(&["refuse", "fetch"])),
         rare("tags", "Only these tags", "僅限這些標籤", Words("v*")),
-        rare("into", "Prefix of the names here", "此處名稱的前綴", Text("")),
+        rare("into", "Prefix of the copies", "副本名稱的前綴", Text("")),
         rare("interval", "Compare again after", "多久後重新比對", Text("15m")),
         rare("bandwidth", "Bytes a second", "每秒位元組數", Text("20Mi")),
         rare("from.realms", "Other hosts that may get the credentials", "可取得認證資訊的其他主機", Words("")),
         Field { key: "from.ca", ..CA },
+        rare(
+            "to.realms",
+            "For pushes: other hosts that may get the credentials",
+            "推送時可取得認證資訊的其他主機",
+            Words(""),
+        ),
+        rare("to.ca", "For pushes: CA certificates", "推送時信任的 CA 憑證", Lines),
     ];
     const TRIAL: Option<Title> = Some(title("Check connection", "檢查連線"));
 
@@ -53,7 +72,7 @@ impl ResourcePages for Replications {
     }
 
     fn summary(named: NamedReplication) -> String {
-        named.definition.from.url
+        named.definition.direction()
     }
 
     fn problem(named: &NamedReplication) -> Option<String> {
@@ -72,6 +91,10 @@ impl ResourcePages for Replications {
         let state = frame.language.choose(match replication.state {
             ReplicationState::Copying => title("Copying", "複製中"),
             ReplicationState::Synced => title("Synced", "已同步"),
+            ReplicationState::Following => title("Following", "跟隨中"),
+            ReplicationState::Comparing => title("Comparing", "比對中"),
+            ReplicationState::Blocked => title("Blocked", "受阻"),
+            ReplicationState::Diverged => title("Diverged", "已分歧"),
             ReplicationState::Incomplete => title("Incomplete", "不完整"),
             ReplicationState::Finished => title("Finished", "已結束"),
         });

@@ -1,7 +1,6 @@
 //! Runs the tasks of replications. A process holds the lease of one only while it has work, and any other goes on if that process dies.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::copier::CopyResult;
 use super::pass::Pass;
 use super::tally::Tally;
-use super::{ActiveReplication, REFRESH_INTERVAL, Replicator};
+use super::{ActiveReplication, REFRESH_INTERVAL, Replicator, pushing, second_site};
 use roadstead_index::IndexError;
 use roadstead_protocol::replication::{
     Difference, Holder, ListReplications, ReplicationCommand, ReplicationRecord, Report, Task,
@@ -34,7 +33,9 @@ impl Replicator {
             loop {
                 while leases.try_join_next().is_some() {}
                 for active in self.refresh().await.unwrap_or_default() {
-                    let holder = Holder { name: active.name.clone(), id: RandomState::new().hash_one(()) };
+                    let mut id = [0; 8];
+                    let Ok(()) = roadstead_types::random::fill(&mut id) else { continue };
+                    let holder = Holder { name: active.name.clone(), id: u64::from_be_bytes(id) };
                     let lease = HeldLease { active, holder, running: BTreeMap::new() };
                     if lease.claim(lease.duration()).await.is_ok() {
                         leases.spawn(lease.hold(stop.clone()));
@@ -48,11 +49,17 @@ impl Replicator {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Misses,
+    Task(Task),
+    Events,
+}
+
 struct HeldLease {
     active: Arc<ActiveReplication>,
     holder: Holder,
-    /// The work on misses is no task.
-    running: BTreeMap<Option<Task>, (AbortOnDropHandle<()>, Arc<Tally>)>,
+    running: BTreeMap<Work, (AbortOnDropHandle<()>, Arc<Tally>)>,
 }
 
 impl HeldLease {
@@ -61,9 +68,24 @@ impl HeldLease {
     }
 
     async fn claim(&self, duration: Duration) -> Result<(), IndexError> {
-        let running = self.running.iter().filter_map(|(task, (_, tally))| Some(((*task)?, tally.counts()))).collect();
+        let running = self
+            .running
+            .iter()
+            .filter_map(
+                |(work, (_, tally))| if let Work::Task(task) = work { Some((*task, tally.counts())) } else { None },
+            )
+            .collect();
         let (holder, revision, milliseconds) = (self.holder.clone(), self.active.revision, duration.as_millis() as u64);
-        self.active.submit(ReplicationCommand::Claim { holder, revision, milliseconds, running }).await.map(drop)
+        self.active
+            .submit(ReplicationCommand::Claim {
+                holder,
+                revision,
+                milliseconds,
+                running,
+                backlog: self.active.limits.backlog(),
+            })
+            .await
+            .map(drop)
     }
 
     async fn hold(mut self, stop: CancellationToken) {
@@ -100,13 +122,26 @@ impl HeldLease {
 
     fn start_due(&mut self, record: &ReplicationRecord) {
         let now = self.active.index().time();
-        for task in [None, Some(Task::Diff), Some(Task::Finish), Some(Task::Sync)] {
-            let copies_all = |task: &Option<Task>| matches!(task, Some(Task::Sync | Task::Finish));
-            let is_busy = self.running.keys().any(|other| *other == task || (copies_all(other) && copies_all(&task)));
-            if is_busy || !task.map_or(record.misses > 0, |task| record.is_due(task, now)) {
+        // They would each move the checkpoint, or copy the same.
+        let is_exclusive = |work: Work| {
+            matches!(work, Work::Task(Task::Sync | Task::Finish))
+                || (work == Work::Events && !record.replication.is_outbound)
+        };
+        for task in
+            [Work::Misses, Work::Task(Task::Diff), Work::Task(Task::Finish), Work::Task(Task::Sync), Work::Events]
+        {
+            let (is_due, is_thorough) = match task {
+                Work::Misses => (record.has_misses(), false),
+                Work::Task(task) => (record.is_due(task, now), record.is_thorough(task, now)),
+                Work::Events => (record.waits_for_events(now), false),
+            };
+            if !is_due
+                || self.running.keys().any(|other| *other == task || (is_exclusive(*other) && is_exclusive(task)))
+            {
                 continue;
             }
-            let pass = Pass::new(&self.active, &self.holder, task.is_some_and(|task| record.is_thorough(task, now)));
+            let accepts_source = record.accepts_source && task == Work::Task(Task::Sync);
+            let pass = Pass { accepts_source, ..Pass::new(&self.active, &self.holder, is_thorough) };
             let (tally, requests, replication) =
                 (Arc::clone(&pass.tally), record.requests.clone(), self.active.name.clone());
             let work = tokio::spawn(async move {
@@ -120,8 +155,13 @@ impl HeldLease {
     }
 }
 
-async fn run(mut pass: Pass, task: Option<Task>, requests: BTreeMap<Task, u64>) -> CopyResult {
-    let Some(task) = task else { return pass.new_misses().await };
+async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyResult {
+    let task = match work {
+        Work::Task(task) => task,
+        Work::Misses => return pass.new_misses().await,
+        Work::Events if pass.active.replication.is_outbound => return Box::pin(pushing::follow(&pass)).await,
+        Work::Events => return Box::pin(second_site::follow(&pass)).await,
+    };
     let (active, holder, is_requested) = (Arc::clone(&pass.active), pass.holder.clone(), requests.contains_key(&task));
     let record = |task, (report, differences): (Report, _)| {
         let report = Report { request: requests.get(&task).copied(), ..report };
@@ -147,9 +187,19 @@ async fn run(mut pass: Pass, task: Option<Task>, requests: BTreeMap<Task, u64>) 
     Ok(record(task, result).await.map(drop)?)
 }
 
+async fn compare(pass: &Pass, is_requested: bool) -> CopyResult {
+    if pass.active.replication.is_outbound {
+        Box::pin(pushing::compare(pass)).await
+    } else if pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await? {
+        Ok(())
+    } else {
+        Box::pin(pass.all(is_requested)).await
+    }
+}
+
 async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
     let began = pass.active.index().time();
-    let error = pass.all(is_requested).await.err().map(|error| error.to_string());
+    let error = compare(pass, is_requested).await.err().map(|error| error.to_string());
     let (counts, differences) = pass.tally.take();
     if error.is_some() || counts.copied + counts.missing > 0 {
         tracing::info!(replication = pass.active.name, %counts, error, "a replication has compared its repositories");

@@ -189,7 +189,7 @@ impl Sender {
         let seconds = self.timeout_seconds;
         let response = tokio::time::timeout(
             Duration::from_secs(seconds),
-            self.transport.send(Method::POST, url, headers, Some(body)),
+            self.transport.send(Method::POST, url, headers, Some(body.into())),
         );
         let response = response
             .await

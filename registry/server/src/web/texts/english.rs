@@ -179,6 +179,12 @@ pub static TEXTS: Texts = Texts {
     accept_missing: "Finish although some images are missing",
     delete_replication_hint: "The copied images stay. Clients no longer get the others.",
 
+    lag_seconds: "Lag in seconds",
+    waiting_tags: "Waiting tags",
+    accept_source: "Replace and delete the tags that differ from the source",
+    follow_again: "Follow again",
+    finish_by_force: "The source is lost: finish at once",
+
     changes: "Changes",
     no_changes: "Nothing has changed in the last days.",
     change: "Change",

@@ -179,6 +179,12 @@ pub static TEXTS: Texts = Texts {
     accept_missing: "即使缺少部分映像檔也結束",
     delete_replication_hint: "已複製的映像檔會保留，其餘的將無法再取得。",
 
+    lag_seconds: "延遲秒數",
+    waiting_tags: "等待中的標籤",
+    accept_source: "取代並刪除與來源不同的標籤",
+    follow_again: "重新跟隨",
+    finish_by_force: "來源已遺失：立即結束",
+
     changes: "變更",
     no_changes: "最近幾天沒有變更。",
     change: "變更",

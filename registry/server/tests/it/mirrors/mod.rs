@@ -3,6 +3,7 @@
 mod blobs;
 mod cluster;
 mod definitions;
+mod groups;
 mod lists;
 mod logins;
 mod names;

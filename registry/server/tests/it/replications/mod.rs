@@ -1,8 +1,11 @@
 //! Replications and imports, with the real program. Its commands block, so the fake source needs threads of its own.
 
+mod air_gaps;
 mod copying;
 mod imports;
 mod moving_in;
+mod pushing;
+mod second_site;
 mod sources;
 
 use serde_json::Value;
@@ -16,9 +19,40 @@ use roadstead_types::digest::Digest;
 
 const MOVING: &str = "pushes: allow, onMiss: fetch";
 
+async fn site(more: &[&str]) -> Server {
+    Server::with(Options::set(
+        &[&["mirrors.private=127.0.0.1", "mirrors.lease_seconds=3", "reclaim.interval_seconds=1"], more].concat(),
+    ))
+    .await
+}
+
 async fn start(more: &[&str]) -> (Server, FakeUpstream) {
-    let settings = [&["mirrors.private=127.0.0.1", "mirrors.lease_seconds=3"], more].concat();
-    (Server::with(Options::set(&settings)).await, FakeUpstream::start().await)
+    (site(more).await, FakeUpstream::start().await)
+}
+
+/// Waits until the list of replications has some words.
+async fn shows(server: &Server, words: &str) {
+    eventually(words, async || cli(server, "replication list", "").unwrap().contains(words)).await;
+}
+
+async fn arrives(server: &Server, repository: &str, reference: &str, expected: Option<Digest>) {
+    eventually(format!("{repository}:{reference} is {expected:?}"), async || {
+        digest(server, repository, reference).await == expected
+    })
+    .await;
+}
+
+/// Pushes a referrer of the image with this content.
+async fn sign(server: &Server, repository: &str, content: &str) -> Digest {
+    let mut manifest = server.client().image(repository, "signature").await;
+    manifest["subject"] = descriptor_of(&image(content));
+    let digest = crate::support::digest_of(&manifest);
+    server.client().put_manifest(repository, &digest.to_string(), &manifest).await.expect(201);
+    digest
+}
+
+async fn inventory(server: &Server) -> Value {
+    server.client().get("/api/v1/inventory").await.expect(200).json()["items"].take()
 }
 
 fn apply(server: &Server, url: &str, more: &str) -> Result<String, String> {
@@ -70,4 +104,10 @@ async fn pushes(server: &Server, repository: &str) -> Vec<String> {
         .iter()
         .map(|tag| format!("{} {}", tag["tag"], tag["pushed"]).replace('"', ""))
         .collect()
+}
+
+/// Gives some repositories a quota of 1 KiB, and waits until it is in force.
+async fn restrict(server: &Server, pattern: &str) {
+    cli(server, &format!("quota set small {pattern} --bytes 1Ki"), "").unwrap();
+    eventually("the quota has counted", async || !cli(server, "quota list", "").unwrap().contains("counting")).await;
 }

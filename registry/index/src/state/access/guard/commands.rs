@@ -5,6 +5,7 @@ use super::{ResolvedCaller, resolve_caller};
 use crate::db::records::{Records, RecordsError};
 use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::replications::commands::is_importable;
+use crate::state::replications::items;
 use crate::state::uses::{self, ClusterRecord};
 use crate::state::{images, resources, settings, tags, undo};
 use roadstead_protocol::access::caller::{Caller, Denial};
@@ -163,6 +164,19 @@ fn may_import(
     resolved: &ResolvedCaller,
     command: &ReplicationCommand,
 ) -> Result<Result<(), Denial>, RecordsError> {
+    if let ReplicationCommand::ImportExport(export) = command {
+        let mut result = export.all_repositories().into_iter().try_for_each(|name| resolved.check(Verb::Push, name));
+        for item in export.tags.iter().take(MAX_TAG_MOVES) {
+            if let Some(tag) = &item.tag
+                && result.is_ok()
+                && items::is_importable(records, export, item)?
+            {
+                result =
+                    may_point(records, resolved, &item.repository, tag, Some(&item.digest).filter(|_| !item.deleted))?;
+            }
+        }
+        return Ok(result);
+    }
     let ReplicationCommand::CopyTags { holder: None, repository, tags } = command else {
         return Ok(Err(Denial::Denied));
     };

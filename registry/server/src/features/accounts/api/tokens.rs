@@ -4,6 +4,7 @@ use super::{find_account, random_error};
 use crate::api::{ApiContext, ApiResult, Handler, missing};
 use crate::api_error::bad_request;
 use roadstead_api::accounts::time;
+use roadstead_api::endpoint::Permission;
 use roadstead_api::grants::grants;
 use roadstead_api::tokens::{self as api, IssuedToken, NewToken, Token};
 use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind};
@@ -37,7 +38,14 @@ impl Handler for api::CreateToken {
             );
             return Err(bad_request(message));
         }
-        let token = TokenSecret::new().map_err(random_error)?;
+        let token = match &new.token {
+            Some(text) => {
+                context.check(&Permission::Administrator).await?;
+                TokenSecret::parse(text.trim())
+                    .ok_or_else(|| bad_request("token: it is not a token of Roadstead; copy all of it"))?
+            }
+            None => TokenSecret::new().map_err(random_error)?,
+        };
         let put = PutToken {
             id: token.id.clone(),
             account: self.name.clone(),

@@ -207,6 +207,7 @@ impl TokenForm {
             expires: days.map(|days| rfc3339(now.after(days * DAY_MS))),
             limits: Some(limits).filter(|limits| !limits.is_empty()),
             keep: None,
+            token: None,
         })
     }
 }

@@ -1,61 +1,29 @@
-//! `roadstead import`: copies the storage directory of distribution. A second run sends only the layers that are still missing.
-
-mod directory;
-mod remote_target;
+//! Imports the storage directory of distribution. A second run sends only the layers that are still missing.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::Path;
 
 use anyhow::{anyhow, bail, ensure};
-use clap::Args;
 use futures::{StreamExt, stream};
-use serde::Serialize;
 
-use super::cli::print_differences;
-use super::copier::{Copier, CopyError, CopyResult};
-use super::tally::Tally;
+use super::super::cli::print_differences;
+use super::super::copier::{Copier, CopyError, CopyResult};
+use super::super::tally::Tally;
+use super::registry::{Registry, RemoteRepository};
+use super::storage::{Storage, StoredRepository};
+use super::{CONCURRENT_IMAGES, ImportArgs, Imported, with_progress};
 use crate::cli::Failure;
-use crate::cli::api::{ApiArgs, ApiClient, has_status};
-use crate::cli::terminal::{Progress, escape_invisible};
+use crate::cli::api::{ApiClient, has_status};
+use crate::cli::terminal::escape_invisible;
 use crate::display_size::display_size;
-use directory::{Storage, StoredRepository};
-use remote_target::{RemoteTarget, Uploads};
 use roadstead_api::replications::{ImportTags, ImportedTag, TagImport};
-use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
-use roadstead_protocol::replication::{Difference, TagCounts};
+use roadstead_protocol::replication::Difference;
 use roadstead_protocol::retention::{attached_to, matches_any};
-use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::rfc3339;
 
-const CONCURRENT_IMAGES: usize = 8;
-
-#[derive(Debug, Args)]
-pub(crate) struct ImportArgs {
-    /// The root directory of the storage, such as /var/lib/registry.
-    directory: PathBuf,
-    /// Only the repositories that match, such as 'team/**'. Can be repeated.
-    #[arg(long, value_name = "PATTERN")]
-    repository: Vec<Pattern>,
-    /// Put this prefix before the names of the repositories.
-    #[arg(long, value_name = "PREFIX")]
-    into: Option<RepositoryName>,
-    /// Also read a storage that seems to be Harbor's, whose tags are incomplete and outdated.
-    #[arg(long)]
-    force: bool,
-    #[command(flatten)]
-    api: ApiArgs,
-}
-
-#[derive(Serialize)]
-struct Imported {
-    counts: TagCounts,
-    differences: Vec<Difference>,
-}
-
-pub(crate) fn run(arguments: &ImportArgs) -> Result<(), Failure> {
-    let ImportArgs { directory, repository: patterns, into, force, api } = arguments;
+pub fn run(arguments: &ImportArgs, directory: &Path) -> Result<(), Failure> {
+    let ImportArgs { repository: patterns, force, api, .. } = arguments;
     let storage = Storage::open(directory)?;
     let mut names = storage.repositories()?;
     if !force && storage.seems_to_be_harbors(&names) {
@@ -67,34 +35,29 @@ pub(crate) fn run(arguments: &ImportArgs) -> Result<(), Failure> {
         return Err(anyhow!("{} has no repository that matches", directory.display()).into());
     }
     api.run(|client| async move {
-        let ApiClient::Http(remote) = &client else {
-            bail!("an import pushes as a client does; name the registry with --url")
-        };
-        let (tally, uploads) = (Tally::default(), Uploads::new(remote));
-        let progress = Progress::start();
-        for (number, name) in names.iter().enumerate() {
-            let local = into.as_ref().map_or_else(|| name.clone(), |prefix| format!("{prefix}/{name}"));
-            let mut work = Box::pin(async {
-                let repository = local.parse().map_err(|error| CopyError::Unusable(format!("{error}")))?;
-                import(&client, &storage.repository(name), &RemoteTarget { uploads: &uploads, repository }, &tally)
-                    .await
-            });
-            loop {
-                match tokio::time::timeout(Duration::from_millis(200), &mut work).await {
-                    Ok(Err(CopyError::Stopped(why))) => bail!("could not import {local}: {}", escape_invisible(&why)),
-                    Ok(Err(error)) => break tally.missing(&local, &error),
-                    Ok(Ok(())) => break,
-                    Err(_) => progress.show(&format!(
-                        "{number} of {} repositories, {} sent",
-                        names.len(),
-                        display_size(uploads.sent())
-                    )),
+        let (tally, registry, done) = (Tally::default(), Registry::new(&client)?, std::cell::Cell::new(0));
+        let text = || format!("{} of {} repositories, {} sent", done.get(), names.len(), display_size(registry.sent()));
+        with_progress(text, async {
+            for name in &names {
+                let local = arguments.local_name(name);
+                let result = match local.parse() {
+                    Ok(local) => import(&client, &storage.repository(name), &registry.repository(&local), &tally).await,
+                    Err(error) => Err(CopyError::Unusable(format!("{error}"))),
+                };
+                match result {
+                    Err(CopyError::Stopped(why)) => bail!("could not import {local}: {}", escape_invisible(&why)),
+                    Err(error) => tally.missing(&local, &error),
+                    Ok(()) => {}
                 }
+                done.update(|done| done + 1);
             }
-        }
-        drop(progress);
+            Ok(())
+        })
+        .await?;
         let (counts, differences) = tally.take();
-        api.print(&Imported { counts, differences }, |imported| print_differences(counts, &imported.differences))?;
+        api.print(&Imported { counts, deleted: 0, differences }, |imported| {
+            print_differences(counts, &imported.differences);
+        })?;
         ensure!(counts.missing == 0, "the import is incomplete: {} missing", counts.missing);
         Ok(())
     })
@@ -104,7 +67,7 @@ pub(crate) fn run(arguments: &ImportArgs) -> Result<(), Failure> {
 async fn import(
     client: &ApiClient,
     source: &StoredRepository<'_>,
-    target: &RemoteTarget<'_>,
+    target: &RemoteRepository<'_>,
     tally: &Tally,
 ) -> CopyResult {
     let name = &target.repository;

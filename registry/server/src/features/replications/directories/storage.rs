@@ -1,7 +1,7 @@
 //! The storage directory of distribution as the source of the copier. Its layout is described in distribution's
 //! `registry/storage/paths.go`. No link is followed out of it.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -12,16 +12,15 @@ use futures::{StreamExt, TryStreamExt};
 use tokio_util::io::ReaderStream;
 
 use super::super::copier::{BlobStream, CopyError, CopyResult, Source};
+use super::{READ_BYTES, open_within, parse_manifest, unreadable};
 use crate::upstream::api::DownloadedManifest;
 use roadstead_config::input::text;
 use roadstead_types::digest::Digest;
-use roadstead_types::manifest::{self, ManifestError, OCI_IMAGE, OCI_INDEX};
 use roadstead_types::reference::Tag;
 use roadstead_types::time::Time;
 
 /// Distribution takes no larger manifest.
 const MAX_DOCUMENT_BYTES: u64 = 4 << 20;
-const READ_BYTES: usize = 256 << 10;
 
 /// The directory `docker/registry/v2`.
 pub struct Storage(PathBuf);
@@ -35,10 +34,6 @@ pub struct TagLink {
     pub tag: Tag,
     pub digest: Digest,
     pub pushed: Option<Time>,
-}
-
-fn unreadable(path: &Path, error: &io::Error) -> CopyError {
-    CopyError::Unusable(format!("could not read {}: {error}", path.display()))
 }
 
 /// The names of the directories in one that need not exist, without those that file managers add.
@@ -62,7 +57,7 @@ impl Storage {
             .map(|rest| directory.join(rest));
         let found = places.iter().find(|place| place.join("repositories").is_dir()).with_context(|| {
             format!(
-                "{} is not the storage of distribution; name the directory that has docker/registry/v2",
+                "{} is no export, and not the storage of distribution; name the directory that has volume.json or docker/registry/v2",
                 directory.display()
             )
         })?;
@@ -101,18 +96,9 @@ impl Storage {
         StoredRepository { storage: self, directory: self.0.join("repositories").join(name) }
     }
 
-    fn file(&self, path: &Path) -> io::Result<File> {
-        let real = path.canonicalize()?;
-        if real.starts_with(&self.0) && real.is_file() {
-            File::open(real)
-        } else {
-            Err(io::Error::other("it is not a file in the storage"))
-        }
-    }
-
     fn document(&self, path: &Path) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.file(path)?.take(MAX_DOCUMENT_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+        open_within(&self.0, path)?.take(MAX_DOCUMENT_BYTES).read_to_end(&mut bytes).map(|_| bytes)
     }
 }
 
@@ -170,39 +156,19 @@ impl Source for StoredRepository<'_> {
         Box::pin(async move {
             let bytes =
                 self.content(("manifest", "_manifests/revisions"), digest, |path| self.storage.document(path))?;
-            if Digest::with_algorithm(digest.algorithm(), &bytes) != digest {
-                return Err(CopyError::Unusable(format!("the manifest {digest} is damaged at the source")));
-            }
-            // The storage has no media types, and OCI does not require one in the manifest.
-            let parsed = match manifest::parse(None, &bytes) {
-                Err(ManifestError::NoType) => {
-                    manifest::parse(Some(OCI_IMAGE), &bytes).or_else(|_| manifest::parse(Some(OCI_INDEX), &bytes))
-                }
-                parsed => parsed,
-            };
-            let parsed = parsed.map_err(|error| CopyError::Unusable(error.to_string()))?;
-            Ok(DownloadedManifest { digest, bytes: bytes.into(), parsed, limit: None })
+            parse_manifest(digest, bytes.into())
         })
-    }
-
-    /// They are among the revisions.
-    fn referrers(&self, _: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
-        Box::pin(async { Ok(Vec::new()) })
     }
 
     fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
         Box::pin(async move {
             self.content(("blob", "_layers"), digest, |path| {
-                let (mut file, path) = (self.storage.file(path)?, path.to_owned());
+                let (mut file, path) = (open_within(&self.storage.0, path)?, path.to_owned());
                 file.seek(io::SeekFrom::Start(offset))?;
                 Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES)
                     .map_err(move |error| unreadable(&path, &error))
                     .boxed())
             })
         })
-    }
-
-    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult> {
-        Box::pin(async move { self.blob(digest, None, 0).await.map(drop) })
     }
 }

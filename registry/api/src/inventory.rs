@@ -1,0 +1,43 @@
+//! What second sites, exports and imports read and write.
+
+use std::collections::BTreeSet;
+
+use crate::endpoint::endpoints;
+use crate::parameters::{ParameterError, Value};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::replication::{Checkpoint, ExportedTags, InventoryChanges, InventoryPage, ItemKey};
+
+endpoints! {
+    /// Lists the manifests and tags that the caller can pull, without those of mirrors. `last` is the last item of the previous page, as
+    /// `repository:tag` or `repository@digest`.
+    ListInventory { repository: BTreeSet<Pattern>, last: Option<ItemKey> } = GET "inventory" () -> InventoryPage,
+        name "api_list_inventory", needs Index;
+
+    /// Lists the changes of the inventory after a checkpoint, in whole log entries. It waits up to `wait` seconds for one, at most 10.
+    ListInventoryChanges { repository: BTreeSet<Pattern>, after: Checkpoint, wait: Option<u64> } = GET "inventory/changes" () -> InventoryChanges,
+        name "api_list_inventory_changes", needs Index;
+
+    /// Sets and deletes the tags of an export in one change. It leaves out write-once tags, and those that no import has set.
+    ImportExport {} = POST "inventory/imports" (ExportedTags) -> (),
+        name "api_import_export", needs Index;
+}
+
+impl Value for Checkpoint {
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        text.to_owned().try_into().map_err(ParameterError::Invalid)
+    }
+
+    fn text(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Value for ItemKey {
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        text.parse().map_err(ParameterError::Invalid)
+    }
+
+    fn text(&self) -> String {
+        self.to_string()
+    }
+}

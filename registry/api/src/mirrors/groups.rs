@@ -1,0 +1,65 @@
+//! The routes that make a mirror a group. Pure.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::MirrorBody;
+use crate::retention::repository_patterns;
+use roadstead_protocol::mirror::GroupRoute;
+use roadstead_types::repository_name::RepositoryName;
+
+/// Where a group finds some repositories.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RouteBody {
+    /// Patterns of the names that clients use, such as `library/*`.
+    pub repositories: Vec<String>,
+    /// The prefix that these names get, such as the name of a mirror. By default they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub into: Option<String>,
+}
+
+/// Parses a field `into`.
+pub(crate) fn parse_prefix(text: Option<&str>) -> Result<Option<RepositoryName>, String> {
+    let text = text.map(|text| text.trim().trim_matches('/')).filter(|text| !text.is_empty());
+    text.map(str::parse).transpose().map_err(|why| format!("into: {why}"))
+}
+
+impl RouteBody {
+    pub(super) fn of(route: &GroupRoute) -> Self {
+        Self {
+            repositories: route.repositories.iter().map(ToString::to_string).collect(),
+            into: route.into.as_ref().map(ToString::to_string),
+        }
+    }
+
+    fn parse(&self) -> Result<GroupRoute, String> {
+        Ok(GroupRoute {
+            repositories: repository_patterns(&self.repositories)?,
+            into: parse_prefix(self.into.as_deref())?,
+        })
+    }
+}
+
+impl std::fmt::Display for RouteBody {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.repositories.join(" "))?;
+        self.into.iter().try_for_each(|prefix| write!(f, " → {prefix}"))
+    }
+}
+
+impl MirrorBody {
+    pub(super) fn parse_routes(&self) -> Result<Vec<GroupRoute>, String> {
+        let rest = Self {
+            name: None,
+            hosts: Vec::new(),
+            routes: Vec::new(),
+            from: self.from.clone().filter(|from| !from.is_empty()),
+            ..self.clone()
+        };
+        if !self.routes.is_empty() && (self.hosts.is_empty() || rest != Self::default()) {
+            return Err("routes: a group stores nothing; give it `hosts` and `routes`, and no other field".into());
+        }
+        self.routes.iter().map(|route| route.parse().map_err(|why| format!("routes.{why}"))).collect()
+    }
+}

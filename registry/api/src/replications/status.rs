@@ -1,0 +1,137 @@
+//! Replications as the API returns them. Pure.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::ReplicationBody;
+use roadstead_protocol::replication::{Backlog, Difference, Phase, ReplicationRecord, TagCounts, Task};
+use roadstead_types::time::{Time, rfc3339};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
+pub enum ReplicationState {
+    /// The first sync has not ended.
+    Copying,
+    Synced,
+    /// It copies each change as it happens.
+    Following,
+    /// A second site reads the whole source. Meanwhile its tags can be from different moments.
+    Comparing,
+    /// It cannot copy the next change, and tries again.
+    Blocked,
+    /// A second site changes nothing, since it may have what its source has lost.
+    Diverged,
+    /// The last sync has failed, or has left something missing.
+    Incomplete,
+    Finished,
+}
+
+/// A replication with its status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedReplication {
+    pub name: String,
+    pub definition: ReplicationBody,
+    pub state: ReplicationState,
+    /// Why it is blocked or has diverged.
+    pub cause: Option<String>,
+    /// When the target last had all that the source had.
+    pub synced: Option<String>,
+    /// The time since then, or else since the definition was changed.
+    pub lag_seconds: u64,
+    /// The log position of the source up to which its events are copied.
+    pub position: Option<u64>,
+    pub backlog: Backlog,
+    /// The tasks that were requested, and have not ended.
+    pub pending: Vec<Task>,
+    /// How far the running tasks have come, a few seconds ago.
+    pub running: BTreeMap<Task, TagCounts>,
+    /// The last report of each task, the newest first.
+    pub reports: Vec<TaskReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TaskReport {
+    pub task: Task,
+    pub ended: String,
+    pub counts: TagCounts,
+    /// Why it has not seen all of the source.
+    pub error: Option<String>,
+    /// At most 1,000, those that are missing first. Empty in the list of replications.
+    pub differences: Vec<Difference>,
+}
+
+impl TaskReport {
+    pub fn problem(&self) -> Option<String> {
+        self.error.clone().or_else(|| {
+            (self.counts.missing > 0).then(|| format!("the copy is incomplete: {} missing", self.counts.missing))
+        })
+    }
+}
+
+impl NamedReplication {
+    pub fn of(name: String, record: &ReplicationRecord, now: Time) -> Self {
+        let mut reports: Vec<_> = record.reports.iter().collect();
+        reports.sort_by_key(|(_, report)| report.ended);
+        let reports = reports.into_iter().rev().map(|(task, report)| TaskReport {
+            task: *task,
+            ended: rfc3339(report.ended),
+            counts: report.counts,
+            error: report.error.clone(),
+            differences: Vec::new(),
+        });
+        let cause = record
+            .following
+            .as_ref()
+            .and_then(|following| following.problem.clone())
+            .filter(|_| record.finished.is_none());
+        Self {
+            name,
+            definition: ReplicationBody::of(&record.replication),
+            state: match record.reports.get(&Task::Sync) {
+                _ if record.finished.is_some() => ReplicationState::Finished,
+                _ if record.phase() == Some(Phase::Diverged) => ReplicationState::Diverged,
+                _ if cause.is_some() => ReplicationState::Blocked,
+                _ if record.phase() == Some(Phase::Comparing) => ReplicationState::Comparing,
+                None => ReplicationState::Copying,
+                Some(report)
+                    if record.following.is_some() && (report.is_complete() || record.synced > Some(report.ended)) =>
+                {
+                    ReplicationState::Following
+                }
+                Some(report) if report.is_complete() => ReplicationState::Synced,
+                Some(_) => ReplicationState::Incomplete,
+            },
+            cause,
+            lag_seconds: record.lag_seconds(now),
+            position: record.following.as_ref().map(|following| following.checkpoint.position),
+            backlog: record.lease_at(now).map(|lease| lease.backlog).unwrap_or_default(),
+            synced: record.synced.map(rfc3339),
+            pending: record.requests.keys().copied().collect(),
+            running: record.lease_at(now).map(|lease| lease.running.clone()).unwrap_or_default(),
+            reports: reports.collect(),
+        }
+    }
+
+    pub fn report(&self, task: Task) -> Option<&TaskReport> {
+        self.reports.iter().find(|report| report.task == task)
+    }
+
+    /// What is wrong, for people.
+    pub fn problem(&self) -> Option<String> {
+        self.cause
+            .clone()
+            .or_else(|| self.report(Task::Sync).filter(|_| self.state == ReplicationState::Incomplete)?.problem())
+    }
+
+    /// Those of a running task, or else of the last one.
+    pub fn counts(&self) -> TagCounts {
+        self.running
+            .values()
+            .chain(self.reports.iter().map(|report| &report.counts))
+            .next()
+            .copied()
+            .unwrap_or_default()
+    }
+}

@@ -1,0 +1,67 @@
+//! Deletions that a comparison finds. That a list lacks something proves nothing: it can be cut, or the account can have lost its access.
+
+use super::ReplicatedRepository;
+use super::copier::{CopyError, CopyResult};
+use super::pass::Pass;
+use crate::upstream::Identity::Account;
+use crate::upstream::UpstreamError;
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::replication::{Commit, InventoryItem, MAX_COMMITTED_ITEMS};
+use roadstead_protocol::retention::{Allowance, attached_to};
+use roadstead_types::reference::Tag;
+
+impl Pass {
+    /// Returns the deletions that may be made, and reports the others. The repository has `total` items here.
+    pub async fn confirm_deletions(
+        &self,
+        repository: &ReplicatedRepository,
+        unlisted: Vec<InventoryItem>,
+        total: usize,
+    ) -> CopyResult<Vec<InventoryItem>> {
+        let (active, path, name) = (&self.active, &repository.path, repository.name.as_str());
+        let failed =
+            |error| CopyError::Failed(format!("could not ask the source for its deletions in {path}: {error}"));
+        let (mut gone, count) = (Vec::new(), unlisted.len() as u64);
+        if count == 0 {
+            return Ok(gone);
+        }
+        let is_limited =
+            !self.accepts_source && count > Allowance::default().at(active.index().time(), total as u64).room();
+        for item in unlisted.into_iter().filter(|_| !is_limited) {
+            let reference = item.reference();
+            match active.limits.patiently(|| active.remote.head_manifest(path, &reference, Account)).await {
+                Err(UpstreamError::NotFound { is_certain: true }) => gone.push(InventoryItem { deleted: true, ..item }),
+                Ok(_) | Err(UpstreamError::NotFound { .. } | UpstreamError::Denied(_)) => {}
+                Err(error) => return Err(failed(error)),
+            }
+        }
+        let why = match active.limits.patiently(|| active.remote.check_visible(path, Account)).await {
+            Ok(()) if is_limited => format!("the source lacks {count} of its {total} tags and manifests"),
+            Err(UpstreamError::NotFound { .. } | UpstreamError::Denied(_)) if !self.accepts_source => {
+                "the source has deleted it, or no longer shows it to the account".to_owned()
+            }
+            Ok(()) | Err(UpstreamError::NotFound { .. }) => return Ok(gone),
+            Err(error) => return Err(failed(error)),
+        };
+        self.tally.missing(
+            name,
+            &format!("{why}; to delete the copies, run `roadstead replication sync {} --accept-source`", active.name),
+        );
+        Ok(Vec::new())
+    }
+
+    /// Deletes the copied tags that a polled source no longer has. `listed` is sorted.
+    pub async fn follow_deletions(&self, repository: &ReplicatedRepository, listed: &[Tag]) -> CopyResult {
+        let mut tags = self.active.local_items(vec![Pattern::exactly(&repository.name)], None, None).await?;
+        tags.retain(|_, item| item.tag.is_some());
+        let is_unlisted = |tag: &Tag| {
+            listed.binary_search(tag).is_err() && (self.active.replication.selects(tag) || attached_to(tag).is_some())
+        };
+        let unlisted =
+            tags.values().filter(|item| !item.is_own && item.tag.as_ref().is_some_and(is_unlisted)).cloned().collect();
+        for items in self.confirm_deletions(repository, unlisted, tags.len()).await?.chunks(MAX_COMMITTED_ITEMS) {
+            self.commit(Commit { items: items.to_vec(), ..self.step(None, None) }).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,127 @@
+//! The inventory of this registry and its changes: for the API, and for its own replications.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::ActiveReplication;
+use super::copier::CopyResult;
+use crate::api::{ApiContext, ApiResult, Handler};
+use crate::request_context::denied;
+use roadstead_api::inventory as api;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::replication::{
+    ExportedTags, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope, ItemKey,
+    ListInventory, ListInventoryChanges, ReplicationCommand,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_WAIT_SECONDS: u64 = 10;
+/// How long a replication waits for a change before it records that there was none.
+pub const WAIT_SECONDS: u64 = 2;
+
+pub type Items = BTreeMap<ItemKey, InventoryItem>;
+
+/// Of several items with one key, the last counts.
+pub fn by_key(items: impl IntoIterator<Item = InventoryItem>) -> Items {
+    let mut all = Items::new();
+    all.extend(items.into_iter().map(|item| (item.key(), item)));
+    all
+}
+
+/// What the entries change together.
+pub fn merge(entries: &[InventoryEntry]) -> Items {
+    by_key(entries.iter().flat_map(|entry| entry.items.iter().cloned()))
+}
+
+pub async fn wait_for_changes(
+    index: &Index,
+    query: ListInventoryChanges,
+    seconds: u64,
+) -> Result<InventoryChanges, IndexError> {
+    let end = Instant::now() + Duration::from_secs(seconds.min(MAX_WAIT_SECONDS));
+    loop {
+        match index.query(query.clone()).await?.map_err(denied)? {
+            InventoryChanges::Entries { entries, more: false }
+                if entries.iter().all(|entry| entry.items.is_empty()) && Instant::now() < end =>
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+            changes => return Ok(changes),
+        }
+    }
+}
+
+impl ActiveReplication {
+    pub(super) fn local_patterns(&self) -> Vec<Pattern> {
+        // The index stores no definition without them.
+        self.replication.local_patterns().unwrap_or_default()
+    }
+
+    pub(super) async fn local_page(
+        &self,
+        repositories: Vec<Pattern>,
+        last: Option<ItemKey>,
+    ) -> CopyResult<InventoryPage> {
+        let query = ListInventory {
+            scope: InventoryScope { caller: None, repositories },
+            last,
+            replication: Some(self.name.clone()),
+        };
+        Ok(self.index().query(query).await?.map_err(denied)?)
+    }
+
+    /// All items after `last`, up to `end`.
+    pub(super) async fn local_items(
+        &self,
+        repositories: Vec<Pattern>,
+        mut last: Option<ItemKey>,
+        end: Option<&ItemKey>,
+    ) -> CopyResult<Items> {
+        let mut all = Items::new();
+        loop {
+            let page = self.local_page(repositories.clone(), last).await?;
+            last = page.end().filter(|last| end.is_none_or(|end| last < end));
+            all.extend(by_key(page.items).into_iter().filter(|(key, _)| end.is_none_or(|end| key <= end)));
+            if last.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+}
+
+impl Handler for api::ListInventory {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<InventoryPage> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let scope = InventoryScope { caller: context.caller(), repositories: Vec::from_iter(self.repository) };
+        Ok(context.index.query(ListInventory { scope, last: self.last, replication: None }).await?.map_err(denied)?)
+    }
+}
+
+impl Handler for api::ListInventoryChanges {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<InventoryChanges> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let scope = InventoryScope { caller: context.caller(), repositories: Vec::from_iter(self.repository) };
+        Ok(wait_for_changes(context.index, ListInventoryChanges { scope, after: self.after }, self.wait.unwrap_or(0))
+            .await?)
+    }
+}
+
+impl Handler for api::ImportExport {
+    async fn handle(self, context: ApiContext<'_>, export: ExportedTags) -> ApiResult {
+        // The index checks the others.
+        let Some(first) = export.all_repositories().pop_first() else { return Ok(()) };
+        context.precheck(Verb::Push, first).await?;
+        context.check_level(DRAFT_LEVEL).await?;
+        if export.tags.iter().any(|item| item.deleted) {
+            context.check_deletion()?;
+        }
+        context.submit(Command::Replication(Box::new(ReplicationCommand::ImportExport(export)))).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,214 @@
+//! Pushes to another registry. An event only tells that a tag has changed, and the current image is sent. So the order does not matter,
+//! and what fails is left to the next sync.
+
+mod ends;
+
+use futures::future::BoxFuture;
+
+use super::copier::{Copier, CopyError, CopyResult};
+use super::inventory::{WAIT_SECONDS, merge, wait_for_changes};
+use super::limits::MAX_TRANSFERS;
+use super::pass::{Pass, for_each};
+use crate::upstream::Identity::Account;
+use crate::upstream::referrers_tag;
+use ends::PushedRepository;
+use roadstead_protocol::query::{ListTags, TagHistory};
+use roadstead_protocol::replication::{
+    Commit, Following, InventoryChanges, InventoryItem, InventoryScope, ListInventoryChanges, Phase, ReplicationRecord,
+};
+use roadstead_protocol::retention::attached_to;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::repository_name::RepositoryName;
+
+const MAX_HISTORY: usize = 1000;
+/// Tags such as `sha256-<hex>.sig` of one manifest.
+const MAX_ATTACHED_TAGS: usize = 32;
+const MAX_ATTACHMENT_DEPTH: usize = 4;
+
+/// Goes through all tags.
+pub async fn compare(pass: &Pass) -> CopyResult {
+    let (active, mut last, mut listed) = (&pass.active, None, None);
+    let record = active.record().await?;
+    check_original(pass, &record).await?;
+    if !pass.is_dry && record.following.is_none() {
+        pass.commit(pass.step(None, Some(present(pass).await?))).await?;
+    }
+    loop {
+        let page = active.local_page(active.local_patterns(), last).await?;
+        last = page.end();
+        for InventoryItem { repository, .. } in &page.items {
+            if active.replication.follows_deletions && listed.replace(repository.clone()).as_ref() != Some(repository) {
+                pass.record(repository.as_str(), Box::pin(missed_deletions(pass, repository)).await).await?;
+            }
+        }
+        push_all(pass, page.items.into_iter().filter(|item| item.tag.is_some()).collect()).await?;
+        if last.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// A copy that was restored beside its original would undo the pushes of that.
+async fn check_original(pass: &Pass, record: &ReplicationRecord) -> CopyResult {
+    let cluster = pass.active.index().cluster();
+    if cluster.claim.is_none() || cluster.epoch == record.epoch {
+        return Ok(());
+    }
+    let why = "this registry is a restored copy; to push from it, apply the replication again";
+    let stopped = Following { phase: Phase::Diverged, problem: Some(why.into()), ..present(pass).await? };
+    pass.commit(pass.step(record.following.clone(), Some(stopped))).await?;
+    Err(CopyError::Stopped(why.into()))
+}
+
+async fn present(pass: &Pass) -> CopyResult<Following> {
+    let checkpoint = pass.active.local_page(pass.active.local_patterns(), None).await?.checkpoint;
+    Ok(Following { checkpoint, phase: Phase::Following, problem: None })
+}
+
+pub async fn follow(pass: &Pass) -> CopyResult {
+    let active = &pass.active;
+    check_original(pass, &active.record().await?).await?;
+    while let Some(before) = active.record().await?.following {
+        let scope = InventoryScope { caller: None, repositories: active.local_patterns() };
+        let query = ListInventoryChanges { scope, after: before.checkpoint.clone() };
+        let step = |after| pass.step(Some(before.clone()), Some(after));
+        let InventoryChanges::Entries { entries, more } = wait_for_changes(active.index(), query, WAIT_SECONDS).await?
+        else {
+            pass.commit(Commit { needs_sync: true, ..step(present(pass).await?) }).await?;
+            continue;
+        };
+        let synced = (!more).then(|| active.index().time());
+        active.limits.set_waiting_tags(&entries);
+        if let Err(error) = push_all(pass, merge(&entries).into_values().collect()).await {
+            pass.commit(step(Following { problem: Some(error.to_string()), ..before.clone() })).await?;
+            return Err(error);
+        }
+        active.limits.set_waiting_tags(&[]);
+        let checkpoint = entries.last().map_or(&before.checkpoint, |last| &last.checkpoint).clone();
+        let needs_sync = !pass.tally.take().1.is_empty();
+        pass.commit(Commit {
+            synced,
+            needs_sync,
+            ..step(Following { checkpoint, phase: Phase::Following, problem: None })
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+fn push_all(pass: &Pass, items: Vec<InventoryItem>) -> BoxFuture<'_, CopyResult> {
+    for_each(items, MAX_TRANSFERS, move |item: InventoryItem| {
+        Box::pin(async move {
+            let result = PushedRepository::new(pass, &item.repository).item(&item).await;
+            pass.record(&item.key().to_string(), result).await
+        })
+    })
+}
+
+async fn missed_deletions(pass: &Pass, name: &RepositoryName) -> CopyResult {
+    let repository = &PushedRepository::new(pass, name);
+    let tags = repository.find(|| pass.active.remote.list_tags(&repository.path, Account)).await?;
+    for_each(tags.unwrap_or_default(), MAX_TRANSFERS, |tag: Tag| {
+        Box::pin(async move {
+            let is_selected = pass.active.replication.selects(&tag) || attached_to(&tag).is_some();
+            if !is_selected
+                || repository.local(Reference::Tag(tag.clone())).await?.is_some()
+                || repository.history(&tag).await?.is_empty()
+            {
+                return Ok(());
+            }
+            pass.record(&format!("{name}:{tag}"), repository.tag(&tag, 0).await).await
+        })
+    })
+    .await
+}
+
+impl PushedRepository<'_> {
+    /// An attachment is pushed if the target has its subject. Otherwise it goes with the tag of that.
+    async fn item(&self, item: &InventoryItem) -> CopyResult {
+        let subject = match &item.tag {
+            Some(tag) if self.pass.active.replication.selects(tag) => return self.tag(tag, 0).await,
+            Some(tag) => attached_to(tag),
+            None => self.local(item.reference()).await?.and_then(|manifest| manifest.parsed.subject),
+        };
+        let Some(subject) = subject else { return Ok(()) };
+        match (self.remote_digest(&Reference::Digest(subject)).await?, &item.tag) {
+            (None, _) => Ok(()),
+            (Some(_), Some(tag)) => self.tag(tag, 0).await,
+            (Some(_), None) => self.image(item.digest, 0).await,
+        }
+    }
+
+    /// The images that the tag has had here.
+    async fn history(&self, tag: &Tag) -> CopyResult<Vec<Digest>> {
+        let query = TagHistory { repository: self.name.clone(), tag: tag.clone(), limit: MAX_HISTORY };
+        let changes = self.pass.active.context.query(query).await?.into_option().unwrap_or_default();
+        Ok(changes.iter().flat_map(|change| [change.digest, change.before]).flatten().collect())
+    }
+
+    fn tag<'t>(&'t self, tag: &'t Tag, depth: usize) -> BoxFuture<'t, CopyResult> {
+        Box::pin(async move {
+            // The target has a list of referrers of its own.
+            if attached_to(tag).is_some_and(|subject| referrers_tag(&subject) == tag.as_str()) {
+                return Ok(());
+            }
+            let (Pass { active, tally, is_dry, is_thorough, .. }, reference) = (self.pass, Reference::Tag(tag.clone()));
+            let (image, counted, mut staged) = (format!("{}:{tag}", self.name), u64::from(depth == 0), None);
+            // Both sides are read again after the content is sent, which can take hours.
+            loop {
+                let only_one = active.limits.lock(image.clone()).await;
+                let ours = self.local(reference.clone()).await?;
+                if ours.is_none() && !active.replication.follows_deletions {
+                    return Ok(());
+                }
+                let (digest, theirs) = (ours.as_ref().map(|ours| ours.digest), self.remote_digest(&reference).await?);
+                if let Some(theirs) = theirs
+                    && Some(theirs) != digest
+                    && !self.history(tag).await?.contains(&theirs)
+                {
+                    tally.conflict(&image, "the target has an image that this tag never had here");
+                    return Ok(());
+                }
+                match ours {
+                    _ if *is_dry && theirs != digest => {
+                        return Err(CopyError::Unusable("the target lacks the last change of the tag".into()));
+                    }
+                    Some(ours) if staged != digest && (theirs != digest || *is_thorough) => {
+                        drop(only_one);
+                        self.image(ours.digest, depth).await?;
+                        staged = digest;
+                        continue;
+                    }
+                    Some(_) if theirs == digest => tally.add(counted, 0),
+                    Some(ours) => self.put(&reference, &ours).await.map(|_| tally.add(0, counted))?,
+                    // By digest, distribution would delete all tags of the image.
+                    None if theirs.is_some() => self.ask(|| active.remote.delete_tag(&self.path, tag)).await?,
+                    None => {}
+                }
+                return Ok(());
+            }
+        })
+    }
+
+    /// Pushes an image with its attachments of both kinds.
+    async fn image(&self, digest: Digest, depth: usize) -> CopyResult {
+        let image = Copier::new(self, self).image(digest, None).await?;
+        if let Some((_, error)) = image.broken.into_iter().next() {
+            return Err(error);
+        }
+        for subject in image.manifests.into_iter().filter(|_| depth < MAX_ATTACHMENT_DEPTH) {
+            let query = ListTags {
+                repository: self.name.clone(),
+                last: Some(referrers_tag(&subject)),
+                limit: MAX_ATTACHED_TAGS,
+            };
+            for tag in self.pass.active.context.query(query).await?.map(|page| page.items).unwrap_or_default() {
+                if attached_to(&tag) == Some(subject) {
+                    self.tag(&tag, depth + 1).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,242 @@
+//! A pushed repository as both ends of the copier: the source here, and the target in another registry.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use http::Method;
+use serde_json::{Value, json};
+
+use super::super::copier::{BlobStream, CopyError, CopyResult, Source, Target};
+use super::super::pass::Pass;
+use super::super::target::stored_manifest;
+use crate::upstream::Identity::Account;
+use crate::upstream::api::DownloadedManifest;
+use crate::upstream::push::UploadForm;
+use crate::upstream::{UpstreamError, referrers_tag};
+use roadstead_protocol::query::{Blob, GetBlob, ListReferrers};
+use roadstead_store::blob_reader;
+use roadstead_types::digest::Digest;
+use roadstead_types::manifest::OCI_INDEX;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+const REFERRERS_PER_QUERY: usize = 1000;
+/// Small enough for the lowest bandwidth.
+const PIECE_BYTES: usize = 64 << 10;
+
+pub struct PushedRepository<'p> {
+    pub pass: &'p Pass,
+    pub name: RepositoryName,
+    /// Its name at the target.
+    pub path: String,
+}
+
+fn failed(error: UpstreamError) -> CopyError {
+    let text = format!("could not push to the target: {error}");
+    if matches!(error, UpstreamError::Login(_)) { CopyError::Stopped(text) } else { CopyError::Failed(text) }
+}
+
+impl<'p> PushedRepository<'p> {
+    pub fn new(pass: &'p Pass, name: &RepositoryName) -> Self {
+        Self { pass, name: name.clone(), path: pass.active.replication.target_name(name.as_str()) }
+    }
+
+    pub async fn ask<T, F: Future<Output = Result<T, UpstreamError>>>(&self, request: impl Fn() -> F) -> CopyResult<T> {
+        self.pass.active.limits.patiently(request).await.map_err(failed)
+    }
+
+    /// `None` if the target has no such thing.
+    pub async fn find<T, F: Future<Output = Result<T, UpstreamError>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> CopyResult<Option<T>> {
+        match self.pass.active.limits.patiently(request).await {
+            Err(UpstreamError::NotFound { .. }) => Ok(None),
+            answer => answer.map(Some).map_err(failed),
+        }
+    }
+
+    pub async fn local(&self, reference: Reference) -> CopyResult<Option<DownloadedManifest>> {
+        stored_manifest(&self.pass.active.context, &self.name, reference).await
+    }
+
+    async fn local_blob(&self, digest: Digest) -> CopyResult<Blob> {
+        let query = GetBlob { repository: self.name.clone(), digest, linearizable: true, for_push: false };
+        self.pass.active.context.query(query).await?.into_option().ok_or_else(|| CopyError::lost("blob", digest))
+    }
+
+    async fn download(&self, reference: &Reference) -> CopyResult<Option<DownloadedManifest>> {
+        let active = &self.pass.active;
+        self.find(|| {
+            active.remote.get_manifest(&self.path, reference, Account, active.context.app.config.manifests.max_bytes)
+        })
+        .await
+    }
+
+    pub async fn remote_digest(&self, reference: &Reference) -> CopyResult<Option<Digest>> {
+        match self
+            .find(|| self.pass.active.remote.head_manifest(&self.path, reference, Account))
+            .await?
+            .map(|head| head.digest)
+        {
+            Some(None) => Ok(self.download(reference).await?.map(|manifest| manifest.digest)),
+            digest => Ok(digest.flatten()),
+        }
+    }
+
+    pub async fn put(&self, reference: &Reference, manifest: &DownloadedManifest) -> CopyResult<bool> {
+        self.ask(|| {
+            self.pass.active.remote.put_manifest(
+                &self.path,
+                reference,
+                (manifest.parsed.media_type, manifest.bytes.clone()),
+            )
+        })
+        .await
+    }
+
+    /// "Pushing Manifests with Subject" in the distribution specification.
+    async fn add_to_referrers_tag(
+        &self,
+        subject: Digest,
+        DownloadedManifest { digest, bytes, parsed, .. }: &DownloadedManifest,
+    ) -> CopyResult {
+        let (active, tag) = (&self.pass.active, referrers_tag(&subject));
+        let unusable = || CopyError::Unusable(format!("the tag {tag} of the target is not a list of referrers"));
+        let reference = Reference::Tag(tag.parse().map_err(|_| unusable())?);
+        let _only_one = active.limits.lock(format!("{}:{tag}", self.name)).await;
+        let mut index = match self.download(&reference).await? {
+            Some(index) if index.parsed.parts.children.contains_key(digest) => return Ok(()),
+            Some(index) => serde_json::from_slice(&index.bytes).map_err(|_| unusable())?,
+            None => json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [] }),
+        };
+        let mut descriptor = json!({ "mediaType": parsed.media_type, "digest": digest, "size": bytes.len(), "annotations": parsed.annotations });
+        if let Some(kind) = &parsed.artifact_type {
+            descriptor["artifactType"] = json!(kind);
+        }
+        index.get_mut("manifests").and_then(Value::as_array_mut).ok_or_else(unusable)?.push(descriptor);
+        self.ask(|| active.remote.put_manifest(&self.path, &reference, (OCI_INDEX, index.to_string().into())))
+            .await
+            .map(drop)
+    }
+
+    async fn upload(&self, blob: &Blob, form: UploadForm, from: Option<&str>) -> Result<(), UpstreamError> {
+        let remote = &self.pass.active.remote;
+        let Some(url) = remote.begin_upload(&self.path, from.map(|from| (blob.digest, from))).await? else {
+            return Ok(());
+        };
+        remote.upload(&self.path, (url, form), (blob.digest, blob.size), self.read(blob, 0).err_into().boxed()).await
+    }
+
+    fn read(&self, blob: &Blob, offset: u64) -> BlobStream {
+        let (active, digest) = (Arc::clone(&self.pass.active), blob.digest);
+        let chunks = blob_reader::read(Arc::clone(&active.context.app.store), blob.segments.clone(), offset..blob.size);
+        let chunks =
+            chunks.map_err(move |error| CopyError::Failed(format!("could not read the blob {digest}: {error}")));
+        let pieces = chunks.map_ok(|chunk| {
+            stream::iter(
+                chunk.chunks(PIECE_BYTES).map(|piece| Ok(chunk.slice_ref(piece))).collect::<Vec<CopyResult<_>>>(),
+            )
+        });
+        let paced = pieces.try_flatten().and_then(move |piece| {
+            let active = Arc::clone(&active);
+            async move {
+                active.limits.throttle(piece.len()).await;
+                active.copied_bytes.inc_by(piece.len() as u64);
+                Ok(piece)
+            }
+        });
+        paced.boxed()
+    }
+}
+
+impl Source for PushedRepository<'_> {
+    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
+        Box::pin(async move {
+            self.local(Reference::Digest(digest)).await?.ok_or_else(|| CopyError::lost("manifest", digest))
+        })
+    }
+
+    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
+        Box::pin(async move {
+            let mut all = Vec::new();
+            loop {
+                let query = ListReferrers {
+                    repository: self.name.clone(),
+                    subject,
+                    artifact_type: None,
+                    last: all.last().copied(),
+                    limit: REFERRERS_PER_QUERY,
+                };
+                let page = self.pass.active.context.query(query).await?;
+                all.extend(page.items.iter().map(|referrer| referrer.digest));
+                if !page.more {
+                    return Ok(all);
+                }
+            }
+        })
+    }
+
+    fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
+        Box::pin(async move { Ok(self.read(&self.local_blob(digest).await?, offset)) })
+    }
+}
+
+impl Target for PushedRepository<'_> {
+    /// A referrer counts only if the target lists it.
+    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
+        Box::pin(async move {
+            let manifest = self.manifest(digest).await?;
+            let mut is_there = self.remote_digest(&Reference::Digest(digest)).await?.is_some();
+            if let Some(subject) = manifest.parsed.subject.filter(|_| is_there) {
+                let listed = self.ask(|| self.pass.active.remote.list_referrers(&self.path, &subject, Account)).await?;
+                is_there = listed.iter().any(|referrer| referrer.digest == digest);
+            }
+            if self.pass.is_dry && !is_there {
+                return Err(CopyError::Unusable(format!("the target lacks the manifest {digest}")));
+            }
+            Ok(is_there.then_some(manifest))
+        })
+    }
+
+    fn put_blob<'t>(&'t self, _: &'t dyn Source, digest: Digest, _: Option<u64>) -> BoxFuture<'t, CopyResult> {
+        Box::pin(async move {
+            let (active, blob) = (&self.pass.active, self.local_blob(digest).await?);
+            let is_there = || async {
+                CopyResult::Ok(
+                    self.find(|| active.remote.blob(Method::HEAD, &self.path, &digest, None, Account)).await?.is_some(),
+                )
+            };
+            if is_there().await? {
+                active.places.insert(digest, self.path.clone());
+                return Ok(());
+            }
+            if self.pass.is_dry {
+                return Err(CopyError::Unusable(format!("the target lacks the blob {digest}")));
+            }
+            let only_one = active.limits.lock(digest.to_string()).await;
+            let from = active.places.get(&digest);
+            // Mounts need not wait for each other.
+            let _only_one = from.is_none().then_some(only_one);
+            if from.as_ref() == Some(&self.path) && is_there().await? {
+                return Ok(());
+            }
+            let _transfer = active.limits.transfer(Some(blob.size)).await;
+            if self.ask(|| self.upload(&blob, UploadForm::Put, from.as_deref())).await.is_err() {
+                self.ask(|| self.upload(&blob, UploadForm::Patch, None)).await?;
+            }
+            active.places.insert(digest, self.path.clone());
+            Ok(())
+        })
+    }
+
+    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult> {
+        Box::pin(async move {
+            match (self.put(&Reference::Digest(manifest.digest), &manifest).await?, manifest.parsed.subject) {
+                (false, Some(subject)) => self.add_to_referrers_tag(subject, &manifest).await,
+                _ => Ok(()),
+            }
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! The requests that write to another registry ("Push" and "Content Management" in the distribution specification).
+
+use bytes::Bytes;
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use reqwest::{Response, Url};
+
+use super::Identity::Account;
+use super::api::header_text;
+use super::transport::UploadStream;
+use super::{Upstream, UpstreamError};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::{Reference, Tag};
+
+const BLOB_TYPE: &str = "application/octet-stream";
+
+/// How a blob is sent. No size of chunks suits all registries, and Artifactory has refused a PUT with content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UploadForm {
+    Put,
+    Patch,
+}
+
+fn content_headers(media_type: &'static str, size: u64) -> HeaderMap {
+    HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(media_type)), (CONTENT_LENGTH, size.into())])
+}
+
+/// ECR answers PATCH with 201, so any success counts.
+async fn accepted(response: Response) -> Result<Response, UpstreamError> {
+    if response.status().is_success() { Ok(response) } else { Err(UpstreamError::of(response).await) }
+}
+
+fn location(response: &Response) -> Result<Url, UpstreamError> {
+    let url = header_text(response.headers(), LOCATION.as_str()).and_then(|text| response.url().join(text).ok());
+    url.ok_or_else(|| UpstreamError::Invalid("it has named no location for the upload".into()))
+}
+
+impl Upstream {
+    /// Its tokens will be those for pushes.
+    pub const fn allow_writes(&mut self) {
+        self.login.writes = true;
+    }
+
+    async fn write(
+        &self,
+        method: Method,
+        url: Url,
+        repository: &str,
+        (media_type, body): (&'static str, Bytes),
+    ) -> Result<Response, UpstreamError> {
+        let headers = content_headers(media_type, body.len() as u64);
+        accepted(Box::pin(self.send_with_body(method, url, (&headers, Some(body)), repository, Account)).await?).await
+    }
+
+    /// Returns where to send the blob. `None` if it was mounted.
+    pub async fn begin_upload(
+        &self,
+        repository: &str,
+        mount: Option<(Digest, &str)>,
+    ) -> Result<Option<Url>, UpstreamError> {
+        let query = mount.map(|(digest, from)| format!("?mount={digest}&from={}{from}", self.prefix));
+        let url = self.url(repository, &format!("blobs/uploads/{}", query.unwrap_or_default()))?;
+        let response = self.write(Method::POST, url, repository, (BLOB_TYPE, Bytes::new())).await?;
+        (mount.is_none() || response.status() != StatusCode::CREATED).then(|| location(&response)).transpose()
+    }
+
+    pub async fn upload(
+        &self,
+        repository: &str,
+        (url, form): (Url, UploadForm),
+        (digest, size): (Digest, u64),
+        content: UploadStream,
+    ) -> Result<(), UpstreamError> {
+        let with_digest = |mut url: Url| {
+            url.query_pairs_mut().append_pair("digest", &digest.to_string());
+            url
+        };
+        let mut headers = content_headers(BLOB_TYPE, size);
+        if url.origin() == self.root.origin() {
+            let login =
+                self.login.authorization(&self.sender(), &format!("{}{repository}", self.prefix), Account).await?;
+            headers.extend(login.map(|value| (AUTHORIZATION, value)));
+        }
+        if form == UploadForm::Put {
+            return accepted(self.transport.upload(Method::PUT, with_digest(url), headers, content).await?)
+                .await
+                .map(drop);
+        }
+        let patched = accepted(self.transport.upload(Method::PATCH, url, headers, content).await?).await?;
+        self.write(Method::PUT, with_digest(location(&patched)?), repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+    }
+
+    /// Returns whether the registry lists it as a referrer by itself.
+    pub async fn put_manifest(
+        &self,
+        repository: &str,
+        reference: &Reference,
+        content: (&'static str, Bytes),
+    ) -> Result<bool, UpstreamError> {
+        let url = self.url(repository, &format!("manifests/{reference}"))?;
+        Ok(self.write(Method::PUT, url, repository, content).await?.headers().contains_key("oci-subject"))
+    }
+
+    pub async fn delete_tag(&self, repository: &str, tag: &Tag) -> Result<(), UpstreamError> {
+        let url = self.url(repository, &format!("manifests/{tag}"))?;
+        self.write(Method::DELETE, url, repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+    }
+}
