@@ -11,6 +11,7 @@ mod clusters;
 mod content;
 mod figure;
 mod http;
+mod link;
 mod load;
 mod mirrors;
 mod oci_client;

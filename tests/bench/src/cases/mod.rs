@@ -1,4 +1,4 @@
-//! The benchmark cases P1 to P35: what each does, its figures and its targets.
+//! The benchmark cases P1 to P39: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
@@ -19,6 +19,7 @@ mod restart;
 mod retention;
 mod rights;
 mod scale;
+mod second_site;
 mod tags;
 
 use std::time::Duration;
@@ -151,6 +152,10 @@ pub fn all() -> Vec<Case> {
         production::crowds::CASE,
         production::model::GENERATED,
         production::model::STORED,
+        second_site::FIRST_COPY,
+        second_site::LAG,
+        second_site::HUGE_LAYER,
+        second_site::MANY_TAGS,
     ]
 }
 
@@ -196,7 +201,8 @@ mod tests {
             let measured = runner::measure_case(&case, &programs, &plan, data.path(), None).await.unwrap();
             assert_eq!(measured.missing, [], "{}", case.id);
             let (_, figures) = &measured.runs[0];
-            for figure in case.figures {
+            // The tests have no other programs.
+            for figure in case.figures.iter().filter(|figure| !second_site::OF_TOOLS.contains(figure)) {
                 assert!(figures.get(*figure).is_some_and(|value| value.is_finite()), "{}: {figure}", case.id);
             }
             for target in case.targets {

@@ -87,6 +87,12 @@ pub struct Programs {
     /// The versitygw program, the S3 server for the cases that need one.
     #[arg(long, value_parser = program)]
     pub versitygw: Option<PathBuf>,
+    /// The crane program, with which a replication is compared.
+    #[arg(long, value_parser = program)]
+    pub crane: Option<PathBuf>,
+    /// The skopeo program, for the same.
+    #[arg(long, value_parser = program)]
+    pub skopeo: Option<PathBuf>,
 }
 
 /// Refuses a path that cannot be run, so that a wrong argument does not count as a failure of the product.
@@ -129,6 +135,8 @@ pub struct ServerSettings {
     pub reclaims: bool,
     /// Allows nothing without an account. Only roadstead supports it here.
     pub needs_accounts: bool,
+    /// May copy from this machine.
+    pub replicates: bool,
     /// Mirrors the registry at this address.
     pub upstream: Option<SocketAddr>,
     /// The data directory, if several processes share one.
@@ -183,8 +191,16 @@ impl Server {
 
     /// Starts another, empty registry with the same settings.
     pub async fn another(&self) -> Result<Self> {
-        let StartOptions { programs, settings, directory, .. } = &self.start;
+        self.another_with(&self.start.settings).await
+    }
+
+    pub async fn another_with(&self, settings: &ServerSettings) -> Result<Self> {
+        let StartOptions { programs, directory, .. } = &self.start;
         Self::start(self.product, programs, settings, directory.path().parent().context("no parent directory")?).await
+    }
+
+    pub const fn programs(&self) -> &Programs {
+        &self.start.programs
     }
 
     /// The data directory.

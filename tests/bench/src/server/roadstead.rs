@@ -52,6 +52,10 @@ pub fn command(start: &StartOptions) -> Result<Command> {
     if start.settings.needs_accounts {
         set("access.anonymous", "nothing");
     }
+    if start.settings.replicates {
+        set("mirrors.private", "127.0.0.1");
+        set("mirrors.lease_seconds", "3");
+    }
     if start.settings.reclaims {
         set("reclaim.grace_seconds", "1");
         set("reclaim.reader_pause_seconds", "1");
