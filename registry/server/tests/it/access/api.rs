@@ -215,6 +215,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
             let query = match path.as_str() {
                 "explain" => "repository=a&verb=pull",
                 "selection/delete" => "repository=a",
+                "inventory/changes" => "after=id.1.2.3",
                 "comparison" => "from=a:1&to=a:2",
                 _ => "repository=a&tag=b",
             };

@@ -29,6 +29,22 @@ fn the_registry_behaves_like_the_model() {
     });
 }
 
+/// Random sequences rarely have this.
+#[tokio::test]
+async fn a_blob_that_is_sent_again_to_its_upload_behaves_like_the_model() {
+    for (blob, half) in (0..5).flat_map(|blob| [(blob, false), (blob, true)]) {
+        let append = |half| Operation::Append { upload: 0, blob, half, claim: None };
+        let operations = [
+            Operation::Begin { upload: 0, repository: 0 },
+            append(half),
+            append(false),
+            Operation::Finish { upload: 0, blob },
+            Operation::Status { upload: 0 },
+        ];
+        compare(&World::new(), &operations).await.unwrap();
+    }
+}
+
 async fn compare(world: &World, operations: &[Operation]) -> Result<(), TestCaseError> {
     let registry = Registry::start().await;
     let mut model = Model::default();

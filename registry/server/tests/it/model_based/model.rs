@@ -28,7 +28,8 @@ struct Upload {
 
 #[derive(Debug)]
 enum UploadState {
-    Open(Vec<u8>),
+    /// The chunks that are not empty.
+    Open(Vec<Vec<u8>>),
     Finished(usize),
     Cancelled,
 }
@@ -115,17 +116,17 @@ impl Model {
                 let part = part(world, blob, half);
                 match self.uploads.get_mut(&upload).map(|upload| &mut upload.state) {
                     Some(UploadState::Open(content)) => {
-                        if !part.is_empty() && claim.is_some_and(|start| start != content.len() as u64) {
+                        if !part.is_empty() && claim.is_some_and(|start| start != content.concat().len() as u64) {
                             return error(416, "BLOB_UPLOAD_INVALID");
                         }
-                        content.extend_from_slice(part);
-                        success(202, range(content.len()))
+                        content.extend((!part.is_empty()).then(|| part.to_vec()));
+                        success(202, range(content.concat().len()))
                     }
                     _ => error(404, "BLOB_UPLOAD_UNKNOWN"),
                 }
             }
             Operation::Status { upload } => match self.uploads.get(&upload).map(|upload| &upload.state) {
-                Some(UploadState::Open(content)) => success(204, range(content.len())),
+                Some(UploadState::Open(content)) => success(204, range(content.concat().len())),
                 _ => error(404, "BLOB_UPLOAD_UNKNOWN"),
             },
             Operation::Finish { upload, blob } => self.finish(world, upload, blob),
@@ -194,8 +195,12 @@ impl Model {
         let has_blob = self.has_blob(repository, blob);
         let Some(upload) = self.uploads.get_mut(&upload) else { return error(404, "BLOB_UPLOAD_UNKNOWN") };
         match &upload.state {
-            UploadState::Open(content) if *content == world.blobs[blob] => {
+            UploadState::Open(content) if content.concat() == world.blobs[blob] => {
                 upload.state = UploadState::Finished(blob);
+                self.content_mut(repository).blobs.insert(blob);
+                success(201, text(world.blob(blob)))
+            }
+            UploadState::Open(content) if sent_again(content).as_ref() == Some(&world.blobs[blob]) => {
                 self.content_mut(repository).blobs.insert(blob);
                 success(201, text(world.blob(blob)))
             }
@@ -285,4 +290,10 @@ fn page<'a>(all: impl Iterator<Item = &'a str>, n: usize, last: Option<&str>) ->
     let after: Vec<_> = all.filter(|item| last.is_none_or(|last| *item > last)).collect();
     let items: Vec<_> = after.iter().take(n).collect();
     json!([items, n > 0 && after.len() > n])
+}
+
+/// The content from the last chunk on that repeats the beginning of the upload.
+fn sent_again(chunks: &[Vec<u8>]) -> Option<Vec<u8>> {
+    let repeats = |at: &usize| chunks[*at].iter().zip(&chunks[0]).all(|(one, other)| one == other);
+    (1..chunks.len()).rfind(repeats).map(|at| chunks[at..].concat())
 }
