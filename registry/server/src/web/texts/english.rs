@@ -181,7 +181,7 @@ pub static TEXTS: Texts = Texts {
 
     lag_seconds: "Lag in seconds",
     waiting_tags: "Waiting tags",
-    accept_source: "Replace and delete the tags that differ from the source",
+    accept_source: "Replace and delete the images that differ from the source",
     follow_again: "Follow again",
     finish_by_force: "The source is lost: finish at once",
 

@@ -181,7 +181,7 @@ pub static TEXTS: Texts = Texts {
 
     lag_seconds: "延遲秒數",
     waiting_tags: "等待中的標籤",
-    accept_source: "取代並刪除與來源不同的標籤",
+    accept_source: "取代並刪除與來源不同的映像檔",
     follow_again: "重新跟隨",
     finish_by_force: "來源已遺失：立即結束",
 
