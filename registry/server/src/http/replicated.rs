@@ -18,10 +18,9 @@ use crate::upstream::Identity::Account;
 use crate::upstream::UpstreamError;
 use roadstead_protocol::query::{ListReferrers, ListTags, Page};
 use roadstead_protocol::replication::{CopyState, GetCopies};
-use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::Manifest;
-use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
 /// Less than containerd waits for a response.
@@ -139,13 +138,9 @@ impl Pull<'_> {
         Ok(left)
     }
 
-    fn selects(&self, tag: &Tag) -> bool {
-        self.repository.active.replication.selects(tag) || attached_to(tag).is_some()
-    }
-
     async fn manifest(&self, reference: Reference, head: bool) -> HandlerResult {
         let (Self { call, repository }, app) = (self, &self.call.context.app);
-        let is_selected = !matches!(&reference, Reference::Tag(tag) if !self.selects(tag));
+        let is_selected = !matches!(&reference, Reference::Tag(tag) if !repository.active.may_copy(tag));
         if is_selected && self.is_absent(reference.clone()).await? {
             let request = repository.active.remote.get_manifest(
                 &repository.path,
@@ -201,7 +196,7 @@ impl Pull<'_> {
                     (Page { items: Vec::new(), more: false }, listed?.ok_or_else(tags::unknown_repository)?)
                 }
             };
-        listed.retain(|tag| self.selects(tag) && page.last.as_deref() < Some(tag.as_str()));
+        listed.retain(|tag| repository.active.may_copy(tag) && page.last.as_deref() < Some(tag.as_str()));
         let listed = self.undeleted(listed, limit, Reference::Tag).await?;
         tags::respond(
             Response::builder(),

@@ -7,7 +7,7 @@ use crate::upstream::Identity::Account;
 use crate::upstream::UpstreamError;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::replication::{Commit, InventoryItem, MAX_COMMITTED_ITEMS};
-use roadstead_protocol::retention::{Allowance, attached_to};
+use roadstead_protocol::retention::Allowance;
 use roadstead_types::reference::Tag;
 
 impl Pass {
@@ -54,9 +54,7 @@ impl Pass {
     pub async fn follow_deletions(&self, repository: &ReplicatedRepository, listed: &[Tag]) -> CopyResult {
         let mut tags = self.active.local_items(vec![Pattern::exactly(&repository.name)], None, None).await?;
         tags.retain(|_, item| item.tag.is_some());
-        let is_unlisted = |tag: &Tag| {
-            listed.binary_search(tag).is_err() && (self.active.replication.selects(tag) || attached_to(tag).is_some())
-        };
+        let is_unlisted = |tag: &Tag| listed.binary_search(tag).is_err() && self.active.may_copy(tag);
         let unlisted =
             tags.values().filter(|item| !item.is_own && item.tag.as_ref().is_some_and(is_unlisted)).cloned().collect();
         for items in self.confirm_deletions(repository, unlisted, tags.len()).await?.chunks(MAX_COMMITTED_ITEMS) {

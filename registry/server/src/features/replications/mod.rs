@@ -40,9 +40,10 @@ use roadstead_protocol::command::{Command, Outcome};
 use roadstead_protocol::replication::{
     ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
 };
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::Manifest;
-use roadstead_types::reference::Reference;
+use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 
 /// Whether a deliberate bug is active, which the simulation must detect.
@@ -165,6 +166,11 @@ impl Replicator {
 }
 
 impl ActiveReplication {
+    /// Whether the tag is selected, or may be attached to an image that is.
+    pub fn may_copy(&self, tag: &Tag) -> bool {
+        self.replication.selects(tag) || attached_to(tag).is_some()
+    }
+
     fn index(&self) -> &Index {
         &self.context.app.index
     }

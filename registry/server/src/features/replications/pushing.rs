@@ -9,6 +9,7 @@ use super::copier::{Copier, CopyError, CopyResult};
 use super::inventory::{WAIT_SECONDS, merge, wait_for_changes};
 use super::limits::MAX_TRANSFERS;
 use super::pass::{Pass, for_each};
+use super::tags::MAX_ATTACHMENT_DEPTH;
 use crate::upstream::Identity::Account;
 use crate::upstream::referrers_tag;
 use ends::PushedRepository;
@@ -24,7 +25,6 @@ use roadstead_types::repository_name::RepositoryName;
 const MAX_HISTORY: usize = 1000;
 /// Tags such as `sha256-<hex>.sig` of one manifest.
 const MAX_ATTACHED_TAGS: usize = 32;
-const MAX_ATTACHMENT_DEPTH: usize = 4;
 
 /// Goes through all tags.
 pub async fn compare(pass: &Pass) -> CopyResult {
@@ -111,8 +111,7 @@ async fn missed_deletions(pass: &Pass, name: &RepositoryName) -> CopyResult {
     let tags = repository.find(|| pass.active.remote.list_tags(&repository.path, Account)).await?;
     for_each(tags.unwrap_or_default(), MAX_TRANSFERS, |tag: Tag| {
         Box::pin(async move {
-            let is_selected = pass.active.replication.selects(&tag) || attached_to(&tag).is_some();
-            if !is_selected
+            if !pass.active.may_copy(&tag)
                 || repository.local(Reference::Tag(tag.clone())).await?.is_some()
                 || repository.history(&tag).await?.is_empty()
             {

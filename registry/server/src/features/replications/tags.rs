@@ -25,7 +25,7 @@ const EARLIEST_BUILD: Time = Time(1_356_998_400_000);
 const CREATED_ANNOTATION: &str = "org.opencontainers.image.created";
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// A signature of an SBOM of an image has the depth 2.
-const MAX_ATTACHMENT_DEPTH: usize = 4;
+pub const MAX_ATTACHMENT_DEPTH: usize = 4;
 
 pub struct RepositoryPass<'p> {
     pass: &'p Pass,

@@ -53,7 +53,7 @@ impl Pass {
     pub(super) fn diverged(&self, checkpoint: Checkpoint, reason: &str) -> Following {
         let name = &self.active.name;
         let problem = format!(
-            "{reason:.500}; see what differs with `roadstead replication diff {name}`, and give it up with `roadstead replication sync {name} --accept-source`"
+            "{reason:.500}; see what differs with `roadstead replication diff {name}`, and discard it with `roadstead replication sync {name} --accept-source`"
         );
         Following { checkpoint, phase: Phase::Diverged, problem: Some(problem) }
     }
