@@ -1,5 +1,6 @@
 //! One reconciliation of an object: its records, its status and its events.
 
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
@@ -39,6 +40,12 @@ pub struct Reconciliation<'a, K: AccessResource> {
 }
 
 impl<'a, K: AccessResource> Reconciliation<'a, K> {
+    /// A Secret in the namespace of the object.
+    pub(super) async fn secret(&self, name: &str) -> Result<Option<Secret>, ReconcileError> {
+        let secret = Api::namespaced(self.operator.client.clone(), &self.namespace()).get_opt(name).await;
+        secret.map_err(|error| ReconcileError::api(&format!("read the Secret {name}"), &error))
+    }
+
     pub fn new(object: &'a K, operator: &'a Operator) -> Self {
         let status = object.status().cloned().unwrap_or_default();
         Self { object, operator, written: status.clone(), status, managed_by: None, is_confirmed: false }

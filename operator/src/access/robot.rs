@@ -261,11 +261,7 @@ impl TokenRotation<'_, '_> {
     /// Makes the token of `spec.tokenSecret` valid. The one before it stays so, since two sites do not change at the same moment.
     async fn shared_token(&mut self) -> Result<Option<String>, ReconcileError> {
         let Some(name) = &self.reconciliation.object.spec.token_secret else { return Ok(None) };
-        let secret =
-            Api::<Secret>::namespaced(self.reconciliation.operator.client.clone(), &self.reconciliation.namespace())
-                .get_opt(name)
-                .await;
-        let secret = secret.map_err(|error| ReconcileError::api(&format!("read the Secret {name}"), &error))?;
+        let secret = self.reconciliation.secret(name).await?;
         let token = shared_token::read(&self.name, name, secret.as_ref())?;
         let valid = self.admin_client.call(ListTokens { kind: Robot, name: self.name.clone() }).await?;
         if valid.is_none_or(|valid| valid.tokens.iter().all(|known| known.id != token.id)) {

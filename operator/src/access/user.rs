@@ -1,7 +1,7 @@
 //! Reconciles a RegistryUser: a user account with a password from a Secret.
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use roadstead_api::accounts::{
     Account, ChangeAccount, ChangeAccountFields, CreateAccount, DeleteAccount, GetAccount, NewAccount, NewPassword,
     SetPassword,
@@ -94,10 +94,7 @@ fn fields(user: &RegistryUser, title: &str) -> ChangeAccountFields {
 /// must not be public.
 async fn password(reconciliation: &Reconciliation<'_, RegistryUser>) -> Result<(String, String), ReconcileError> {
     let wanted = &reconciliation.object.spec.password_secret;
-    let api = Api::<Secret>::namespaced(reconciliation.operator.client.clone(), &reconciliation.namespace());
-    let secret = api.get_opt(wanted.secret()).await;
-    let secret =
-        secret.map_err(|error| ReconcileError::api(&format!("read the Secret {}", wanted.secret()), &error))?;
+    let secret = reconciliation.secret(wanted.secret()).await?;
     let version = secret.as_ref().map(|secret| {
         format!("{}/{}/{}", secret.uid().unwrap_or_default(), wanted.key, secret.resource_version().unwrap_or_default())
     });

@@ -1,7 +1,6 @@
 //! Reconciles a RegistryWebhook: a webhook with the same name in the registry. Its condition tells when deliveries fail.
 
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use roadstead_api::resource::Resource;
 use roadstead_api::webhooks::{ResendWebhook, WebhookBody, Webhooks};
 use roadstead_config::input::secret::strip_line_end;
@@ -68,8 +67,7 @@ async fn add_secrets(
     body: &mut WebhookBody,
 ) -> Result<String, ReconcileError> {
     let namespace = reconciliation.namespace();
-    let secret = Api::<Secret>::namespaced(reconciliation.operator.client.clone(), &namespace).get_opt(name).await;
-    let secret = secret.map_err(|error| ReconcileError::api(&format!("read the Secret {name}"), &error))?;
+    let secret = reconciliation.secret(name).await?;
     let missing = |what: String| ReconcileError::new("SecretMissing", format!("spec.secretName: {what}"));
     let secret = secret.ok_or_else(|| missing(format!("there is no Secret {name} in this namespace")))?;
     if secret.labels().get(WEBHOOK_SECRET_LABEL).is_none_or(|value| value != "true") {

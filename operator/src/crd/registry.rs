@@ -265,6 +265,18 @@ pub struct FromArchive {
 }
 
 impl RegistrySpec {
+    /// The DNS names that the certificate and the Ingress or route have: `hostname`, and then those of groups.
+    pub fn exposed_hosts(&self) -> Vec<String> {
+        let mut names = vec![self.hostname.clone()];
+        for host in self.mirrors.iter().filter(|mirror| !mirror.routes.is_empty()).flat_map(|group| &group.hosts) {
+            let name = host.trim().split([':', '[']).next().unwrap_or_default().to_ascii_lowercase();
+            if name.contains(char::is_alphabetic) && !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
     /// Whether the registry runs as a single Pod with a volume.
     pub fn is_single(&self) -> bool {
         self.storage.claim.is_some()

@@ -13,7 +13,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
     if let Some(gateway) = &spec.exposure.gateway {
         let mut body = json!({
             "spec": {
-                "hostnames": [spec.hostname],
+                "hostnames": spec.exposed_hosts(),
                 "parentRefs": gateway.parent_refs,
                 "rules": [{ "backendRefs": [{ "name": name, "port": spec.exposure.service.port }] }],
             }
@@ -43,7 +43,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
         let body = json!({
             "spec": {
                 "secretName": context.names.tls(),
-                "dnsNames": [spec.hostname],
+                "dnsNames": spec.exposed_hosts(),
                 "issuerRef": cert_manager.issuer_ref,
                 // macOS rejects server certificates without this usage (support.apple.com/103769), and issuers of
                 // private CAs only add requested usages.

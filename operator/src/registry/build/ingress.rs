@@ -19,13 +19,13 @@ pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
     let ingress = spec.exposure.ingress.as_ref()?;
     let name = context.names.registry();
     let backend = json!({ "service": { "name": name, "port": { "name": "https" } } });
+    let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+    let hosts = spec.exposed_hosts();
+    let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
     let mut body = json!({
         "spec": {
-            "tls": [{ "hosts": [spec.hostname], "secretName": context.names.tls_of(context.registry) }],
-            "rules": [{
-                "host": spec.hostname,
-                "http": { "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] },
-            }],
+            "tls": [{ "hosts": hosts, "secretName": context.names.tls_of(context.registry) }],
+            "rules": rules,
         }
     });
     if let Some(class) = &ingress.class_name {

@@ -69,7 +69,7 @@ pub fn client_certificate(registry: &Registry, service: Option<IpAddr>) -> Optio
         return None;
     }
     let names = Names::of(registry);
-    let mut hosts = vec![registry.spec.hostname.clone()];
+    let mut hosts = registry.spec.exposed_hosts();
     hosts.extend(names.service_hosts());
     hosts.push("localhost".into());
     hosts.dedup();

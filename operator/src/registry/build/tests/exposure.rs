@@ -132,3 +132,17 @@ fn nodes_are_only_configured_for_hosts_that_the_chart_allows() {
     let disabled = OperatorConfig { nodes: None, ..operator_config() };
     assert!(disabled.check_node_configuration(&s3()).is_err());
 }
+
+#[test]
+fn the_names_of_groups_are_exposed_and_in_the_certificate() {
+    let mut registry = everything();
+    let hosts = ["All.example.com", "all.example.com:443", ":5443", "10.0.0.1"];
+    let group = json!({ "name": "all", "hosts": hosts, "routes": [{ "repositories": ["**"] }] });
+    let mirror = json!({ "name": "docker.io", "hosts": ["hub.example.com"] });
+    registry.spec.mirrors = serde_json::from_value(json!([group, mirror])).unwrap();
+    let (expected, ingress) = (json!(["r.example.com", "all.example.com"]), object(&registry, "Ingress", "r"));
+    assert_eq!(ingress["spec"]["tls"][0]["hosts"], expected);
+    assert_eq!(ingress["spec"]["rules"][1]["host"], expected[1]);
+    assert_eq!(object(&registry, "HTTPRoute", "r")["spec"]["hostnames"], expected);
+    assert_eq!(object(&registry, "Certificate", "r-tls")["spec"]["dnsNames"], expected);
+}

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use http::StatusCode;
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use roadstead_protocol::mirror::{GroupRoute, MirrorTraffic};
@@ -104,6 +106,15 @@ impl MirrorMetrics {
         }
     }
 
+    /// The requests of a group that a route has matched, or those that none has.
+    fn routed(&self, group: &str, is_matched: bool) -> u64 {
+        let families = self.group_requests.collect();
+        let counts = families.iter().flat_map(MetricFamily::get_metric).filter(|metric| {
+            matches!(metric.get_label(), [mirror, route] if mirror.value() == group && route.value().is_empty() != is_matched)
+        });
+        counts.map(|metric| metric.get_counter().get_value() as u64).sum()
+    }
+
     /// The traffic of each mirror since the last call, if it had any.
     pub(super) fn take_traffic(&self) -> Vec<(String, MirrorTraffic)> {
         let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
@@ -112,8 +123,8 @@ impl MirrorMetrics {
                 outcomes.iter().map(|outcome| self.requests.with_label_values(&[name.as_str(), outcome]).get()).sum()
             };
             let new = MirrorTraffic {
-                hits: requests(&OUTCOMES[..=Served::Stale as usize]) - before.hits,
-                misses: requests(&OUTCOMES[Served::Fetched as usize..]) - before.misses,
+                hits: requests(&OUTCOMES[..=Served::Stale as usize]) + self.routed(name, true) - before.hits,
+                misses: requests(&OUTCOMES[Served::Fetched as usize..]) + self.routed(name, false) - before.misses,
                 served_bytes: self.served_bytes.with_label_values(&[name]).get() - before.served_bytes,
                 upstream_bytes: self.upstream_bytes.with_label_values(&[name]).get() - before.upstream_bytes,
             };

@@ -48,4 +48,11 @@ async fn tokens_and_next_pages_work_with_the_names_of_the_group() {
     let token = get(&registry, "/token?group=all&scope=repository:old:pull").await.expect(200).json();
     let client = registry.authorized(&format!("Bearer {}", token["token"].as_str().unwrap()));
     assert!(get(&client, "/v2/old/tags/list?n=1").await.expect(200).header("link").starts_with("</v2/old/tags/list?"));
+
+    get(&registry, "/v2/unrouted/tags/list").await.expect(404);
+    crate::support::wait::eventually("requests are counted", async || {
+        let group = registry.get("/api/v1/mirrors/all").await.json();
+        group["hits"] == 2 && group["misses"] == 1
+    })
+    .await;
 }
