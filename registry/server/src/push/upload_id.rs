@@ -26,6 +26,15 @@ const UPLOAD_MAC_BYTES: usize = 16;
 /// Separates these MACs from any other use of the key.
 const UPLOAD_MAC_DOMAIN: &[u8] = b"roadstead upload id\0";
 
+impl RawUploadId {
+    /// Whether some Roadstead may have made it.
+    pub fn has_our_layout(&self) -> bool {
+        self.0.len() == 2 * (UPLOAD_ID_BYTES + UPLOAD_MAC_BYTES)
+            && self.0.starts_with(&format!("{UPLOAD_ID_VERSION:02x}"))
+            && self.0.bytes().all(|byte| byte.is_ascii_hexdigit())
+    }
+}
+
 /// An upload ID with a valid MAC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedUploadId {

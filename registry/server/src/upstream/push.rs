@@ -1,7 +1,9 @@
 //! The requests that write to another registry ("Push" and "Content Management" in the distribution specification).
 
+use std::ops::Range;
+
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
+use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION, RANGE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use reqwest::{Response, Url};
 
@@ -35,6 +37,11 @@ fn location(response: &Response) -> Result<Url, UpstreamError> {
     url.ok_or_else(|| UpstreamError::Invalid("it has named no location for the upload".into()))
 }
 
+fn with_digest(mut url: Url, digest: Digest) -> Url {
+    url.query_pairs_mut().append_pair("digest", &digest.to_string());
+    url
+}
+
 impl Upstream {
     /// Its tokens will be those for pushes.
     pub const fn allow_writes(&mut self) {
@@ -60,7 +67,15 @@ impl Upstream {
     ) -> Result<Option<Url>, UpstreamError> {
         let query = mount.map(|(digest, from)| format!("?mount={digest}&from={}{from}", self.prefix));
         let url = self.url(repository, &format!("blobs/uploads/{}", query.unwrap_or_default()))?;
-        let response = self.write(Method::POST, url, repository, (BLOB_TYPE, Bytes::new())).await?;
+        let response =
+            self.write(Method::POST, url, repository, (BLOB_TYPE, Bytes::new())).await.map_err(
+                |error| match error {
+                    UpstreamError::NotFound { .. } => UpstreamError::Rejected(format!(
+                        "it lacks the repository {repository}; create it or its project there"
+                    )),
+                    error => error,
+                },
+            )?;
         (mount.is_none() || response.status() != StatusCode::CREATED).then(|| location(&response)).transpose()
     }
 
@@ -71,23 +86,55 @@ impl Upstream {
         (digest, size): (Digest, u64),
         content: UploadStream,
     ) -> Result<(), UpstreamError> {
-        let with_digest = |mut url: Url| {
-            url.query_pairs_mut().append_pair("digest", &digest.to_string());
-            url
-        };
-        let mut headers = content_headers(BLOB_TYPE, size);
+        let content = (content_headers(BLOB_TYPE, size), content);
+        if form == UploadForm::Put {
+            return self.stream(Method::PUT, with_digest(url, digest), repository, content).await.map(drop);
+        }
+        let patched = self.stream(Method::PATCH, url, repository, content).await?;
+        self.finish_upload(repository, location(&patched)?, digest).await
+    }
+
+    async fn stream(
+        &self,
+        method: Method,
+        url: Url,
+        repository: &str,
+        (mut headers, content): (HeaderMap, UploadStream),
+    ) -> Result<Response, UpstreamError> {
         if url.origin() == self.root.origin() {
             let login =
                 self.login.authorization(&self.sender(), &format!("{}{repository}", self.prefix), Account).await?;
             headers.extend(login.map(|value| (AUTHORIZATION, value)));
         }
-        if form == UploadForm::Put {
-            return accepted(self.transport.upload(Method::PUT, with_digest(url), headers, content).await?)
-                .await
-                .map(drop);
-        }
-        let patched = accepted(self.transport.upload(Method::PATCH, url, headers, content).await?).await?;
-        self.write(Method::PUT, with_digest(location(&patched)?), repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+        accepted(self.transport.upload(method, url, headers, content).await?).await
+    }
+
+    pub async fn finish_upload(&self, repository: &str, url: Url, digest: Digest) -> Result<(), UpstreamError> {
+        self.write(Method::PUT, with_digest(url, digest), repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+    }
+
+    /// The location of an upload to a Roadstead, which never changes, and how many bytes it has.
+    pub async fn upload_status(&self, repository: &str, id: &str) -> Result<(Url, u64), UpstreamError> {
+        let url = self.url(repository, &format!("blobs/uploads/{id}"))?;
+        let response = self.write(Method::GET, url.clone(), repository, (BLOB_TYPE, Bytes::new())).await?;
+        let last = header_text(response.headers(), RANGE.as_str())
+            .and_then(|range| range.strip_prefix("0-")?.parse::<u64>().ok());
+        // `0-0` is an empty one.
+        Ok((url, last.filter(|last| *last > 0).map_or(0, |last| last.saturating_add(1))))
+    }
+
+    pub async fn upload_chunk(
+        &self,
+        repository: &str,
+        url: Url,
+        range: Range<u64>,
+        content: UploadStream,
+    ) -> Result<(), UpstreamError> {
+        let mut headers = content_headers(BLOB_TYPE, range.end - range.start);
+        headers.extend(
+            HeaderValue::try_from(format!("{}-{}", range.start, range.end - 1)).map(|value| (CONTENT_RANGE, value)),
+        );
+        self.stream(Method::PATCH, url, repository, (headers, content)).await.map(drop)
     }
 
     /// Returns whether the registry lists it as a referrer by itself.

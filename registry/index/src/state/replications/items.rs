@@ -27,8 +27,11 @@ pub fn commit(
         return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_COMMITTED_ITEMS as u64 }));
     }
     let (policies, mut items) = (policies::in_force(transaction)?, Vec::new());
+    let (mut repository, mut scope) = (None, None);
     for item in &commit.items {
-        let scope = scope_of(transaction, &item.repository)?.filter(|scope| scope.name == *name);
+        if repository.replace(&item.repository) != Some(&item.repository) {
+            scope = scope_of(transaction, &item.repository)?.filter(|scope| scope.name == *name);
+        }
         if scope.is_none() {
             return Ok(invalid(format!("{} belongs to a mirror here", item.repository)));
         }

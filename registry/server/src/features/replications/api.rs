@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{REFRESH_INTERVAL, source};
+use super::{CHANGED, REFRESH_INTERVAL, source};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use crate::api_error::bad_request;
 use crate::upstream::transport::Network;
@@ -27,7 +27,9 @@ const LOGIN_CHECK_TIME: Duration = Duration::from_secs(3);
 
 async fn change(context: ApiContext<'_>, name: String, change: ReplicationChange) -> ApiResult {
     context.check_level(DRAFT_LEVEL).await?;
-    context.change_resource(ResourceChange::Replication { name, change }).await
+    context.change_resource(ResourceChange::Replication { name, change }).await?;
+    CHANGED.notify_waiters();
+    Ok(())
 }
 
 /// An index node has neither the credentials nor the network of registry processes, so it checks only the form of the address.

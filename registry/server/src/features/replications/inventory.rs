@@ -39,6 +39,10 @@ pub fn merge(entries: &[InventoryEntry]) -> Items {
     by_key(entries.iter().flat_map(|entry| entry.items.iter().cloned()))
 }
 
+pub fn count_tags(entries: &[InventoryEntry]) -> u64 {
+    entries.iter().flat_map(|entry| &entry.items).filter(|item| item.tag.is_some()).count() as u64
+}
+
 pub async fn wait_for_changes(
     index: &Index,
     query: ListInventoryChanges,

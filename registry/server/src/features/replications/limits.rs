@@ -9,7 +9,7 @@ use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
 use crate::upstream::UpstreamError;
-use roadstead_protocol::replication::{Backlog, InventoryEntry};
+use roadstead_protocol::replication::Backlog;
 
 pub const MAX_TRANSFERS: usize = 32;
 const MIN_TRANSFERS: usize = 4;
@@ -69,9 +69,8 @@ impl Limits {
         transfer
     }
 
-    pub fn set_waiting_tags(&self, entries: &[InventoryEntry]) {
-        let tags = entries.iter().flat_map(|entry| &entry.items).filter(|item| item.tag.is_some());
-        self.waiting_tags.store(tags.count() as u64, Ordering::Relaxed);
+    pub fn set_waiting_tags(&self, tags: u64) {
+        self.waiting_tags.store(tags, Ordering::Relaxed);
     }
 
     pub fn backlog(&self) -> Backlog {

@@ -18,6 +18,7 @@ mod source;
 mod tags;
 mod tally;
 mod target;
+mod uploads;
 pub(crate) mod web;
 mod worker;
 
@@ -60,6 +61,8 @@ use is_mutant;
 
 /// How often a process reads the replications.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Shortens that wait in the process whose API has changed a replication.
+static CHANGED: tokio::sync::Notify = tokio::sync::Notify::const_new();
 /// How many pushed blobs can be mounted.
 const REMEMBERED_BLOBS: u64 = 100_000;
 
@@ -86,6 +89,8 @@ pub struct ActiveReplication {
     limits: Limits,
     /// For pushes: a repository of the target that has each blob.
     places: Cache<Digest, String>,
+    /// For pushes: whether the target is a Roadstead.
+    resumes_uploads: OnceLock<bool>,
 }
 
 /// A repository of a replication.
@@ -151,6 +156,7 @@ impl Replicator {
             context: RequestContext::internal(Arc::clone(&self.app), subject_of(name)),
             network: Arc::clone(&self.network),
             places: Cache::new(REMEMBERED_BLOBS),
+            resumes_uploads: OnceLock::new(),
             limits: Limits::new(record.replication.bandwidth),
         }))
     }

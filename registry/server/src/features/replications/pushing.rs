@@ -1,12 +1,13 @@
 //! Pushes to another registry. An event only tells that a tag has changed, and the current image is sent. So the order does not matter,
 //! and what fails is left to the next sync.
 
+mod blobs;
 mod ends;
+mod events;
 
 use futures::future::BoxFuture;
 
 use super::copier::{Copier, CopyError, CopyResult};
-use super::inventory::{WAIT_SECONDS, merge, wait_for_changes};
 use super::limits::MAX_TRANSFERS;
 use super::pass::{Pass, for_each};
 use super::tags::MAX_ATTACHMENT_DEPTH;
@@ -14,9 +15,7 @@ use crate::upstream::Identity::Account;
 use crate::upstream::referrers_tag;
 use ends::PushedRepository;
 use roadstead_protocol::query::{ListTags, TagHistory};
-use roadstead_protocol::replication::{
-    Commit, Following, InventoryChanges, InventoryItem, InventoryScope, ListInventoryChanges, Phase, ReplicationRecord,
-};
+use roadstead_protocol::replication::{Commit, Following, InventoryItem, Phase, ReplicationRecord};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
@@ -67,32 +66,10 @@ async fn present(pass: &Pass) -> CopyResult<Following> {
 }
 
 pub async fn follow(pass: &Pass) -> CopyResult {
-    let active = &pass.active;
-    check_original(pass, &active.record().await?).await?;
-    while let Some(before) = active.record().await?.following {
-        let scope = InventoryScope { caller: None, repositories: active.local_patterns() };
-        let query = ListInventoryChanges { scope, after: before.checkpoint.clone() };
-        let step = |after| pass.step(Some(before.clone()), Some(after));
-        let InventoryChanges::Entries { entries, more } = wait_for_changes(active.index(), query, WAIT_SECONDS).await?
-        else {
-            pass.commit(Commit { needs_sync: true, ..step(present(pass).await?) }).await?;
-            continue;
-        };
-        let synced = (!more).then(|| active.index().time());
-        active.limits.set_waiting_tags(&entries);
-        if let Err(error) = push_all(pass, merge(&entries).into_values().collect()).await {
-            pass.commit(step(Following { problem: Some(error.to_string()), ..before.clone() })).await?;
-            return Err(error);
-        }
-        active.limits.set_waiting_tags(&[]);
-        let checkpoint = entries.last().map_or(&before.checkpoint, |last| &last.checkpoint).clone();
-        let needs_sync = !pass.tally.take().1.is_empty();
-        pass.commit(Commit {
-            synced,
-            needs_sync,
-            ..step(Following { checkpoint, phase: Phase::Following, problem: None })
-        })
-        .await?;
+    check_original(pass, &pass.active.record().await?).await?;
+    while let Some(before) = pass.active.record().await?.following {
+        let reached = Box::pin(events::push_until_lost(pass, before)).await?;
+        pass.commit(Commit { needs_sync: true, ..pass.step(Some(reached), Some(present(pass).await?)) }).await?;
     }
     Ok(())
 }
@@ -100,6 +77,7 @@ pub async fn follow(pass: &Pass) -> CopyResult {
 fn push_all(pass: &Pass, items: Vec<InventoryItem>) -> BoxFuture<'_, CopyResult> {
     for_each(items, MAX_TRANSFERS, move |item: InventoryItem| {
         Box::pin(async move {
+            let _permit = pass.images.acquire().await;
             let result = PushedRepository::new(pass, &item.repository).item(&item).await;
             pass.record(&item.key().to_string(), result).await
         })

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::copier::{Copier, CopyError, CopyResult};
-use super::inventory::{Items, WAIT_SECONDS, merge};
+use super::inventory::{Items, WAIT_SECONDS, count_tags, merge};
 use super::is_mutant;
 use super::limits::MAX_TRANSFERS;
 use super::pass::Pass;
@@ -141,7 +141,7 @@ impl Follower<'_> {
         let active = &self.pass.active;
         let (mut taken, mut is_skipping) = (entries.len(), false);
         loop {
-            active.limits.set_waiting_tags(&entries);
+            active.limits.set_waiting_tags(count_tags(&entries));
             let items = merge(&entries[..taken]);
             let checkpoint = entries[..taken].last().map_or(&self.state.checkpoint, |last| &last.checkpoint).clone();
             let mut due = items.clone();
@@ -154,7 +154,7 @@ impl Follower<'_> {
             let Failure(manifest, error) = match self.pass.stage(&due).await {
                 Ok(()) => match self.commit(due.into_values().collect(), after, synced).await {
                     Ok(()) => {
-                        active.limits.set_waiting_tags(&entries[taken..]);
+                        active.limits.set_waiting_tags(count_tags(&entries[taken..]));
                         return Ok(Some(items));
                     }
                     Err(error) => Failure(None, error),
@@ -187,7 +187,7 @@ impl Follower<'_> {
                 };
                 has_more = more;
                 entries.extend(later);
-                active.limits.set_waiting_tags(&entries);
+                active.limits.set_waiting_tags(count_tags(&entries));
             };
             is_skipping = true;
         }

@@ -9,24 +9,23 @@ use http_body_util::StreamBody;
 use tokio::sync::Mutex;
 
 use super::copier::{BlobStream, CopyError, CopyResult, Source, Target};
+use super::uploads::{CHUNK_BYTES, chunk_bytes};
 use super::{ReplicatedRepository, is_mutant};
 use crate::push::receive::RequestBody;
-use crate::push::upload::{self, MAX_UPLOAD_SEGMENTS};
-use crate::push::upload_id::{RawUploadId, SignedUploadId};
+use crate::push::upload;
+use crate::push::upload_id::SignedUploadId;
 use crate::push::{PushError, manifest_command};
 use crate::request_context::RequestContext;
 use crate::upstream::api::DownloadedManifest;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{Command, MountBlob, PutManifest, Refusal};
 use roadstead_protocol::query::{BlobRepositories, FindParts, GetBlob, GetManifest};
-use roadstead_protocol::replication::{CopyState, GetCopies, ListUploads, ReplicationCommand};
+use roadstead_protocol::replication::{CopyState, GetCopies};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
-/// A larger blob is recorded in chunks of this size, so a process that dies loses no more of it.
-const CHUNK_BYTES: u64 = 32 << 20;
 const MAX_MOUNT_CANDIDATES: usize = 16;
 
 #[derive(Clone, Copy)]
@@ -105,30 +104,24 @@ impl IndexTarget<'_> {
     }
 
     /// The upload that an earlier attempt has left, or a new one. Also returns its offset.
-    async fn open_upload(&self, blob: &str, digest: Digest) -> CopyResult<(SignedUploadId, u64)> {
+    async fn open_upload(&self, digest: Digest) -> CopyResult<(SignedUploadId, u64)> {
         let (context, ReplicatedRepository { active, name, .. }) = (self.context(), self.repository);
-        let earlier = active.index().query(ListUploads { name: active.name.clone() }).await?.remove(blob);
-        if let Some(Ok(id)) = earlier.map(|text| upload::verify_upload_id(context, name, &RawUploadId(text))) {
+        let earlier = active.recorded_upload(name, digest).await?;
+        if let Some(Ok(id)) = earlier.map(|id| upload::verify_upload_id(context, name, &id)) {
             match upload::offset(context, name, &id).await {
                 Err(PushError::UploadUnknown) => {}
                 offset => return Ok((id, offset?)),
             }
         }
         let id = upload::begin(context, name, digest.algorithm())?;
-        active
-            .submit(ReplicationCommand::SetUpload {
-                name: active.name.clone(),
-                blob: blob.to_owned(),
-                id: Some(id.text.clone()),
-            })
-            .await?;
+        active.record_upload(name, digest, Some(id.text.clone())).await?;
         Ok((id, 0))
     }
 
     async fn receive_in_chunks(&self, source: &dyn Source, digest: Digest, size: u64) -> CopyResult {
         let (context, ReplicatedRepository { active, name, .. }) = (self.context(), self.repository);
-        let (blob, chunk_bytes) = (format!("{name}@{digest}"), CHUNK_BYTES.max(size / MAX_UPLOAD_SEGMENTS as u64 * 2));
-        let (id, mut offset) = self.open_upload(&blob, digest).await?;
+        let chunk_bytes = chunk_bytes(size);
+        let (id, mut offset) = self.open_upload(digest).await?;
         let content = Arc::new(Mutex::new(source.blob(digest, Some(size), offset).await?));
         loop {
             let chunk = stream::try_unfold((Arc::clone(&content), 0), move |(content, taken)| async move {
@@ -146,10 +139,7 @@ impl IndexTarget<'_> {
             upload::cancel(context, name, &id).await?;
         }
         finished?;
-        Ok(active
-            .submit(ReplicationCommand::SetUpload { name: active.name.clone(), blob, id: None })
-            .await
-            .map(drop)?)
+        active.record_upload(name, digest, None).await
     }
 }
 

@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::copier::CopyResult;
 use super::pass::Pass;
 use super::tally::Tally;
-use super::{ActiveReplication, REFRESH_INTERVAL, Replicator, pushing, second_site};
+use super::{ActiveReplication, CHANGED, REFRESH_INTERVAL, Replicator, pushing, second_site};
 use roadstead_index::IndexError;
 use roadstead_protocol::replication::{
     Difference, Holder, ListReplications, ReplicationCommand, ReplicationRecord, Report, Task,
@@ -41,7 +41,7 @@ impl Replicator {
                         leases.spawn(lease.hold(stop.clone()));
                     }
                 }
-                sleep(REFRESH_INTERVAL).await;
+                let _ = tokio::time::timeout(REFRESH_INTERVAL, CHANGED.notified()).await;
             }
         };
         stop.run_until_cancelled(Box::pin(claiming)).await;

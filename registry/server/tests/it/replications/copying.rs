@@ -112,3 +112,22 @@ async fn a_large_layer_goes_on_at_its_last_chunk_after_a_kill_and_at_its_last_by
     pull(&server, "app", "1", &large).await;
     assert!(server.metric(received).await <= Some(f64::from(17 << 20)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_whose_copy_takes_longer_than_the_grace_arrives_whole() {
+    let (server, source) = start(&["reclaim.grace_seconds=3"]).await;
+    let slow = source.add_image("app", "1", content(1, 1 << 20));
+    source.change(|habits| habits.holds_at = Some(512 << 10));
+    apply(&server, &source.url(), "").unwrap();
+    let config = format!("/v2/app/blobs/{}", slow.manifest["config"]["digest"].as_str().unwrap());
+    for status in [200, 404] {
+        eventually(format!("the config answers {status}"), async || {
+            server.client().get(&config).await.status == status
+        })
+        .await;
+    }
+    source.change(|habits| habits.holds_at = None);
+    arrives(&server, "app", "1", Some(slow.digest)).await;
+    pull(&server, "app", "1", &slow).await;
+    server.client().get(&config).await.expect(200);
+}

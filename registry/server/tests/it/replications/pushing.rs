@@ -56,18 +56,71 @@ async fn loops_of_two_and_three_registries_fall_silent() {
     tokio::join!(ring(2), ring(3));
 }
 
+/// The target takes all, but for these answers.
+fn take_all(target: &FakeUpstream, but: &[FixedAnswer]) {
+    let usual =
+        [FixedAnswer::new("POST uploads", 202).header("location", "/begun?state=1"), FixedAnswer::new("PUT", 201)];
+    target.answer([but, &usual].concat());
+}
+
+/// GHCR, ECR and Artifact Registry limit or refuse chunks. Artifactory has refused the PUT, and ECR answers PATCH with 201.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refused_put_is_repeated_as_one_patch_and_an_immutable_tag_is_reported() {
+async fn a_blob_is_sent_in_one_put_and_after_a_refusal_in_one_patch() {
     let (server, target) = start(&[]).await;
     server.client().push_image("app", "v1", "one").await;
-    target.answer([
-        FixedAnswer::new("POST uploads", 202).header("location", "/begun?state=1"),
-        FixedAnswer::new("PUT /begun", 400),
-        FixedAnswer::new("PATCH /begun", 201).header("location", "/patched"),
-        FixedAnswer::new("PUT manifests/v1", 412).error("PRECONDITION", "the tag is immutable"),
-        FixedAnswer::new("PUT", 201),
-    ]);
+    take_all(&target, &[]);
     push_to(&server, &target.url(), "");
-    assert_has(&task(&server, "sync").unwrap_err(), &["app:v1", "the tag is immutable"]);
-    assert!(target.count("PUT", "/patched") >= 2);
+    task(&server, "sync").unwrap();
+    assert_eq!(target.count("PATCH", "/"), 0);
+    take_all(
+        &target,
+        &[FixedAnswer::new("PUT /begun", 400), FixedAnswer::new("PATCH /begun", 201).header("location", "/patched")],
+    );
+    task(&server, "sync").unwrap();
+    assert_eq!([target.count("PATCH", "/begun"), target.count("PUT", "/patched")], [2, 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_of_the_target_is_reported_with_its_cause() {
+    let (server, target) = start(&[]).await;
+    server.client().push_image("app", "v1", "one").await;
+    take_all(&target, &[]);
+    push_to(&server, &target.url(), "deletions: follow");
+    for (request, status, code, words) in [
+        ("PUT manifests/v1", 412, "PRECONDITION", "Harbor has made the tag immutable"),
+        ("PUT manifests/v1", 409, "TAG_IMMUTABLE", "Quay has made the tag immutable"),
+        ("PUT manifests/v1", 400, "TAG_INVALID", "ECR has made the tag immutable"),
+        ("POST uploads", 404, "NAME_UNKNOWN", "it lacks the repository app"),
+        ("POST uploads", 403, "DENIED", "Nexus takes no push to a group"),
+        ("DELETE manifests/v1", 405, "UNSUPPORTED", "GHCR and Docker Hub delete by an API of their own"),
+    ] {
+        take_all(&target, &[FixedAnswer::new(request, status).error(code, words)]);
+        if request.starts_with("DELETE") {
+            target.add_manifest("app", "v1", &image("one"));
+            server.client().delete("/v2/app/manifests/v1").await.expect(202);
+        }
+        assert_has(&task(&server, "sync").unwrap_err(), &["app:v1", words]);
+    }
+    assert_eq!(target.count("DELETE", "sha256:"), 0);
+}
+
+#[tokio::test]
+async fn a_large_layer_delays_no_later_tag_and_goes_on_at_a_roadstead_after_a_kill() {
+    let (mut here, there) = tokio::join!(site(&[]), site(&[]));
+    push_to(&here, there.url(), "bandwidth: 128Ki");
+    task(&here, "sync").unwrap();
+    let large = here.client().push_image("app", "large", &"x".repeat(64 << 20)).await;
+    let sent_mib = async |server: &Server| {
+        server.metric(r#"roadstead_replication_bytes_total{outcome="copied""#).await.unwrap_or(0.0) / f64::from(1 << 20)
+    };
+    eventually("the layer is being sent", async || sent_mib(&here).await > 0.1).await;
+    arrives(&there, "app", "small", Some(here.client().push_image("app", "small", "small").await)).await;
+    assert_eq!(digest(&there, "app", "large").await, None);
+
+    push_to(&here, there.url(), "bandwidth: 8Mi");
+    eventually("the second chunk has begun", async || sent_mib(&here).await > 42.0).await;
+    here.kill();
+    here.restart().await;
+    arrives(&there, "app", "large", Some(large)).await;
+    assert!(sent_mib(&here).await < 33.0);
 }

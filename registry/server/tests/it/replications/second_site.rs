@@ -58,7 +58,10 @@ async fn a_replaced_primary_and_a_returning_one_lose_nothing_until_the_source_is
         assert_has(&task(server, "diff").unwrap_err(), &["app:1", "late:1"]);
         assert_eq!(inventory(server).await[2], before[2]);
         assert_eq!(digest(server, "app", "new").await, None);
-        task(server, "sync --accept-source").unwrap();
+        assert_has(
+            &task(server, "sync --accept-source").unwrap(),
+            &["late", "deleted here, since the source does not show them (2)"],
+        );
         shows(server, "Following").await;
         assert_eq!(inventory(server).await, inventory(&new).await);
     }
@@ -148,4 +151,24 @@ async fn a_restored_copy_is_not_followed_and_pushes_nothing_until_it_is_told_to(
     assert_eq!([digest(&target, "app", "1").await, digest(&second, "app", "1").await], [None; 2]);
     cli(&copy, "replication apply old -", &pushes).unwrap();
     arrives(&target, "app", "1", digest(&copy, "app", "1").await).await;
+}
+
+#[tokio::test]
+async fn a_second_site_that_was_down_while_its_events_expired_compares_and_follows_again() {
+    let (primary, mut second) = tokio::join!(site(&["history.event_days=0"]), site(&[]));
+    for tag in ["moved", "deleted"] {
+        primary.client().push_image("app", tag, "one").await;
+    }
+    apply(&second, primary.url(), FOLLOW).unwrap();
+    shows(&second, "Following").await;
+    second.kill();
+    primary.client().push_image("app", "moved", "two").await;
+    primary.client().delete("/v2/app/manifests/deleted").await.expect(202);
+    eventually("the events expire", async || {
+        primary.client().get("/api/v1/events").await.json()["events"] == serde_json::json!([])
+    })
+    .await;
+    second.restart().await;
+    eventually("both are equal", async || inventory(&second).await == inventory(&primary).await).await;
+    shows(&second, "Following").await;
 }

@@ -60,7 +60,8 @@ async fn the_time_of_the_build_stands_for_the_push_and_a_roadstead_passes_it_on_
 async fn a_source_without_a_catalog_needs_names_and_an_empty_list_deletes_nothing() {
     let (server, source) = start(&[]).await;
     let image = add(&source, "app:1", "one");
-    for status in [200, 401, 404] {
+    // Quay without a login; Docker Hub; GitLab and ACR without the role; GHCR.
+    for status in [200, 401, 403, 404] {
         source.answer([FixedAnswer::new("_catalog", status).body(r#"{"repositories": []}"#)]);
         assert_has(&apply(&server, &source.url(), "").unwrap_err(), &["name the repositories without *"]);
     }
@@ -98,5 +99,46 @@ async fn two_registries_that_copy_each_other_fall_silent() {
     for server in [&one, &other] {
         assert_eq!(digest(server, "app", "neither").await, None);
         assert_has(&task(server, "sync").unwrap(), &["2 equal, 0 copied"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_repositories_are_found_however_the_source_lists_them() {
+    let (server, source) = start(&[]).await;
+    for name in ["a:1", "b:1", "c:1"] {
+        add(&source, name, "one");
+    }
+    let page = |words: &str, names: &[&str]| {
+        FixedAnswer::new(&format!("_catalog {words}"), 200).body(json!({ "repositories": names }).to_string())
+    };
+    let linked = |url: &str| page("", &["a", "b"]).header("link", &format!("<{url}>; rel=\"next\""));
+    let tags = json!({ "child": ["x"], "manifest": { "sha256:0": { "timeUploadedMs": "1" } }, "tags": ["1"] });
+    copy(&server, &source.url(), "").await;
+    for (how, answers) in [
+        ("distribution on S3 ends early", vec![page("last=b", &["c"]), page("", &["a", "b"])]),
+        (
+            "distribution and ECR limit n",
+            vec![
+                FixedAnswer::new("_catalog n=", 400).error("PAGINATION_NUMBER_INVALID", "too many"),
+                page("", &["a", "b", "c"]),
+            ],
+        ),
+        ("Quay has a token", vec![page("next_page=xyz", &["c"]), linked("/v2/_catalog?n=100&next_page=xyz")]),
+        (
+            "Artifactory and Nexus link to an inner path",
+            vec![
+                FixedAnswer::new("/api/docker", 404),
+                page("last=b", &["c"]),
+                linked("/api/docker/key/v2/_catalog?last=b"),
+            ],
+        ),
+        (
+            "Artifact Registry adds fields",
+            vec![FixedAnswer::new("tags/list", 200).body(tags.to_string()), page("", &["a", "b", "c"])],
+        ),
+    ] {
+        source.answer([vec![page("last=c", &[])], answers].concat());
+        let said = task(&server, "diff");
+        assert!(said.as_ref().is_ok_and(|said| said.contains("3 equal")), "{how}: {said:?}");
     }
 }

@@ -28,6 +28,8 @@ use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
 const MAX_MANIFEST_BYTES: u64 = 64 << 20;
+const NEEDED_VERBS: &str =
+    "an import needs the verb push in all its repositories, overwrite to move a tag, and delete to follow deletions";
 
 struct Import<'i> {
     arguments: &'i ImportArgs,
@@ -60,9 +62,8 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
     tags.extend(before.values().filter(is_gone).map(|own| InventoryItem { deleted: true, ..own.clone() }));
 
     import.commit(&names, &tags, true).await.map_err(|error| {
- let verbs = "an import needs the verb push in all its repositories, overwrite to move a tag, and delete to follow deletions";
- if error.to_string().contains("permission denied") { anyhow!("{error} ({verbs})") } else { error }
-})?;
+        if error.to_string().contains("permission denied") { anyhow!("{error} ({NEEDED_VERBS})") } else { error }
+    })?;
     import.check(&manifests, &before).await?;
     import.stage(&manifests).await?;
     if tags.len() > MAX_TAG_MOVES {

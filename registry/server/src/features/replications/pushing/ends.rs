@@ -1,9 +1,6 @@
 //! A pushed repository as both ends of the copier: the source here, and the target in another registry.
 
-use std::sync::Arc;
-
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 
@@ -12,18 +9,14 @@ use super::super::pass::Pass;
 use super::super::target::stored_manifest;
 use crate::upstream::Identity::Account;
 use crate::upstream::api::DownloadedManifest;
-use crate::upstream::push::UploadForm;
 use crate::upstream::{UpstreamError, referrers_tag};
 use roadstead_protocol::query::{Blob, GetBlob, ListReferrers};
-use roadstead_store::blob_reader;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::OCI_INDEX;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
 const REFERRERS_PER_QUERY: usize = 1000;
-/// Small enough for the lowest bandwidth.
-const PIECE_BYTES: usize = 64 << 10;
 
 pub struct PushedRepository<'p> {
     pub pass: &'p Pass,
@@ -32,7 +25,7 @@ pub struct PushedRepository<'p> {
     pub path: String,
 }
 
-fn failed(error: UpstreamError) -> CopyError {
+pub fn failed(error: UpstreamError) -> CopyError {
     let text = format!("could not push to the target: {error}");
     if matches!(error, UpstreamError::Login(_)) { CopyError::Stopped(text) } else { CopyError::Failed(text) }
 }
@@ -120,35 +113,6 @@ impl<'p> PushedRepository<'p> {
             .await
             .map(drop)
     }
-
-    async fn upload(&self, blob: &Blob, form: UploadForm, from: Option<&str>) -> Result<(), UpstreamError> {
-        let remote = &self.pass.active.remote;
-        let Some(url) = remote.begin_upload(&self.path, from.map(|from| (blob.digest, from))).await? else {
-            return Ok(());
-        };
-        remote.upload(&self.path, (url, form), (blob.digest, blob.size), self.read(blob, 0).err_into().boxed()).await
-    }
-
-    fn read(&self, blob: &Blob, offset: u64) -> BlobStream {
-        let (active, digest) = (Arc::clone(&self.pass.active), blob.digest);
-        let chunks = blob_reader::read(Arc::clone(&active.context.app.store), blob.segments.clone(), offset..blob.size);
-        let chunks =
-            chunks.map_err(move |error| CopyError::Failed(format!("could not read the blob {digest}: {error}")));
-        let pieces = chunks.map_ok(|chunk| {
-            stream::iter(
-                chunk.chunks(PIECE_BYTES).map(|piece| Ok(chunk.slice_ref(piece))).collect::<Vec<CopyResult<_>>>(),
-            )
-        });
-        let paced = pieces.try_flatten().and_then(move |piece| {
-            let active = Arc::clone(&active);
-            async move {
-                active.limits.throttle(piece.len()).await;
-                active.copied_bytes.inc_by(piece.len() as u64);
-                Ok(piece)
-            }
-        });
-        paced.boxed()
-    }
 }
 
 impl Source for PushedRepository<'_> {
@@ -179,7 +143,7 @@ impl Source for PushedRepository<'_> {
     }
 
     fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
-        Box::pin(async move { Ok(self.read(&self.local_blob(digest).await?, offset)) })
+        Box::pin(async move { self.local_blob(digest).await.map(|blob| self.read(&blob, offset..blob.size)) })
     }
 }
 
@@ -223,9 +187,7 @@ impl Target for PushedRepository<'_> {
                 return Ok(());
             }
             let _transfer = active.limits.transfer(Some(blob.size)).await;
-            if self.ask(|| self.upload(&blob, UploadForm::Put, from.as_deref())).await.is_err() {
-                self.ask(|| self.upload(&blob, UploadForm::Patch, None)).await?;
-            }
+            Box::pin(self.send_blob(&blob, from.as_deref())).await?;
             active.places.insert(digest, self.path.clone());
             Ok(())
         })

@@ -143,6 +143,12 @@ impl Follower<'_> {
         for items in items.chunk_by(|one, next| one.repository == next.repository) {
             let name = &items[0].repository;
             if self.pass.accepts_source {
+                // The source does not tell a deleted repository from one that it hides.
+                let why = format!(
+                    "tags and manifests were deleted here, since the source does not show them ({})",
+                    items.len()
+                );
+                self.pass.tally.conflict(name.as_str(), &why);
                 deletions.extend(items.iter().map(|item| InventoryItem { deleted: true, ..item.clone() }));
             } else if let Some(repository) = self.pass.active.repository(name) {
                 deletions

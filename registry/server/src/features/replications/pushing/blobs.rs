@@ -1,0 +1,105 @@
+//! Sends a blob to the target. No size of chunks suits all registries, so only a Roadstead gets uploads that can be resumed.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use reqwest::Url;
+
+use super::super::copier::{BlobStream, CopyError, CopyResult};
+use super::super::uploads::{CHUNK_BYTES, chunk_bytes};
+use super::ends::{PushedRepository, failed};
+use crate::push::upload_id::RawUploadId;
+use crate::upstream::UpstreamError;
+use crate::upstream::push::UploadForm;
+use roadstead_protocol::query::Blob;
+use roadstead_store::blob_reader;
+
+/// Small enough for the lowest bandwidth.
+const PIECE_BYTES: usize = 64 << 10;
+
+impl PushedRepository<'_> {
+    /// `from` is a repository of the target that had it.
+    pub async fn send_blob(&self, blob: &Blob, from: Option<&str>) -> CopyResult {
+        let active = &self.pass.active;
+        if blob.size > CHUNK_BYTES
+            && from.is_none_or(|from| from == self.path)
+            && let Some((url, offset)) = self.open_upload(blob).await?
+        {
+            let sent = self.send_chunks(blob, url, offset).await;
+            // An upload with wrong bytes would be rejected forever.
+            if matches!(sent, Ok(()) | Err(UpstreamError::Rejected(_))) {
+                active.record_upload(&self.name, blob.digest, None).await?;
+            }
+            return sent.map_err(failed);
+        }
+        if self.ask(|| self.send_whole(blob, UploadForm::Put, from)).await.is_err() {
+            self.ask(|| self.send_whole(blob, UploadForm::Patch, None)).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_whole(&self, blob: &Blob, form: UploadForm, from: Option<&str>) -> Result<(), UpstreamError> {
+        let remote = &self.pass.active.remote;
+        let Some(url) = remote.begin_upload(&self.path, from.map(|from| (blob.digest, from))).await? else {
+            return Ok(());
+        };
+        remote
+            .upload(&self.path, (url, form), (blob.digest, blob.size), self.read(blob, 0..blob.size).err_into().boxed())
+            .await
+    }
+
+    /// The upload that an earlier attempt has left, or a new one, with its offset. `None` if the target is no Roadstead.
+    async fn open_upload(&self, blob: &Blob) -> CopyResult<Option<(Url, u64)>> {
+        let active = &self.pass.active;
+        if active.resumes_uploads.get() == Some(&false) {
+            return Ok(None);
+        }
+        if let Some(RawUploadId(id)) = active.recorded_upload(&self.name, blob.digest).await? {
+            match active.limits.patiently(|| active.remote.upload_status(&self.path, &id)).await {
+                Err(UpstreamError::NotFound { .. } | UpstreamError::Rejected(_)) => {}
+                earlier => return earlier.map(Some).map_err(failed),
+            }
+        }
+        let Some(url) = self.ask(|| active.remote.begin_upload(&self.path, None)).await? else { return Ok(None) };
+        let id = RawUploadId(url.path().rsplit('/').next().unwrap_or_default().to_owned());
+        let _ = active.resumes_uploads.set(id.has_our_layout());
+        if !id.has_our_layout() {
+            return Ok(None);
+        }
+        active.record_upload(&self.name, blob.digest, Some(id.0)).await?;
+        Ok(Some((url, 0)))
+    }
+
+    async fn send_chunks(&self, blob: &Blob, url: Url, mut offset: u64) -> Result<(), UpstreamError> {
+        let (limits, remote) = (&self.pass.active.limits, &self.pass.active.remote);
+        while offset < blob.size {
+            let end = blob.size.min(offset + chunk_bytes(blob.size));
+            let content = || self.read(blob, offset..end).err_into().boxed();
+            limits.patiently(|| remote.upload_chunk(&self.path, url.clone(), offset..end, content())).await?;
+            offset = end;
+        }
+        limits.patiently(|| remote.finish_upload(&self.path, url.clone(), blob.digest)).await
+    }
+
+    pub fn read(&self, blob: &Blob, range: Range<u64>) -> BlobStream {
+        let (active, digest) = (Arc::clone(&self.pass.active), blob.digest);
+        let chunks = blob_reader::read(Arc::clone(&active.context.app.store), blob.segments.clone(), range);
+        let chunks =
+            chunks.map_err(move |error| CopyError::Failed(format!("could not read the blob {digest}: {error}")));
+        let pieces = chunks.map_ok(|chunk| {
+            stream::iter(
+                chunk.chunks(PIECE_BYTES).map(|piece| Ok(chunk.slice_ref(piece))).collect::<Vec<CopyResult<_>>>(),
+            )
+        });
+        let paced = pieces.try_flatten().and_then(move |piece| {
+            let active = Arc::clone(&active);
+            async move {
+                active.limits.throttle(piece.len()).await;
+                active.copied_bytes.inc_by(piece.len() as u64);
+                Ok(piece)
+            }
+        });
+        paced.boxed()
+    }
+}

@@ -1,0 +1,64 @@
+//! Pushes what the events name. A large image does not hold back later ones, but the checkpoint moves in order.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use futures::{FutureExt, TryStreamExt, future, stream};
+use tokio::sync::{Semaphore, watch};
+
+use super::super::copier::CopyResult;
+use super::super::inventory::{WAIT_SECONDS, count_tags, merge, wait_for_changes};
+use super::super::limits::MAX_TRANSFERS;
+use super::super::pass::Pass;
+use super::push_all;
+use roadstead_protocol::replication::{
+    Checkpoint, Commit, Following, InventoryChanges, InventoryScope, ListInventoryChanges, Phase,
+};
+
+/// Pages of events that are pushed, and wait for an earlier one. Each is only a checkpoint.
+const MAX_PAGES_AHEAD: usize = 100_000;
+
+/// Returns the recorded state when the next events have expired.
+pub async fn push_until_lost(pass: &Pass, mut state: Following) -> CopyResult<Following> {
+    let (active, open_pages, waiting) = (&pass.active, &Semaphore::new(MAX_TRANSFERS), &AtomicU64::new(0));
+    let pages = stream::try_unfold(state.checkpoint.clone(), move |after: Checkpoint| async move {
+        let permit = open_pages.acquire().await;
+        let scope = InventoryScope { caller: None, repositories: active.local_patterns() };
+        let query = ListInventoryChanges { scope, after: after.clone() };
+        let InventoryChanges::Entries { entries, more } = wait_for_changes(active.index(), query, WAIT_SECONDS).await?
+        else {
+            return CopyResult::Ok(None);
+        };
+        let checkpoint = entries.last().map_or(after, |last| last.checkpoint.clone());
+        let (tags, reached) = (count_tags(&entries), (checkpoint.clone(), (!more).then(|| active.index().time())));
+        let push = async move {
+            let _permit = permit;
+            active.limits.set_waiting_tags(waiting.fetch_add(tags, Ordering::Relaxed) + tags);
+            push_all(pass, merge(&entries).into_values().collect()).await?;
+            active.limits.set_waiting_tags(waiting.fetch_sub(tags, Ordering::Relaxed) - tags);
+            CopyResult::Ok(reached)
+        };
+        Ok(Some((push.boxed(), checkpoint)))
+    });
+    // The pushes go on during a commit, so that it never waits for something that they hold.
+    let (sender, mut reached) = watch::channel(None);
+    let pushing = pages.try_buffered(MAX_PAGES_AHEAD).try_for_each(move |latest| {
+        sender.send_replace(Some(latest));
+        future::ok(())
+    });
+    let committing = async {
+        while reached.changed().await.is_ok() {
+            let Some((checkpoint, synced)) = reached.borrow_and_update().clone() else { continue };
+            let after = Following { checkpoint, phase: Phase::Following, problem: None };
+            let needs_sync = !pass.tally.take().1.is_empty();
+            pass.commit(Commit { synced, needs_sync, ..pass.step(Some(state.clone()), Some(after.clone())) }).await?;
+            state = after;
+        }
+        CopyResult::Ok(())
+    };
+    if let (Err(error), ()) = future::try_join(pushing.boxed().map(Ok), committing).await? {
+        let after = Following { problem: Some(error.to_string()), ..state.clone() };
+        pass.commit(pass.step(Some(state), Some(after))).await?;
+        return Err(error);
+    }
+    Ok(state)
+}
