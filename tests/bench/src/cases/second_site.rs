@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::{Case, Needs, Plan, Work, Workload, figures, fill};
 use crate::content::Content;
-use crate::figure::{Baseline, Better, Figures, Target};
+use crate::figure::{Baseline, Better, Figures, Spread, Target};
 use crate::http::Connection;
 use crate::link::Link;
 use crate::load::{self, Until, quantile_micros};
@@ -69,11 +69,11 @@ pub const HUGE_LAYER: Case = Case {
 pub const MANY_TAGS: Case = Case {
     id: "P39",
     title: "A second site with a million tags",
-    description: "its peak memory during the first copy, above that at its start; its CPU time for a pull while it follows, and after it has finished",
-    figures: &["seconds", "more memory, MiB", "following, µs", "finished, µs"],
+    description: "its peak memory during the first copy, above that at its start; its CPU time for a pull while it follows, and after it has finished, each as the median ratio of ten pairs with a registry of one image",
+    figures: &["seconds", "more memory, MiB", "pull while following", "pull when finished"],
     targets: &[
         at_most("more memory, MiB", 256.0, Baseline::Absolute),
-        at_most("following, µs", 1.05, Baseline::OwnFigure("finished, µs")),
+        at_most("pull while following", 1.05, Baseline::OwnFigure("pull when finished")),
     ],
     work: Work::Registries(|| Box::new(Scenario::ManyTags)),
     ..FIRST_COPY
@@ -163,13 +163,13 @@ impl Workload for Scenario {
             }
             Self::ManyTags => {
                 let (more, following) =
-                    (second.process.peak_memory()?.saturating_sub(memory), pull_cost(&second, plan).await?);
+                    (second.process.peak_memory()?.saturating_sub(memory), relative_pull_cost(&second, plan).await?);
                 second.administer(&["replication", "finish", "primary", "--force"], "").await?;
                 figures([
                     seconds,
                     ("more memory, MiB", more as f64 / MIB),
-                    ("following, µs", following),
-                    ("finished, µs", pull_cost(&second, plan).await?),
+                    ("pull while following", following),
+                    ("pull when finished", relative_pull_cost(&second, plan).await?),
                 ])
             }
         })
@@ -209,12 +209,22 @@ async fn lag(primary: &Server, second: &Server, plan: &Plan, run: usize) -> Resu
     Ok(figures([("p50, ms", quantile_micros(&lags, 0.5) / 1e3), ("p99, ms", quantile_micros(&lags, 0.99) / 1e3)]))
 }
 
+/// The speed of a machine drifts by more than the target, so another registry takes turns with this one.
+async fn relative_pull_cost(server: &Server, plan: &Plan) -> Result<f64> {
+    let (control, mut ratios) = (server.another().await?, Vec::new());
+    push(&mut control.endpoint.connect().await?, (REPOSITORY, "1"), &[Content::unique(SMALL_LAYER)]).await?;
+    fill::wait_until_idle(server, plan).await?;
+    for _ in 0..plan.size(10) {
+        ratios.push(pull_cost(server, plan).await? / pull_cost(&control, plan).await?);
+    }
+    Ok(Spread::of(&ratios).map_or(f64::NAN, |spread| spread.median))
+}
+
 /// In microseconds of the server.
 async fn pull_cost(server: &Server, plan: &Plan) -> Result<f64> {
-    fill::wait_until_idle(server, plan).await?;
     let (mut connections, before) = (server.endpoint.connect_many(16).await?, server.process.cpu_time()?);
     let path = format!("/v2/{REPOSITORY}/manifests/1");
-    let pulls = load::run(&mut connections, Until::Elapsed(plan.time), async |connection, _| {
+    let pulls = load::run(&mut connections, Until::Elapsed(plan.time / 2), async |connection, _| {
         connection.get(&path).await?.expect(StatusCode::OK).map(drop)
     })
     .await?;
