@@ -13,7 +13,6 @@ use tokio::time::sleep;
 use super::{Case, Needs, Plan, Work, Workload, figures, fill};
 use crate::content::Content;
 use crate::figure::{Baseline, Better, Figures, Spread, Target};
-use crate::http::Connection;
 use crate::link::Link;
 use crate::load::{self, Until, quantile_micros};
 use crate::oci_client::{Blob, Manifest};
@@ -90,14 +89,14 @@ fn repositories(plan: &Plan) -> impl Iterator<Item = String> {
     (0..plan.size(30)).map(|number| format!("copied/r{number}"))
 }
 
-async fn push(connection: &mut Connection, (repository, tag): (&str, &str), contents: &[Content]) -> Result<Manifest> {
+async fn push(server: &Server, (repository, tag): (&str, &str), contents: &[Content]) -> Result<Manifest> {
+    // Hashing a huge layer takes longer than the server keeps an idle connection.
+    let layers: Vec<_> = contents.iter().map(|content| Blob { digest: content.digest(), size: content.size }).collect();
+    let mut connection = server.endpoint.connect().await?;
     let config =
         connection.push_bytes(repository, Bytes::from(format!(r#"{{"author":"{repository}:{tag}"}}"#))).await?;
-    let mut layers = Vec::new();
-    for content in contents {
-        let digest = content.digest();
-        connection.push(repository, *content, &digest).await?;
-        layers.push(Blob { digest, size: content.size });
+    for (content, layer) in contents.iter().zip(&layers) {
+        connection.push(repository, *content, &layer.digest).await?;
     }
     let manifest = Manifest::of(&config, &layers, "", 0);
     connection.put_manifest(repository, tag, &manifest).await.map(|()| manifest)
@@ -115,21 +114,21 @@ async fn wait(pause_ms: u64, mut is_done: impl AsyncFnMut() -> Result<bool>) -> 
 #[async_trait(?Send)]
 impl Workload for Scenario {
     async fn prepare(&mut self, server: &mut Server, plan: &Plan) -> Result<Option<String>> {
-        let (connection, shared) = (&mut server.endpoint.connect().await?, Content::unique(SMALL_LAYER));
+        let shared = Content::unique(SMALL_LAYER);
         match self {
             Self::FirstCopy => {
                 for (name, number) in
                     repositories(plan).flat_map(|name| (0..10).map(move |number| (name.clone(), number)))
                 {
-                    push(connection, (&name, &fill::tag(number)), &[shared, Content::unique(SMALL_LAYER)]).await?;
+                    push(server, (&name, &fill::tag(number)), &[shared, Content::unique(SMALL_LAYER)]).await?;
                 }
             }
             Self::Lag => {}
             Self::HugeLayer => {
-                drop(push(connection, (REPOSITORY, "1"), &[Content::unique(plan.size(HUGE_BYTES))]).await?);
+                drop(push(server, (REPOSITORY, "1"), &[Content::unique(plan.size(HUGE_BYTES))]).await?);
             }
             Self::ManyTags => {
-                let manifest = push(connection, (REPOSITORY, "1"), &[shared]).await?;
+                let manifest = push(server, (REPOSITORY, "1"), &[shared]).await?;
                 let plan = Plan { fill_timeout: PATIENCE, ..*plan };
                 return Ok(fill::tags(server, &plan, REPOSITORY, &manifest, 0..plan.count(1_000_000)).await?.1);
             }
@@ -201,7 +200,7 @@ async fn lag(primary: &Server, second: &Server, plan: &Plan, run: usize) -> Resu
     let pushes = (0..plan.count(600) as u64).map(async |number| {
         sleep(Duration::from_millis(50 * number)).await;
         let (tag, mut reader) = (format!("{run}-{number}"), second.endpoint.connect().await?);
-        push(&mut primary.endpoint.connect().await?, (REPOSITORY, &tag), &[Content::unique(SMALL_LAYER)]).await?;
+        push(primary, (REPOSITORY, &tag), &[Content::unique(SMALL_LAYER)]).await?;
         wait(20, async || Ok(reader.get(&format!("/v2/{REPOSITORY}/manifests/{tag}")).await?.status == StatusCode::OK))
             .await
     });
@@ -212,7 +211,7 @@ async fn lag(primary: &Server, second: &Server, plan: &Plan, run: usize) -> Resu
 /// The speed of a machine drifts by more than the target, so another registry takes turns with this one.
 async fn relative_pull_cost(server: &Server, plan: &Plan) -> Result<f64> {
     let (control, mut ratios) = (server.another().await?, Vec::new());
-    push(&mut control.endpoint.connect().await?, (REPOSITORY, "1"), &[Content::unique(SMALL_LAYER)]).await?;
+    push(&control, (REPOSITORY, "1"), &[Content::unique(SMALL_LAYER)]).await?;
     fill::wait_until_idle(server, plan).await?;
     for _ in 0..plan.size(10) {
         ratios.push(pull_cost(server, plan).await? / pull_cost(&control, plan).await?);
