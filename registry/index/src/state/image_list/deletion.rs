@@ -196,7 +196,8 @@ impl Query for PlanDeletion {
                         plan.selected.push(selected);
                     }
                 }
-                if let Err(refusal) = deleter.delete(transaction, &plan.selected[planned..])? {
+                let deleted = deleter.delete(transaction, &plan.selected[planned..])?;
+                if let Some(refusal) = deleted.err().or_else(|| transaction.take_refusal()) {
                     return Ok(Err(refusal));
                 }
             }

@@ -26,7 +26,9 @@ async fn a_second_site_changes_only_with_its_primary_and_takes_over_without_it()
         "{repositories: ['**'], remove: [{tags: ['*'], idleFor: 1s}], warnFor: 0s, mode: Remove}",
     )
     .unwrap();
-    assert_has(&cli(&second, "tag delete app:1", "").unwrap_err(), &["at its source"]);
+    for command in ["tag delete app:1", "tag delete app:* --dry-run"] {
+        assert_has(&cli(&second, command, "").unwrap_err(), &["at its source"]);
+    }
     let two = primary.client().push_image("app", "2", "two").await;
     cli(&primary, "image delete app:1 --now --yes", "").unwrap();
     arrives(&second, "app", "1", None).await;
@@ -165,6 +167,8 @@ async fn a_second_site_that_was_down_while_its_events_expired_compares_and_follo
     primary.client().push_image("app", "moved", "two").await;
     primary.client().delete("/v2/app/manifests/deleted").await.expect(202);
     eventually("the events expire", async || {
+        // They go with a later entry, and that of a blob has none.
+        primary.client().image("other", &format!("{:?}", std::time::Instant::now())).await;
         primary.client().get("/api/v1/events").await.json()["events"] == serde_json::json!([])
     })
     .await;
