@@ -173,8 +173,8 @@ fn change_row(
         change,
         after: digest.as_deref().and_then(link).filter(|_| tag.is_some()),
         before: before.as_deref().and_then(link),
+        cause: cause_text(t, cause, who.as_deref()),
         who: person(context, t, who),
-        cause: cause.map(|cause| cause_text(t, cause)),
         position,
         can_undo,
         repository,
@@ -187,9 +187,10 @@ pub fn person(context: &PageContext, t: &Texts, who: Option<String>) -> String {
     who.unwrap_or_else(|| unknown.to_owned())
 }
 
-/// What caused a change, for people.
-fn cause_text(t: &Texts, cause: String) -> String {
-    if cause.starts_with("undo:") { t.reverted.to_owned() } else { cause }
+/// What caused a change, for people. A replication is the author already.
+fn cause_text(t: &Texts, cause: Option<String>, who: Option<&str>) -> Option<String> {
+    let cause = cause.filter(|cause| Some(cause.as_str()) != who)?;
+    Some(if cause.starts_with("undo:") { t.reverted.to_owned() } else { cause })
 }
 
 #[derive(Template)]
@@ -232,8 +233,8 @@ pub async fn history(Extension(context): PageExtension, Path(text): Path<String>
         time: rfc3339(change.time).into(),
         short: change.digest.as_ref().map(short_digest).unwrap_or_default(),
         digest: change.digest.map(|digest| digest.to_string()),
+        cause: cause_text(t, change.cause, change.who.as_deref()),
         who: person(&context, t, change.who.filter(|_| !hides_names)),
-        cause: change.cause.map(|cause| cause_text(t, cause)),
         known_as: None,
         is_current: number == 0,
         can_return: change.digest.is_some() && change.digest != current && rights.has(needed),

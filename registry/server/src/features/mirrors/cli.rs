@@ -70,8 +70,10 @@ impl ResourceCommands for Mirrors {
         let (name, from) = (&mirror.name, mirror.upstreams());
         print_line(&if from.is_empty() {
             format!("mirror {name}: it has no upstream; push images under {name}/")
-        } else {
+        } else if mirror.definition.routes.is_empty() {
             format!("mirror {name}: images under {name}/ come from {from}")
+        } else {
+            format!("mirror {name}: it serves {} by the routes {from}", mirror.definition.hosts.join(", "))
         });
     }
 
