@@ -213,7 +213,15 @@ impl Upstream {
                 break;
             }
             used = next;
-            response = request.send_once(url, used.clone()).await?;
+            let again = request.send_once(url, used.clone()).await?;
+            // A refusal can end an upload, and only the first answer has the cause.
+            if request.method == Method::PUT
+                && status == StatusCode::FORBIDDEN
+                && again.status() == StatusCode::NOT_FOUND
+            {
+                return Ok(response);
+            }
+            response = again;
         }
         let status = response.status();
         // After HEAD, the caller asks for the reason of a 403 with GET.

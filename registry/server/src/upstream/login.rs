@@ -30,6 +30,8 @@ const MAX_TOKEN_SECONDS: u64 = 3600;
 const MAX_TOKEN_BYTES: u64 = 64 << 10;
 const MAX_CACHED_TOKENS: u64 = 1000;
 const MAX_SCOPES: usize = 4;
+/// Joins the two repositories of a mount, which needs a token for both. No name has this part.
+pub const MOUNTED_FROM: &str = "/_from/";
 
 #[derive(Clone, Debug)]
 pub struct Token {
@@ -92,9 +94,10 @@ impl Login {
         if repository.rsplit('/').next() == Some(CATALOG) {
             return vec!["registry:catalog:*".to_owned()];
         }
-        self.scopes
-            .get(repository)
-            .unwrap_or_else(|| vec![format!("repository:{repository}:pull{}", if self.writes { ",push" } else { "" })])
+        self.scopes.get(repository).unwrap_or_else(|| match repository.split_once(MOUNTED_FROM) {
+            Some((to, from)) => vec![format!("repository:{to}:pull,push"), format!("repository:{from}:pull")],
+            None => vec![format!("repository:{repository}:pull{}", if self.writes { ",push" } else { "" })],
+        })
     }
 
     /// Remembers the challenge to a request for a repository. Returns whether that changes the scopes of its tokens.

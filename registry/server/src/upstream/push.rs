@@ -9,6 +9,7 @@ use reqwest::{Response, Url};
 
 use super::Identity::Account;
 use super::api::header_text;
+use super::login::MOUNTED_FROM;
 use super::transport::UploadStream;
 use super::{Upstream, UpstreamError};
 use roadstead_types::digest::Digest;
@@ -59,14 +60,16 @@ impl Upstream {
         accepted(Box::pin(self.send_with_body(method, url, (&headers, Some(body)), repository, Account)).await?).await
     }
 
-    /// Returns where to send the blob. `None` if it was mounted.
-    pub async fn begin_upload(
-        &self,
-        repository: &str,
-        mount: Option<(Digest, &str)>,
-    ) -> Result<Option<Url>, UpstreamError> {
-        let query = mount.map(|(digest, from)| format!("?mount={digest}&from={}{from}", self.prefix));
-        let url = self.url(repository, &format!("blobs/uploads/{}", query.unwrap_or_default()))?;
+    /// Returns whether the blob was mounted.
+    pub async fn mount(&self, repository: &str, digest: Digest, from: &str) -> Result<bool, UpstreamError> {
+        let url = self.url(repository, &format!("blobs/uploads/?mount={digest}&from={}{from}", self.prefix))?;
+        let both = format!("{repository}{MOUNTED_FROM}{}{from}", self.prefix);
+        Ok(self.write(Method::POST, url, &both, (BLOB_TYPE, Bytes::new())).await?.status() == StatusCode::CREATED)
+    }
+
+    /// Returns where to send the blob.
+    pub async fn begin_upload(&self, repository: &str) -> Result<Url, UpstreamError> {
+        let url = self.url(repository, "blobs/uploads/")?;
         let response =
             self.write(Method::POST, url, repository, (BLOB_TYPE, Bytes::new())).await.map_err(
                 |error| match error {
@@ -76,7 +79,7 @@ impl Upstream {
                     error => error,
                 },
             )?;
-        (mount.is_none() || response.status() != StatusCode::CREATED).then(|| location(&response)).transpose()
+        location(&response)
     }
 
     pub async fn upload(

@@ -1,10 +1,17 @@
 //! Replications with `to`. `tests/clients/moving` pushes to distribution.
 
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
 use super::*;
 use crate::support::upstream::FixedAnswer;
 
 fn push_to(server: &Server, url: &str, more: &str) {
     cli(server, "replication apply old -", &format!("{{to: {{url: '{url}'}}, {more}}}")).unwrap();
+}
+
+async fn sent_mib(server: &Server) -> f64 {
+    server.metric(r#"roadstead_replication_bytes_total{outcome="copied""#).await.unwrap_or(0.0) / f64::from(1 << 20)
 }
 
 #[tokio::test]
@@ -110,9 +117,6 @@ async fn a_large_layer_delays_no_later_tag_and_goes_on_at_a_roadstead_after_a_ki
     push_to(&here, there.url(), "bandwidth: 128Ki");
     task(&here, "sync").unwrap();
     let large = here.client().push_image("app", "large", &"x".repeat(64 << 20)).await;
-    let sent_mib = async |server: &Server| {
-        server.metric(r#"roadstead_replication_bytes_total{outcome="copied""#).await.unwrap_or(0.0) / f64::from(1 << 20)
-    };
     eventually("the layer is being sent", async || sent_mib(&here).await > 0.1).await;
     arrives(&there, "app", "small", Some(here.client().push_image("app", "small", "small").await)).await;
     assert_eq!(digest(&there, "app", "large").await, None);
@@ -123,4 +127,54 @@ async fn a_large_layer_delays_no_later_tag_and_goes_on_at_a_roadstead_after_a_ki
     here.restart().await;
     arrives(&there, "app", "large", Some(large)).await;
     assert!(sent_mib(&here).await < 33.0);
+}
+
+#[tokio::test]
+async fn a_target_with_a_login_gets_a_shared_layer_once_and_its_quota_is_named() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let here = site(&[&format!("mirrors.credentials={}", file.path().display())]).await;
+    let there = site(&["access.anonymous=nothing"]).await;
+    cli(&there, "user create root --administrator", "correct horse").unwrap();
+    let logins =
+        serde_json::json!({ "auths": { there.address(): { "username": "root", "password": "correct horse" } } });
+    std::fs::write(&file, logins.to_string()).unwrap();
+    for name in ["one", "two", "three"] {
+        here.client().push_image(name, "1", &"x".repeat(1 << 20)).await;
+    }
+    push_to(&here, there.url(), "");
+    task(&here, "sync").unwrap();
+    assert!((1.0..1.1).contains(&sent_mib(&here).await));
+
+    restrict(&there, "small").await;
+    here.client().push_image("small", "1", &"x".repeat(2000)).await;
+    assert_has(&task(&here, "sync").unwrap_err(), &["small:1", "quota"]);
+}
+
+/// Returns a URL that leads to the latest address.
+async fn forward(address: watch::Receiver<String>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let server = TcpStream::connect(address.borrow().clone());
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server.await?).await });
+        }
+    });
+    url
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_target_gets_what_it_lacks_and_is_not_shown_as_blocked_during_a_large_layer() {
+    let (here, mut old, new) = tokio::join!(site(&[]), site(&[]), site(&[]));
+    let address = watch::Sender::new(old.address().to_owned());
+    let lost = here.client().push_image("app", "1", "one").await;
+    push_to(&here, &forward(address.subscribe()).await, "bandwidth: 128Ki");
+    task(&here, "sync").unwrap();
+    old.kill();
+    here.client().push_image("app", "large", &"x".repeat(16 << 20)).await;
+    shows(&here, "Blocked").await;
+    address.send_replace(new.address().to_owned());
+    arrives(&new, "app", "1", Some(lost)).await;
+    shows(&here, "Following").await;
+    assert_eq!(digest(&new, "app", "large").await, None);
 }

@@ -19,11 +19,9 @@ use roadstead_store::blob_reader;
 const PIECE_BYTES: usize = 64 << 10;
 
 impl PushedRepository<'_> {
-    /// `from` is a repository of the target that had it.
-    pub async fn send_blob(&self, blob: &Blob, from: Option<&str>) -> CopyResult {
+    pub async fn send_blob(&self, blob: &Blob) -> CopyResult {
         let active = &self.pass.active;
         if blob.size > CHUNK_BYTES
-            && from.is_none_or(|from| from == self.path)
             && let Some((url, offset)) = self.open_upload(blob).await?
         {
             let sent = self.send_chunks(blob, url, offset).await;
@@ -33,17 +31,15 @@ impl PushedRepository<'_> {
             }
             return sent.map_err(failed);
         }
-        if self.ask(|| self.send_whole(blob, UploadForm::Put, from)).await.is_err() {
-            self.ask(|| self.send_whole(blob, UploadForm::Patch, None)).await?;
+        if self.ask(|| self.send_whole(blob, UploadForm::Put)).await.is_err() {
+            self.ask(|| self.send_whole(blob, UploadForm::Patch)).await?;
         }
         Ok(())
     }
 
-    async fn send_whole(&self, blob: &Blob, form: UploadForm, from: Option<&str>) -> Result<(), UpstreamError> {
+    async fn send_whole(&self, blob: &Blob, form: UploadForm) -> Result<(), UpstreamError> {
         let remote = &self.pass.active.remote;
-        let Some(url) = remote.begin_upload(&self.path, from.map(|from| (blob.digest, from))).await? else {
-            return Ok(());
-        };
+        let url = remote.begin_upload(&self.path).await?;
         remote
             .upload(&self.path, (url, form), (blob.digest, blob.size), self.read(blob, 0..blob.size).err_into().boxed())
             .await
@@ -61,7 +57,7 @@ impl PushedRepository<'_> {
                 earlier => return earlier.map(Some).map_err(failed),
             }
         }
-        let Some(url) = self.ask(|| active.remote.begin_upload(&self.path, None)).await? else { return Ok(None) };
+        let url = self.ask(|| active.remote.begin_upload(&self.path)).await?;
         let id = RawUploadId(url.path().rsplit('/').next().unwrap_or_default().to_owned());
         let _ = active.resumes_uploads.set(id.has_our_layout());
         if !id.has_our_layout() {

@@ -179,15 +179,18 @@ impl Target for PushedRepository<'_> {
             if self.pass.is_dry {
                 return Err(CopyError::Unusable(format!("the target lacks the blob {digest}")));
             }
-            let only_one = active.limits.lock(digest.to_string()).await;
-            let from = active.places.get(&digest);
-            // Mounts need not wait for each other.
-            let _only_one = from.is_none().then_some(only_one);
-            if from.as_ref() == Some(&self.path) && is_there().await? {
-                return Ok(());
+            let _in_repository = active.limits.lock(format!("{}@{digest}", self.name)).await;
+            let everywhere = active.limits.lock(digest.to_string()).await;
+            if let Some(from) = active.places.get(&digest) {
+                drop(everywhere);
+                // Not all registries mount.
+                let mount = || active.remote.mount(&self.path, digest, &from);
+                if is_there().await? || (from != self.path && self.ask(mount).await.unwrap_or(false)) {
+                    return Ok(());
+                }
             }
             let _transfer = active.limits.transfer(Some(blob.size)).await;
-            Box::pin(self.send_blob(&blob, from.as_deref())).await?;
+            Box::pin(self.send_blob(&blob)).await?;
             active.places.insert(digest, self.path.clone());
             Ok(())
         })

@@ -1,9 +1,11 @@
 //! Pushes what the events name. A large image does not hold back later ones, but the checkpoint moves in order.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt, future, stream};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
 
 use super::super::copier::CopyResult;
 use super::super::inventory::{WAIT_SECONDS, count_tags, merge, wait_for_changes};
@@ -45,11 +47,22 @@ pub async fn push_until_lost(pass: &Pass, mut state: Following) -> CopyResult<Fo
         sender.send_replace(Some(latest));
         future::ok(())
     });
+    let sent_before = active.copied_bytes.get();
     let committing = async {
-        while reached.changed().await.is_ok() {
-            let Some((checkpoint, synced)) = reached.borrow_and_update().clone() else { continue };
+        loop {
+            let was_blocked = state.problem.is_some();
+            let latest = match timeout(Duration::from_secs(WAIT_SECONDS), reached.changed()).await {
+                Ok(Ok(())) => reached.borrow_and_update().clone(),
+                Ok(Err(_)) => break,
+                // A target that takes bytes is back, however long the layer takes.
+                Err(_) => {
+                    (was_blocked && active.copied_bytes.get() > sent_before).then(|| (state.checkpoint.clone(), None))
+                }
+            };
+            let Some((checkpoint, synced)) = latest else { continue };
             let after = Following { checkpoint, phase: Phase::Following, problem: None };
-            let needs_sync = !pass.tally.take().1.is_empty();
+            // It may have come back with less than it had.
+            let needs_sync = !pass.tally.take().1.is_empty() || was_blocked;
             pass.commit(Commit { synced, needs_sync, ..pass.step(Some(state.clone()), Some(after.clone())) }).await?;
             state = after;
         }
