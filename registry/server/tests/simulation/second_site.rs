@@ -16,7 +16,7 @@ use roadstead_index::Index;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::{Event, EventCursor, EventOrder, EventPage, ListEvents};
 use roadstead_protocol::command::Command;
-use roadstead_protocol::replication::{ListReplications, Phase, ReplicationRecord};
+use roadstead_protocol::replication::{InventoryScope, ListInventory, ListReplications, Phase, ReplicationRecord};
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::digest::Digest;
 use serde_json::{Value, json};
@@ -104,12 +104,22 @@ async fn work(random: &mut SmallRng, images: &RefCell<Images>) -> Option<Value> 
     request("POST", "/api/v1/undo", json!({ "position": deleted["positions"][0] }).to_string().into()).await
 }
 
+/// A stale node can answer with fewer events. The inventory is linearizable, and tells how far they go.
 async fn events(index: &Index) -> Vec<Event> {
-    let order = EventOrder::After(EventCursor { epoch: index.cluster().epoch, position: 0, number: 0 });
-    let answer =
-        index.query_allow_stale(ListEvents { caller: None, order, repositories: Vec::new(), limit: 10_000 }).await;
-    let Ok(EventPage::Events { items, more: false, .. }) = answer.unwrap().answer else { panic!("no events") };
-    items
+    let scope = InventoryScope { caller: None, repositories: Vec::new() };
+    loop {
+        let inventory = index.query(ListInventory { scope: scope.clone(), last: None, replication: None }).await;
+        let order = EventOrder::After(EventCursor { epoch: index.cluster().epoch, position: 0, number: 0 });
+        let answer =
+            index.query_allow_stale(ListEvents { caller: None, order, repositories: Vec::new(), limit: 10_000 }).await;
+        let Ok(EventPage::Events { items, more: false, .. }) = answer.unwrap().answer else { panic!("no events") };
+        if let Ok(Ok(page)) = inventory
+            && items.last().is_some_and(|last| last.cursor.position >= page.checkpoint.position)
+        {
+            return items;
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
 }
 
 /// Collects the records of the replication until one fits.
