@@ -9,6 +9,7 @@ pub mod byte_range;
 pub mod checksum;
 pub mod content_range;
 pub mod digest;
+pub mod finding;
 pub mod image_document;
 pub mod image_name;
 pub mod manifest;

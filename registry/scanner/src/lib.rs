@@ -1,0 +1,1 @@
+//! Runs Trivy, and keeps the inventory of packages and their findings.
