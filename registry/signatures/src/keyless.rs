@@ -1,0 +1,80 @@
+//! Verifies a bundle's certificate, log entry and time against a trusted root.
+
+use sigstore_verify::trust_root::{SIGSTORE_PRODUCTION_TRUSTED_ROOT, TrustedRoot};
+use sigstore_verify::types::{ArtifactDigest, Bundle};
+use sigstore_verify::{CertificateError, Error, VerificationPolicy};
+
+use crate::{Rejection, SignerError, excerpt};
+
+pub(crate) struct Trust {
+    verifier: sigstore_verify::Verifier,
+    /// What a bundle must prove. It follows from the root alone, so removing a proof from a bundle gains nothing.
+    policy: VerificationPolicy,
+}
+
+impl std::fmt::Debug for Trust {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Trust").field("policy", &self.policy).finish_non_exhaustive()
+    }
+}
+
+impl Trust {
+    /// Returns `None` if no signer is keyless. A root that is given is checked in either case.
+    pub(crate) fn new(json: Option<&str>, has_keyless_signer: bool) -> Result<Option<Self>, SignerError> {
+        let json = match json.map(|json| json.trim_start_matches('\u{feff}').trim()).filter(|json| !json.is_empty()) {
+            Some(json) => json,
+            None if has_keyless_signer => SIGSTORE_PRODUCTION_TRUSTED_ROOT,
+            None => return Ok(None),
+        };
+        let refuse = |cause: &str| SignerError::TrustedRoot(excerpt(cause));
+        let root: TrustedRoot = serde_json::from_str(json).map_err(|error| refuse(&error.to_string()))?;
+        if !root.media_type.starts_with("application/vnd.dev.sigstore.trustedroot") {
+            return Err(refuse("its mediaType is not that of a trusted root"));
+        }
+        let verifier = sigstore_verify::Verifier::new(&root).map_err(|error| refuse(&error.to_string()))?;
+        if !has_keyless_signer {
+            return Ok(None);
+        }
+        if root.certificate_authorities.is_empty() {
+            return Err(refuse("keyless signers need a certificate authority, and it has none"));
+        }
+        if root.tlogs.is_empty() && root.timestamp_authorities.is_empty() {
+            return Err(refuse("keyless signers need a transparency log or a timestamp authority, and it has neither"));
+        }
+
+        // The library always demands the chain and a verified time. Without logs, only a timestamp authority gives one.
+        let mut policy = VerificationPolicy::any_identity();
+        if root.tlogs.is_empty() {
+            policy = policy.skip_tlog_unsafe();
+        }
+        if root.ctlogs.is_empty() {
+            policy = policy.skip_sct();
+        }
+        Ok(Some(Self { verifier, policy }))
+    }
+
+    /// Checks that a trusted authority certified the identity, and that its holder signed the bundle in time.
+    pub(crate) fn verify(
+        &self,
+        bundle: &Bundle,
+        subject: ArtifactDigest,
+        issuer: &str,
+        identity: &str,
+    ) -> Result<(), Rejection> {
+        let policy = self.policy.clone().require_issuer(issuer).require_identity(identity);
+        self.verifier.verify(subject, bundle, &policy).map(drop).map_err(|error| {
+            // The library's messages quote the bundle, so they are not passed on.
+            Rejection::Untrusted(match error {
+                Error::Certificate(CertificateError::Expired { .. } | CertificateError::NotYetValid { .. }) => {
+                    "its certificate was not valid at the time of signing"
+                }
+                Error::Certificate(_) => "its certificate does not verify against the trusted root",
+                Error::TransparencyLog(_) => "its log entry does not verify against the trusted root",
+                Error::Timestamp(_) => "it has no time of signing that verifies against the trusted root",
+                Error::Bundle(_) => "it lacks a valid log entry or timestamp",
+                Error::SignatureInvalid { .. } => "it was not made with the key of its certificate",
+                _ => "it does not verify against the trusted root",
+            })
+        })
+    }
+}

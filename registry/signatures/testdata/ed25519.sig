@@ -1,0 +1,1 @@
+gdR51+zeF5n4s23WyCziwM1r+2MuomagI30nf+B0ylMEQv5dBDY5tlDkHO0YWFcAFcdBUUVskyP0x5xwchrHDw==

@@ -1,0 +1,1 @@
+MGUCMA42Q6lAMsihTwlpmPv0rDifNFtJlw5ZSoI0iv3Ufbvbtqx/WaWDmC2XV9Fu79d7WgIxAJInoXrevAi8Ngq29gup++o3ry2oWoFPHaUWw+MQoJPSJ9MT5qFKee3R6GojdqWlhQ==
