@@ -240,10 +240,11 @@ impl TimestampAuthority {
 
         let attribute = |id: &str, value: &[u8]| der(SEQUENCE, &[&oid(id), &der(SET, &[value])]);
         let certificate_id = der(SEQUENCE, &[&der(OCTETS, &[&sha256(&self.certificate)])]);
+        let certificate_ids = der(SEQUENCE, &[&der(SEQUENCE, &[&certificate_id])]);
         let attributes = [
             attribute("2a864886f70d010903", &tst_info_id), // contentType
             attribute("2a864886f70d010904", &der(OCTETS, &[&sha256(&info)])), // messageDigest
-            attribute("2a864886f70d010910022f", &der(SEQUENCE, &[&der(SEQUENCE, &[&certificate_id])])), // signingCertificateV2
+            attribute("2a864886f70d010910022f", &certificate_ids), // signingCertificateV2
         ]
         .concat();
         let issuer_name = elements(elements(&self.certificate)[0])[3];
