@@ -1,1 +1,13 @@
 //! Runs Trivy, and keeps the inventory of packages and their findings.
+//!
+//! [`trivy`] reads the layers of an image once, and makes an SBOM. [`sbom`] lists its packages. The [`inventory`] holds
+//! the distinct packages of all images, and [`matching`] asks Trivy which advisories apply to them.
+
+pub mod inventory;
+pub mod matching;
+mod package;
+pub mod sbom;
+pub mod synthetic;
+pub mod trivy;
+
+pub use package::Package;

@@ -1,0 +1,110 @@
+//! The stored form of an inventory: a magic number, the version of the format, a checksum, and MessagePack.
+//!
+//! The checksum is the CRC-32C of the MessagePack. It and the version have four bytes each, in big-endian order.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use roadstead_types::digest::Digest;
+use roadstead_types::time::Time;
+use serde::{Deserialize, Serialize};
+
+use super::numbers::{NumberSet, Table};
+use super::{Advisory, Inventory, Outcome};
+use crate::package::{Origin, Package, SourcePackage};
+
+const MAGIC: [u8; 8] = *b"RSINVENT";
+const VERSION: u32 = 1;
+const HEADER_BYTES: usize = 16;
+
+#[derive(Debug, thiserror::Error)]
+pub enum InventoryError {
+    #[error("could not read the inventory: {0}; rebuild it from the SBOMs")]
+    Damaged(&'static str),
+    #[error("could not read the inventory: {0}; rebuild it from the SBOMs")]
+    Syntax(#[from] rmp_serde::decode::Error),
+    #[error("could not read the inventory: it has format {0}; upgrade Roadstead")]
+    Version(u32),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Stored<'a> {
+    database: Option<Time>,
+    origins: Vec<Origin>,
+    #[serde(borrow)]
+    packages: Vec<Row<'a>>,
+    outcomes: Cow<'a, [Outcome]>,
+    advisories: Cow<'a, [Advisory]>,
+    images: Cow<'a, BTreeMap<Digest, NumberSet>>,
+}
+
+/// The number of its origin, its name and its version. Then the name, epoch, version and release of its source.
+type Row<'a> = (u32, &'a str, &'a str, Option<(&'a str, u32, &'a str, &'a str)>);
+
+impl Inventory {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut origins = Table::default();
+        let rows = self.packages.iter().map(|package| {
+            let source = package.source.as_ref().map(|it| (&*it.name, it.epoch, &*it.version, &*it.release));
+            (origins.number(&*package.origin), package.name(), package.version(), source)
+        });
+        let stored = Stored {
+            database: self.database,
+            packages: rows.collect(),
+            origins: origins.into_items().cloned().collect(),
+            outcomes: Cow::Borrowed(&self.outcomes),
+            advisories: Cow::Borrowed(&self.advisories),
+            images: Cow::Borrowed(&self.images),
+        };
+        let mut bytes = [&MAGIC[..], &VERSION.to_be_bytes(), &[0; 4]].concat();
+        // Writing these types to memory does not fail.
+        let _ = rmp_serde::encode::write_named(&mut bytes, &stored);
+        let checksum = crc32c::crc32c(&bytes[HEADER_BYTES..]);
+        bytes[12..HEADER_BYTES].copy_from_slice(&checksum.to_be_bytes());
+        bytes
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, InventoryError> {
+        let (header, body) = bytes.split_at_checked(HEADER_BYTES).unwrap_or_default();
+        let Some(&[a, b, c, d, ref checksum @ ..]) = header.strip_prefix(&MAGIC) else {
+            return Err(InventoryError::Damaged("it does not begin like one"));
+        };
+        let version = u32::from_be_bytes([a, b, c, d]);
+        if version != VERSION {
+            return Err(InventoryError::Version(version));
+        }
+        if checksum != crc32c::crc32c(body).to_be_bytes() {
+            return Err(InventoryError::Damaged("its checksum is wrong"));
+        }
+        let stored: Stored = rmp_serde::from_slice(body)?;
+        let inventory = Self::from_stored(stored).filter(Self::has_valid_numbers);
+        inventory.ok_or(InventoryError::Damaged("it refers to something that it does not have"))
+    }
+
+    fn from_stored(stored: Stored) -> Option<Self> {
+        let origins: Vec<_> = stored.origins.into_iter().map(Arc::new).collect();
+        let packages = stored.packages.into_iter().map(|(origin, name, version, source)| {
+            let source = source.map(|(name, epoch, version, release)| {
+                Box::new(SourcePackage { name: name.into(), epoch, version: version.into(), release: release.into() })
+            });
+            let origin = origins.get(origin as usize)?.clone();
+            Some(Package { name: name.into(), version: version.into(), source, origin })
+        });
+        Some(Self {
+            database: stored.database,
+            packages: packages.collect::<Option<Vec<_>>>()?.into(),
+            outcomes: stored.outcomes.into_owned(),
+            advisories: stored.advisories.into_owned().into(),
+            images: stored.images.into_owned(),
+        })
+    }
+
+    /// All other code relies on this.
+    fn has_valid_numbers(&self) -> bool {
+        self.outcomes.len() == self.packages.len()
+            && self.outcomes.iter().flat_map(Outcome::hits).all(|hit| (hit.0 as usize) < self.advisories.len())
+            && self.images.values().all(|set| set.iter().all(|number| (number as usize) < self.packages.len()))
+    }
+}

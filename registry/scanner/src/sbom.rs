@@ -1,0 +1,221 @@
+//! Reads the packages of a stored SBOM: CycloneDX by Trivy with two properties of ours, compressed with gzip.
+
+use std::collections::HashSet;
+use std::io::{self, Read};
+use std::sync::Arc;
+
+use flate2::read::GzDecoder;
+use serde::Deserialize;
+
+pub use crate::package::Package;
+use crate::package::{Build, Group, Matcher, Origin, SourcePackage, System};
+
+/// The size of an SBOM without compression.
+pub const MAX_BYTES: usize = 32 << 20;
+pub const MAX_PACKAGES: usize = 50_000;
+/// Of a name, a version or a property that the inventory keeps.
+const MAX_TEXT_BYTES: usize = 1024;
+
+/// The prefix of Trivy's properties.
+pub(crate) const TRIVY: &str = "aquasecurity:trivy:";
+/// A property of a package that its distribution did not build.
+pub(crate) const THIRD_PARTY: &str = "roadstead:ThirdParty";
+/// A property of the operating system: the release whose advisories apply, if it is not the version.
+pub(crate) const RELEASE: &str = "roadstead:Release";
+
+#[derive(Debug, thiserror::Error)]
+pub enum SbomError {
+    #[error("could not decompress the SBOM: {0}; scan the image again")]
+    Gzip(#[source] io::Error),
+    #[error("could not parse the SBOM: {0}; scan the image again")]
+    Json(#[from] serde_json::Error),
+    #[error("could not use the SBOM: {0}; scan the image again")]
+    Content(&'static str),
+    #[error("could not use the SBOM: it has more than 32 MiB; make the image smaller")]
+    TooLarge,
+    #[error("could not use the SBOM: it has more than 50,000 packages; make the image smaller")]
+    TooManyPackages,
+    #[error("could not use the SBOM: a name or version has more than 1,024 bytes; remove that package from the image")]
+    TooLong,
+}
+
+/// The CycloneDX document, in JSON.
+pub fn decompress(gzip: &[u8]) -> Result<Vec<u8>, SbomError> {
+    let mut json = Vec::new();
+    GzDecoder::new(gzip).take(MAX_BYTES as u64 + 1).read_to_end(&mut json).map_err(SbomError::Gzip)?;
+    if json.len() > MAX_BYTES { Err(SbomError::TooLarge) } else { Ok(json) }
+}
+
+/// The distinct packages, sorted by name.
+pub fn packages(gzip: &[u8]) -> Result<Vec<Package>, SbomError> {
+    Document::parse(&decompress(gzip)?)?.packages()
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Document {
+    bom_format: String,
+    #[serde(default)]
+    components: Vec<Component>,
+}
+
+#[derive(Deserialize)]
+struct Component {
+    #[serde(rename = "type")]
+    role: String,
+    name: String,
+    #[serde(default)]
+    group: String,
+    #[serde(default)]
+    version: String,
+    #[serde(default)]
+    purl: String,
+    #[serde(default)]
+    properties: Vec<Property>,
+}
+
+#[derive(Deserialize)]
+struct Property {
+    name: String,
+    value: String,
+}
+
+impl Document {
+    pub fn parse(json: &[u8]) -> Result<Self, SbomError> {
+        if json.len() > MAX_BYTES {
+            return Err(SbomError::TooLarge);
+        }
+        let document: Self = serde_json::from_slice(json)?;
+        if document.bom_format != "CycloneDX" {
+            return Err(SbomError::Content("it is not CycloneDX"));
+        }
+        if document.with_role("library").count() > MAX_PACKAGES {
+            return Err(SbomError::TooManyPackages);
+        }
+        if document.with_role("operating-system").count() > 1 {
+            return Err(SbomError::Content("it has several operating systems"));
+        }
+        Ok(document)
+    }
+
+    fn with_role(&self, role: &'static str) -> impl Iterator<Item = &Component> {
+        self.components.iter().filter(move |component| component.role == role)
+    }
+
+    pub fn system(&self) -> Result<Option<System>, SbomError> {
+        let Some(system) = self.with_role("operating-system").next() else { return Ok(None) };
+        let family = bounded(&system.name)?;
+        let own = self.with_role("library").filter(|library| library.trivy("PkgType") == family);
+        let matchers = own.map(|own| Matcher::selected_by(family, &own.name, own.trivy("SrcName"), &own.version));
+        Ok(Some(System {
+            family: family.into(),
+            release: bounded(system.ours(RELEASE).unwrap_or(&system.version))?.into(),
+            matcher: matchers.max().unwrap_or(Matcher::Standard),
+        }))
+    }
+
+    pub fn packages(&self) -> Result<Vec<Package>, SbomError> {
+        let system = self.system()?;
+        let mut origins = HashSet::<Arc<Origin>>::new();
+        let mut packages = Vec::new();
+        for library in self.with_role("library") {
+            let origin = library.origin(system.as_ref())?;
+            let origin = origins.get(&origin).cloned().unwrap_or_else(|| Arc::new(origin));
+            origins.insert(origin.clone());
+            packages.push(Package {
+                name: bounded(&library.full_name())?.into(),
+                version: bounded(&library.version)?.into(),
+                source: library.source()?.map(Box::new),
+                origin,
+            });
+        }
+        packages.sort_unstable();
+        packages.dedup();
+        Ok(packages)
+    }
+}
+
+impl Component {
+    fn ours(&self, name: &str) -> Option<&str> {
+        self.properties.iter().find(|property| property.name == name).map(|property| &*property.value)
+    }
+
+    fn all_of_trivy(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        let named = self.properties.iter().filter(move |property| property.name.strip_prefix(TRIVY) == Some(name));
+        named.map(|property| &*property.value)
+    }
+
+    fn trivy(&self, name: &'static str) -> &str {
+        self.all_of_trivy(name).next().unwrap_or_default()
+    }
+
+    fn purl_type(&self) -> Option<&str> {
+        Some(self.purl.strip_prefix("pkg:")?.split_once('/')?.0)
+    }
+
+    fn full_name(&self) -> String {
+        let name = match (&*self.group, self.purl_type()) {
+            ("", _) => self.name.clone(),
+            (group, Some("maven")) => format!("{group}:{}", self.name),
+            (group, _) => format!("{group}/{}", self.name),
+        };
+        // Trivy writes the names of npm in lower case, except in the id.
+        let original = self.trivy("PkgID").rsplit_once('@').map(|(original, _)| original);
+        original.filter(|original| original.eq_ignore_ascii_case(&name)).map_or(name, String::from)
+    }
+
+    fn source(&self) -> Result<Option<SourcePackage>, SbomError> {
+        let source = SourcePackage {
+            name: bounded(self.trivy("SrcName"))?.into(),
+            epoch: match self.trivy("SrcEpoch") {
+                "" => 0,
+                epoch => epoch.parse().map_err(|_| SbomError::Content("an epoch is not a number"))?,
+            },
+            version: bounded(self.trivy("SrcVersion"))?.into(),
+            release: bounded(self.trivy("SrcRelease"))?.into(),
+        };
+        Ok(Some(source).filter(|source| !source.name.is_empty()))
+    }
+
+    fn origin(&self, system: Option<&System>) -> Result<Origin, SbomError> {
+        // Trivy misses most findings in the SBOMs of other programs, and they would look clean.
+        let trivy_type = bounded(self.trivy("PkgType"))?;
+        if trivy_type.is_empty() {
+            return Err(SbomError::Content("Trivy did not write it"));
+        }
+        let kind = match self.purl_type() {
+            Some("maven") => "jar".into(),
+            other => bounded(other.unwrap_or(trivy_type))?.to_owned(),
+        };
+        let Some(system) = system.filter(|system| system.family == trivy_type) else {
+            if matches!(&*kind, "deb" | "rpm" | "apk") {
+                return Err(SbomError::Content("the operating system of a package is missing"));
+            }
+            return Ok(Origin { kind, language: trivy_type.into(), ..Origin::default() });
+        };
+        let mut qualifiers = self.purl.split_once('?').unwrap_or_default().1.split('&');
+        let content_sets = self.all_of_trivy("ContentSet").map(|set| bounded(set).map(String::from));
+        let mut content_sets = content_sets.collect::<Result<Vec<_>, _>>()?;
+        content_sets.sort_unstable();
+        Ok(Origin {
+            group: Group { system: Some(system.clone()), list: None },
+            kind,
+            language: String::new(),
+            architecture: bounded(qualifiers.find_map(|pair| pair.strip_prefix("arch=")).unwrap_or_default())?.into(),
+            module: bounded(self.trivy("Modularitylabel"))?.into(),
+            build: Build {
+                content_sets,
+                nvr: bounded(self.trivy("NVR"))?.into(),
+                architecture: bounded(self.trivy("Arch"))?.into(),
+            },
+            is_third_party: self.ours(THIRD_PARTY).is_some(),
+        })
+    }
+}
+
+fn bounded(text: &str) -> Result<&str, SbomError> {
+    if text.len() > MAX_TEXT_BYTES { Err(SbomError::TooLong) } else { Ok(text) }
+}
+
+#[cfg(test)]
+mod tests;
