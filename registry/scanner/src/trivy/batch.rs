@@ -44,8 +44,10 @@ impl Trivy {
         let mut results: Vec<Option<Vec<Finding>>> =
             packages.iter().map(|package| package.origin.is_third_party.then(Vec::new)).collect();
         for (id, finding) in lines {
-            let Some(position) = id.parse().ok().filter(|position| *position < packages.len()) else { continue };
-            let package: &Package = packages[position];
+            let Some(position) = id.parse::<usize>().ok().filter(|position| *position < packages.len()) else {
+                continue;
+            };
+            let package = packages[position];
             results[position].get_or_insert_default().extend(finding.map(|(advisory, severity, fixed, title)| {
                 Finding {
                     advisory,
