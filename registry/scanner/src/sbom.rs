@@ -41,9 +41,13 @@ pub enum SbomError {
 
 /// The CycloneDX document, in JSON.
 pub fn decompress(gzip: &[u8]) -> Result<Vec<u8>, SbomError> {
+    decompress_up_to(gzip, MAX_BYTES)
+}
+
+fn decompress_up_to(gzip: &[u8], limit: usize) -> Result<Vec<u8>, SbomError> {
     let mut json = Vec::new();
-    GzDecoder::new(gzip).take(MAX_BYTES as u64 + 1).read_to_end(&mut json).map_err(SbomError::Gzip)?;
-    if json.len() > MAX_BYTES { Err(SbomError::TooLarge) } else { Ok(json) }
+    GzDecoder::new(gzip).take(limit as u64 + 1).read_to_end(&mut json).map_err(SbomError::Gzip)?;
+    if json.len() > limit { Err(SbomError::TooLarge) } else { Ok(json) }
 }
 
 /// The distinct packages, sorted by name.

@@ -150,3 +150,15 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, TrivyError> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other).flatten().map_err(TrivyError::io(action))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_missing_trivy_is_reported_with_how_to_get_it() {
+        let cache = tempfile::tempdir().unwrap();
+        let error = Trivy::find(Some(Path::new("no-such-trivy")), cache.path().into()).await.unwrap_err().to_string();
+        assert!(error.starts_with("could not find no-such-trivy; install Trivy (https://"), "{error}");
+    }
+}

@@ -325,6 +325,16 @@ async fn a_foreign_layer_is_not_fetched_from_another_host() {
     assert_eq!(other.state.lock().unwrap().requests, [""; 0]);
 }
 
+#[tokio::test]
+#[ignore = "needs trivy: make test-system ONLY=scanning"]
+async fn the_registry_itself_is_reached_at_an_address_that_is_not_loopback() {
+    let registry = Registry::start();
+    let trivy = registry.trivy().await;
+    let remote = |source: Source| Source { reference: source.reference.replace("127.0.0.1", "0.0.0.0"), ..source };
+    trivy.update_database(Some(&remote(registry.database("advisories", &json!([]), MONDAY)))).await.unwrap();
+    read(&trivy, &remote(registry.image(&json!({})).1)).await;
+}
+
 /// A Trivy that first runs a shell script.
 async fn wrapped(registry: &Registry, script: &str) -> Trivy {
     let path = std::env::var_os("PATH").unwrap();
