@@ -1,5 +1,7 @@
 //! The inventory against a plain map of images, and its stored format.
 
+#![allow(clippy::unwrap_used, reason = "a test")]
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

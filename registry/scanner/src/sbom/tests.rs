@@ -1,5 +1,7 @@
 //! What is read from an SBOM, and what is refused.
 
+#![allow(clippy::unwrap_used, reason = "a test")]
+
 use std::io::Write;
 
 use flate2::Compression;

@@ -150,6 +150,7 @@ fn last_chars(text: &str, count: usize) -> &str {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
 
