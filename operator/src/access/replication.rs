@@ -53,6 +53,7 @@ fn condition(named: &NamedReplication) -> Result<Reconciled, ReconcileError> {
         (ReplicationState::Finished, _) => Ok(Reconciled::new(format!("the replication {name} is finished"))),
         _ if named.pending.contains(&Task::Finish) => Ok(working(name, "finishing")),
         (ReplicationState::Copying | ReplicationState::Comparing, _) => Ok(working(name, "copying")),
+        (ReplicationState::Waiting, _) => Ok(working(name, "waiting for a scan")),
         (ReplicationState::Diverged, _) => Err(ReconcileError::new("Diverged", named.problem().unwrap_or_default())),
         (ReplicationState::Blocked, _) => Err(ReconcileError::new("Blocked", named.problem().unwrap_or_default())),
         (ReplicationState::Following, _) if last.is_none_or(|report| report.task == Task::Sync) => {

@@ -24,8 +24,8 @@ impl<K: StoredKind> ReconciledKind for Stored<K> {
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         if reconciliation.take_request(RESEND_ANNOTATION).await? {
             admin_client.send(Self::put(&name), &wanted).await?;
-        } else if let Some(before) = before.filter(|_| found == Found::Same) {
-            reconciliation.check_deliveries(&before.status, "the cause")?;
+        } else if let Some(status) = before.filter(|_| found == Found::Same).and_then(|before| before.status) {
+            reconciliation.check_deliveries(&status, "the cause")?;
         }
         Ok(Reconciled::new(format!("the {} {name} is applied", K::NOUN)))
     }

@@ -140,6 +140,8 @@ pub struct Account {
     pub groups: BTreeSet<String>,
     pub grants: Vec<GrantBody>,
     pub has_password: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scanner: bool,
     #[serde(flatten)]
     pub authored: Authored,
     /// What an administrator should know after this request.
@@ -187,12 +189,15 @@ struct NewAccountFields {
     groups: Option<BTreeSet<String>>,
     #[serde(default)]
     grants: Option<Vec<GrantBody>>,
+    #[serde(default)]
+    scanner: Option<bool>,
 }
 
 impl From<NewAccountFields> for NewAccount {
     fn from(fields: NewAccountFields) -> Self {
-        let NewAccountFields { name, password, description, disabled, administrator, expires, groups, grants } = fields;
-        let change = ChangeAccountFields { description, disabled, administrator, expires, groups, grants };
+        let NewAccountFields { name, password, description, disabled, administrator, expires, groups, grants, scanner } =
+            fields;
+        let change = ChangeAccountFields { description, disabled, administrator, expires, groups, grants, scanner };
         Self { name, password, change }
     }
 }
@@ -218,6 +223,9 @@ pub struct ChangeAccountFields {
     /// All permissions of a robot. Users get theirs from policies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grants: Option<Vec<GrantBody>>,
+    /// The robot can run `roadstead scanner`, and so read all images. Only registry administrators set this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scanner: Option<bool>,
 }
 
 /// Distinguishes null from an absent field.
@@ -283,6 +291,7 @@ impl From<AccountView> for Account {
             groups: account.groups,
             grants: account.grants.iter().map(GrantBody::of).collect(),
             has_password: account.has_password,
+            scanner: account.is_scanner,
             authored: Authored::default(),
             warnings: Vec::new(),
         }

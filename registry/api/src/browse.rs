@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::parameters::{LargeLimit, Parameter, ParameterError, ParameterInfo, Parameters, optional};
+use crate::scans::ScanSummaryBody;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::{About, ImageSummary, ListOrder, RepositoryDetails, SearchHit, TagDetails};
 use roadstead_protocol::query::Referrer;
@@ -186,14 +187,25 @@ pub struct SummaryBody {
     pub size: u64,
     /// Such as `linux/arm64`. Empty for images whose configuration does not tell, and for other artifacts.
     pub platforms: Vec<String>,
-    /// Whether a signature is attached. The registry does not verify it.
+    /// Whether a signature is attached. `GET signers` verifies it.
     pub signed: bool,
+    /// Absent for artifacts, and until a scanner has run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<ScanSummaryBody>,
 }
 
 impl From<ImageSummary> for SummaryBody {
     fn from(summary: ImageSummary) -> Self {
-        let ImageSummary { digest, media_type, artifact_type, size, platforms, is_signed } = summary;
-        Self { digest: digest.to_string(), media_type, artifact_type, size, platforms, signed: is_signed }
+        let ImageSummary { digest, media_type, artifact_type, size, platforms, is_signed, scan } = summary;
+        Self {
+            digest: digest.to_string(),
+            media_type,
+            artifact_type,
+            size,
+            platforms,
+            signed: is_signed,
+            scan: scan.map(Into::into),
+        }
     }
 }
 

@@ -121,6 +121,8 @@ pub enum Permission<'a> {
     /// from a CI job, a caller could otherwise create a token that does not expire, or lock the owner out.
     OwnerByPassword(&'a str),
     Administrator,
+    /// A robot that is a scanner, or an administrator.
+    Scanner,
     /// Shell access to the host, or an administrator certificate.
     HostAccess,
 }

@@ -7,6 +7,8 @@ use crate::endpoint::endpoints;
 use crate::parameters::{LargeLimit, Parameter, ParameterError, ParameterInfo, Parameters, optional};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::{self, EventChange, EventCursor, EventOrder};
+use roadstead_protocol::gate::SecurityEvent;
+use roadstead_types::finding::Severity;
 use roadstead_types::time;
 
 /// The most seconds for which a request waits for events.
@@ -29,12 +31,14 @@ pub struct EventQuery {
     pub wait_seconds: u64,
     /// The registry that the cursor is from, if the client names it.
     pub registry: Option<String>,
+    /// Whether to list the events of scans, gates and exceptions, too.
+    pub with_security: bool,
 }
 
 impl EventQuery {
     /// A query that does not wait.
     pub fn new(order: EventOrder, repositories: Vec<Pattern>, limit: usize) -> Self {
-        Self { order, repositories, limit, wait_seconds: 0, registry: None }
+        Self { order, repositories, limit, wait_seconds: 0, registry: None, with_security: false }
     }
 }
 
@@ -49,7 +53,8 @@ impl Parameter for EventQuery {
         let wait_seconds =
             from.number("wait", "wait must be a number of seconds")?.unwrap_or(0).min(MAX_EVENT_WAIT_SECONDS);
         let limit = from.get::<LargeLimit>("n")?.0;
-        Ok(Self { order, repositories, limit, wait_seconds, registry: from.get("registry")? })
+        let with_security = from.get::<Option<bool>>("security")?.unwrap_or_default();
+        Ok(Self { order, repositories, limit, wait_seconds, registry: from.get("registry")?, with_security })
     }
 
     fn write(&self, _: &'static str, to: &mut Parameters) {
@@ -63,6 +68,7 @@ impl Parameter for EventQuery {
         to.add("n", &(self.limit as u64));
         to.add("wait", &self.wait_seconds);
         to.add("registry", &self.registry);
+        to.add("security", &self.with_security.then_some(true));
     }
 
     fn describe(_: &'static str, _: &'static str) -> Vec<ParameterInfo> {
@@ -78,6 +84,7 @@ impl Parameter for EventQuery {
                 "A pattern of repository names, such as `team/**`",
             ),
             optional::<u64>("wait", "With `after`: wait up to so many seconds for an event, at most 60"),
+            optional::<bool>("security", "`true` adds the events of scans, gates and exceptions"),
             LargeLimit::describe("n", ""),
         ]
         .concat()
@@ -98,7 +105,7 @@ pub struct EventList {
     pub registry: Option<String>,
 }
 
-/// A change of a tag or a manifest.
+/// A change of a tag or a manifest, or an event about security.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EventBody {
@@ -107,7 +114,8 @@ pub struct EventBody {
     /// The log position of the change, with which it can be undone.
     pub position: u64,
     pub time: String,
-    /// `tag.set`, `tag.deleted`, `manifest.pushed` or `manifest.deleted`.
+    /// `tag.set`, `tag.deleted`, `manifest.pushed` or `manifest.deleted`. On request also `scan.finished`, `scan.failed`,
+    /// `vulnerability.found`, `gate.refused`, `gate.warned` and `exception.expiring`.
     #[serde(rename = "type")]
     pub kind: String,
     pub repository: String,
@@ -125,25 +133,52 @@ pub struct EventBody {
     /// What caused the change, such as `undo:8123`. Absent: the request of the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// Only in events about security.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security: Option<SecurityBody>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecurityBody {
+    /// What has happened. It continues a sentence that begins with the image.
+    pub message: String,
+    pub advisory: Option<String>,
+    pub severity: Option<Severity>,
+    /// Some of the workloads that run the image, such as `main/shop/Deployment/cart`. Empty for anonymous callers.
+    pub workloads: Vec<String>,
+}
+
+impl std::fmt::Display for SecurityBody {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)?;
+        if self.workloads.is_empty() { Ok(()) } else { write!(f, "; used by {}", self.workloads.join(", ")) }
+    }
 }
 
 impl EventBody {
     /// `repository:tag`, or `repository@digest` for an event without a tag.
     pub fn image(&self) -> String {
-        match &self.tag {
-            Some(tag) => format!("{}:{tag}", self.repository),
-            None => format!("{}@{}", self.repository, self.digest.as_deref().unwrap_or_default()),
+        match (&self.tag, &self.digest) {
+            (Some(tag), _) => format!("{}:{tag}", self.repository),
+            (None, Some(digest)) => format!("{}@{digest}", self.repository),
+            (None, None) => self.repository.clone(),
         }
     }
 }
 
 impl From<changes::Event> for EventBody {
     fn from(event: changes::Event) -> Self {
+        let mut security = None;
         let (kind, tag, digest, before) = match event.change {
             EventChange::ManifestPushed { digest } => ("manifest.pushed", None, Some(digest), None),
             EventChange::ManifestDeleted { digest } => ("manifest.deleted", None, Some(digest), None),
             EventChange::TagSet { tag, digest, before } => ("tag.set", Some(tag), Some(digest), before),
             EventChange::TagDeleted { tag, before } => ("tag.deleted", Some(tag), None, before),
+            EventChange::Security(event) => {
+                let SecurityEvent { kind, tag, digest, message, advisory, severity, workloads } = *event;
+                security = Some(SecurityBody { message, advisory, severity, workloads });
+                (kind.into_str(), tag, digest, None)
+            }
         };
         Self {
             id: event.cursor.to_string(),
@@ -156,6 +191,7 @@ impl From<changes::Event> for EventBody {
             before: before.map(|digest| digest.to_string()),
             who: event.who,
             cause: event.cause,
+            security,
         }
     }
 }

@@ -107,6 +107,9 @@ pub struct Changes {
     /// Whether there is more to change. Then send the request again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
+    /// What gates in the mode `Warn` would have refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A change that was not made.
@@ -131,11 +134,13 @@ impl Changes {
             |skipped: changes::Skipped| SkippedChange { image: skipped.name(), reason: skipped.reason.to_string() };
         self.skips.extend(changed.skips.into_iter().map(skip));
         self.more = changed.more;
+        self.warnings.extend(changed.warnings);
     }
 
     /// Adds what a later request changed.
     pub fn append(&mut self, later: Self) {
         self.positions.splice(..0, later.positions);
+        self.warnings.extend(later.warnings);
         self.tags += later.tags;
         self.manifests += later.manifests;
         self.skipped += later.skipped;

@@ -10,6 +10,8 @@ pub mod comparison;
 pub mod endpoint;
 pub mod events;
 pub mod example;
+pub mod exceptions;
+pub mod gates;
 pub mod grants;
 pub mod history;
 pub mod image_list;
@@ -30,6 +32,8 @@ pub mod releases;
 pub mod replications;
 pub mod resource;
 pub mod retention;
+pub mod scanner;
+pub mod scans;
 pub mod selection;
 pub mod statistics;
 pub mod status;
@@ -40,7 +44,7 @@ pub mod webhooks;
 
 /// The kinds that implement [`stored::StoredKind`]. Their endpoints, commands, editors, custom resources and background work all follow
 /// from this list.
-pub type StoredKinds = endpoint::list![];
+pub type StoredKinds = endpoint::list![exceptions::Exception, gates::Gate];
 
 /// All endpoints. The server does not compile without a handler for each.
 pub type AllEndpoints = endpoint::list![
@@ -50,6 +54,7 @@ pub type AllEndpoints = endpoint::list![
     browse::Endpoints,
     comparison::Endpoints,
     events::Endpoints,
+    gates::Endpoints,
     history::Endpoints,
     image_list::Endpoints,
     images::Endpoints,
@@ -66,6 +71,8 @@ pub type AllEndpoints = endpoint::list![
     replications::Endpoints,
     inventory::Endpoints,
     retention::Endpoints,
+    scanner::Endpoints,
+    scans::Endpoints,
     selection::Endpoints,
     statistics::Endpoints,
     status::Endpoints,

@@ -231,6 +231,18 @@ impl Value for u64 {
     }
 }
 
+impl Value for bool {
+    const KIND: &'static str = "boolean";
+
+    fn parse(text: &str) -> Result<Self, ParameterError> {
+        text.parse().map_err(|_| ParameterError::Invalid("a switch must be true or false"))
+    }
+
+    fn text(&self) -> String {
+        self.to_string()
+    }
+}
+
 impl Parameters {
     /// An optional number, with the message for an invalid one.
     pub(crate) fn number(&self, name: &'static str, invalid: &'static str) -> Result<Option<u64>, ParameterError> {

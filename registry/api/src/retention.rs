@@ -189,7 +189,7 @@ pub(crate) fn tag_patterns(field: &str, texts: &[String], least: usize) -> Resul
     Ok(texts.to_vec())
 }
 
-fn duration(field: &str, text: Option<&String>, least: u64) -> Result<Option<u64>, String> {
+pub(crate) fn duration(field: &str, text: Option<&String>, least: u64) -> Result<Option<u64>, String> {
     let parse = |text: &String| {
         let parsed = parse_milliseconds(text).filter(|parsed| (least..=36_500 * DAY_MS).contains(parsed));
         parsed.ok_or_else(|| format!("{field}: {text:?} is not a valid duration; write it as 12h, 14d or 8w"))

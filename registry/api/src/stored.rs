@@ -14,7 +14,8 @@ use roadstead_config::input::document::Definition;
 use roadstead_protocol::access::delegation::Authored;
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs};
 use roadstead_protocol::follower::DeliveryState;
-use roadstead_types::time::rfc3339;
+use roadstead_protocol::gate::Rule;
+use roadstead_types::time::{Time, rfc3339};
 
 /// The spec of a kind: what users write. It must have no secrets, since the API and the audit log show it.
 pub trait StoredKind: Document + Definition + Clone + Debug + PartialEq {
@@ -27,10 +28,22 @@ pub trait StoredKind: Document + Definition + Clone + Debug + PartialEq {
     const ABOUT: &str;
     /// The YAML with which the editor begins.
     const EXAMPLE: &str;
+    /// Whether it is a rule, such as a gate. A rule gets no events, and only registry administrators define it.
+    const IS_RULE: bool = false;
 
     /// Checks the spec, and returns what it does in which repositories: see [`grants`]. It gets their events, and their repository
     /// administrators can define it.
     fn validate(&self) -> Result<Vec<Grant>, String>;
+
+    /// What the index must know to enforce a rule.
+    fn rule(&self) -> Result<Option<Rule>, String> {
+        Ok(None)
+    }
+
+    /// A rule in a line, for lists.
+    fn summary(&self, _now: Time) -> String {
+        String::new()
+    }
 }
 
 /// A text in each language of the web UI.
@@ -53,10 +66,15 @@ pub struct Stored<K>(PhantomData<K>);
 impl<K: StoredKind> Resource for Stored<K> {
     const NOUN: &str = K::NOUN;
     const PLURAL: &str = K::PLURAL;
-    const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
-    const PUT: &str =
-        "Creates one, which gets the events from now on, or changes it and attempts its failed events again.";
-    const DELETE: &str = "Deletes one with its pending and its failed events.";
+    const REPOSITORY_ADMINS: RepositoryAdminAccess =
+        if K::IS_RULE { RepositoryAdminAccess::None } else { RepositoryAdminAccess::Write };
+    const PUT: &str = if K::IS_RULE {
+        "Creates or changes one. What was admitted before stays admitted."
+    } else {
+        "Creates one, which gets the events from now on, or changes it and attempts its failed events again."
+    };
+    const DELETE: &str =
+        if K::IS_RULE { "Deletes one." } else { "Deletes one with its pending and its failed events." };
 
     type Spec = K;
     type Object = Named<K>;
@@ -80,7 +98,16 @@ pub struct Named<K> {
     pub revision: u64,
     #[serde(flatten)]
     pub authored: Authored,
-    pub status: FollowerStatus,
+    /// Absent for a rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<FollowerStatus>,
+}
+
+impl<K: StoredKind> Named<K> {
+    /// What lists say about it.
+    pub fn summary(&self, now: Time) -> String {
+        self.status.as_ref().map_or_else(|| self.spec.summary(now), ToString::to_string)
+    }
 }
 
 /// How far the work on events has come.

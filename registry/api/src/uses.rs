@@ -105,7 +105,18 @@ pub struct ImageUseBody {
 
 impl From<uses::Uses> for ImageUsage {
     fn from(found: uses::Uses) -> Self {
-        let uses = found.uses.into_iter().map(|found| ImageUseBody {
+        Self {
+            uses: found.uses.into_iter().map(Into::into).collect(),
+            more: found.more,
+            pulled: found.pulled.map(time::rfc3339),
+            pulls_since: found.pulls_since.map(time::rfc3339),
+        }
+    }
+}
+
+impl From<uses::FoundUse> for ImageUseBody {
+    fn from(found: uses::FoundUse) -> Self {
+        Self {
             cluster: found.cluster,
             reported: found.reported.map(time::rfc3339),
             image: match found.image.image {
@@ -114,12 +125,13 @@ impl From<uses::Uses> for ImageUsage {
             },
             workloads: found.image.workloads,
             more: found.image.more,
-        });
-        Self {
-            uses: uses.collect(),
-            more: found.more,
-            pulled: found.pulled.map(time::rfc3339),
-            pulls_since: found.pulls_since.map(time::rfc3339),
         }
+    }
+}
+
+impl ImageUseBody {
+    /// Only counts its workloads, for anonymous callers.
+    pub fn hide_workloads(&mut self) {
+        self.more += std::mem::take(&mut self.workloads).len() as u64;
     }
 }

@@ -51,6 +51,13 @@ pub fn check(config: &Config) -> Vec<String> {
             ),
         );
     }
+    if let Err(why) = config.scanning.databases() {
+        rule(true, &format!("scanning: {why}"));
+    }
+    rule(
+        config.scanning.enabled && (server.role == crate::Role::Index || config.tls.client_ca.is_some()),
+        "scanning.enabled needs a process that serves clients without tls.client_ca; run `roadstead scanner` instead",
+    );
     for (key, value) in [
         ("server.max_connections", server.max_connections as u64),
         ("server.header_seconds", server.header_seconds),
@@ -65,6 +72,7 @@ pub fn check(config: &Config) -> Vec<String> {
         ("mirrors.downloads", config.mirrors.downloads.into()),
         ("reclaim.interval_seconds", config.reclaim.interval_seconds),
         ("retention.interval_seconds", config.retention.interval_seconds),
+        ("scanning.interval_seconds", config.scanning.interval_seconds),
         ("webhooks.timeout_seconds", config.webhooks.timeout_seconds),
         ("history.per_tag", config.history.per_tag),
         ("archive.seconds", config.archive.seconds),

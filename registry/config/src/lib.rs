@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use access::{Access, AnonymousAccess, EncryptionKeys, Kubernetes, Ldap};
 pub use cache::Cache;
 pub use mirrors::Mirrors;
-pub use workers::{Retention, Webhooks};
+pub use workers::{Retention, Scanning, Webhooks};
 
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);
@@ -59,6 +59,7 @@ pub struct Config {
     pub reclaim: Reclaim,
     pub retention: Retention,
     pub webhooks: Webhooks,
+    pub scanning: Scanning,
     pub history: History,
     pub archive: Archive,
     pub log: Log,

@@ -1,8 +1,9 @@
-//! The sections `retention` and `webhooks`: how the leader works on what users define in the index.
+//! The sections `retention`, `webhooks` and `scanning`: how the background work is done.
 
 use serde::{Deserialize, Serialize};
 
 use super::{list, secrets};
+use roadstead_types::image_name::ImageName;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -58,5 +59,38 @@ impl Default for Webhooks {
 impl std::fmt::Debug for Webhooks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         secrets::fmt_redacted("webhooks", self, f)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Scanning {
+    /// Whether this process scans images, with `trivy` from the `PATH`.
+    pub enabled: bool,
+    /// Trivy's database of advisories in this registry. `None` means that Trivy downloads it from the internet.
+    pub database: Option<String>,
+    /// Its database of Java artifacts.
+    pub java_database: Option<String>,
+    /// Seconds between two looks for new databases.
+    pub interval_seconds: u64,
+}
+
+impl Default for Scanning {
+    fn default() -> Self {
+        Self { enabled: false, database: None, java_database: None, interval_seconds: 3600 }
+    }
+}
+
+impl Scanning {
+    /// The names of both databases. Without a tag, each has that of its format, as in Trivy.
+    pub fn databases(&self) -> Result<[Option<ImageName>; 2], String> {
+        let parse = |text: &Option<String>, what: &str, tag: &str| {
+            let Some(text) = text.as_deref().map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
+            let name: ImageName = text.parse().map_err(|why| {
+                format!("the {what} {text:?} is not an image of this registry: {why}; write it without the host of the registry")
+            })?;
+            Ok::<_, String>(Some(ImageName { tag: name.tag.or_else(|| tag.parse().ok()), ..name }))
+        };
+        Ok([parse(&self.database, "database", "2")?, parse(&self.java_database, "Java database", "1")?])
     }
 }

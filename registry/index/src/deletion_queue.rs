@@ -31,6 +31,7 @@ impl CommandKind {
             }
             Command::DeleteBlob(_) | Command::DeleteTag(_) | Command::DeleteManifest(_) => Self::Deletion,
             Command::OnBehalf(on_behalf) => Self::of(&on_behalf.command),
+            Command::Judged(judged) => Self::of(&judged.command),
             // `DeleteImages` is throttled anyway, as a large command.
             Command::Bootstrap(_)
             | Command::SetGcSettings(_)
@@ -45,6 +46,8 @@ impl CommandKind {
             | Command::ForgetBackup(_)
             | Command::RaiseLevel(_)
             | Command::Access(_)
+            | Command::Scan(_)
+            | Command::Gate(_)
             | Command::MoveTags(_)
             | Command::MountManifest(_)
             | Command::Promote(_)

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::caller::Caller;
 use super::query::Referrer;
+use crate::scan::ScanSummary;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
@@ -109,6 +110,9 @@ pub struct ImageSummary {
     /// Such as `linux/arm64`.
     pub platforms: Vec<String>,
     pub is_signed: bool,
+    /// `None` for artifacts, and until a worker has run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<ScanSummary>,
 }
 
 /// One image with its platforms, tags and attachments.

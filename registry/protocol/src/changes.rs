@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::caller::Caller;
 use crate::access::pattern::Pattern;
 use crate::command::Condition;
+use crate::gate::SecurityEvent;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -119,6 +120,9 @@ pub struct Changed {
     /// Whether a limit was reached, so that the command must be repeated for the rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
+    /// What gates in the mode `Warn` would refuse. The registry process adds these to the reply.
+    #[serde(skip)]
+    pub warnings: Vec<String>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
@@ -263,6 +267,7 @@ pub enum EventChange {
     ManifestDeleted { digest: Digest },
     TagSet { tag: Tag, digest: Digest, before: Option<Digest> },
     TagDeleted { tag: Tag, before: Option<Digest> },
+    Security(Box<SecurityEvent>),
 }
 
 /// Lists events. Events in repositories that the caller cannot pull are left out.
@@ -274,6 +279,9 @@ pub struct ListEvents {
     /// Only events in repositories that match one of these. Empty means all.
     pub repositories: Vec<Pattern>,
     pub limit: usize,
+    /// Whether to list [`EventChange::Security`], too.
+    #[serde(default)]
+    pub with_security: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,8 +19,10 @@ use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
 use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
 use super::worker::WorkerCommand;
+use crate::gate::{GateCommand, Judged};
 use crate::image_list::DeleteSelected;
 use crate::replication::ReplicationCommand;
+use crate::scan::ScanCommand;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::Tag;
@@ -208,6 +210,10 @@ pub enum Command {
     #[serde(rename = "Upkeep")]
     Worker(Box<WorkerCommand>),
     Replication(Box<ReplicationCommand>),
+    Scan(Box<ScanCommand>),
+    Gate(Box<GateCommand>),
+    /// Another command, with verdicts for the guarded tags that it sets.
+    Judged(Box<Judged>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     #[serde(rename = "Note")]

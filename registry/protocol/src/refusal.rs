@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::access::messages::AccountKind;
 use crate::access::caller::Denial;
 use crate::changes::Skipped;
+use crate::gate::{Candidate, GateRefusal};
 use crate::mirror::MirrorManagedBy;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -133,4 +134,12 @@ pub enum Refusal {
         "the replication {replication} fills this repository, and refuses pushes; make the change at its source, or ask a registry administrator"
     )]
     Replicated { replication: String },
+    /// Not all of them, if there are many. The sender judges them, and sends the command again as [`crate::gate::Judged`].
+    #[error("a gate guards this tag, and has not judged the image yet; try again")]
+    NeedsVerdicts { candidates: Vec<Candidate> },
+    /// Only registry processes give this reason and the next.
+    #[error(transparent)]
+    Gate(GateRefusal),
+    #[error("{reason}")]
+    EvidenceUnavailable { reason: String },
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::policy::Grant;
 use crate::follower::{DeliveryState, Resend};
+use crate::gate::Rule;
 use crate::replication::{Replication, Task};
 use crate::retention::Retention;
 use crate::webhook::Webhook;
@@ -124,6 +125,9 @@ pub struct StoredResource {
     pub spec: String,
     /// What it does in which repositories. Without any, only administrators can manage it.
     pub grants: Vec<Grant>,
+    /// For gates and exceptions, which the index helps to enforce.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<Rule>,
 }
 
 /// The name of a stored resource in the index, such as `examples/team`. `kind` is a plural.
@@ -152,3 +156,13 @@ pub struct StoredRecord {
 pub struct ListStored {
     pub kind: String,
 }
+
+/// Returns one of them, by its [`stored_name`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetStored {
+    pub name: String,
+}
+
+/// Returns the revision of all stored resources. Unlike [`crate::worker::GetRevisions`], it is linearizable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetStoredRevision;

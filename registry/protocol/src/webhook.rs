@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::pattern::{Pattern, matches_glob};
 use crate::changes::{Event, EventChange};
 use crate::follower::DeliveryState;
+use crate::gate::SecurityEventKind;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhook {
@@ -70,17 +71,46 @@ pub enum EventType {
     ManifestPushed,
     #[serde(rename = "manifest.deleted")]
     ManifestDeleted,
+    #[serde(rename = "scan.finished")]
+    ScanFinished,
+    #[serde(rename = "scan.failed")]
+    ScanFailed,
+    /// A new advisory of high or critical severity applies to a running image.
+    #[serde(rename = "vulnerability.found")]
+    VulnerabilityFound,
+    #[serde(rename = "gate.refused")]
+    GateRefused,
+    #[serde(rename = "gate.warned")]
+    GateWarned,
+    #[serde(rename = "exception.expiring")]
+    ExceptionExpiring,
 }
 
 impl EventType {
+    /// Whether it is the type of a [`crate::gate::SecurityEvent`]. These need [`crate::feature_level::DRAFT_LEVEL`].
+    pub const fn is_about_security(self) -> bool {
+        !matches!(
+            self,
+            Self::TagSet | Self::TagDeleted | Self::TagRestored | Self::ManifestPushed | Self::ManifestDeleted
+        )
+    }
+
     pub fn of(event: &Event) -> Self {
         let is_undo = event.cause.as_deref().is_some_and(|cause| cause.starts_with("undo:"));
-        match event.change {
+        match &event.change {
             EventChange::TagSet { before: None, .. } if is_undo => Self::TagRestored,
             EventChange::TagSet { .. } => Self::TagSet,
             EventChange::TagDeleted { .. } => Self::TagDeleted,
             EventChange::ManifestPushed { .. } => Self::ManifestPushed,
             EventChange::ManifestDeleted { .. } => Self::ManifestDeleted,
+            EventChange::Security(event) => match event.kind {
+                SecurityEventKind::ScanFinished => Self::ScanFinished,
+                SecurityEventKind::ScanFailed => Self::ScanFailed,
+                SecurityEventKind::VulnerabilityFound => Self::VulnerabilityFound,
+                SecurityEventKind::GateRefused => Self::GateRefused,
+                SecurityEventKind::GateWarned => Self::GateWarned,
+                SecurityEventKind::ExceptionExpiring => Self::ExceptionExpiring,
+            },
         }
     }
 }
@@ -88,12 +118,13 @@ impl EventType {
 impl Webhook {
     /// Whether an event in one of its repositories is sent.
     pub fn wants(&self, event: &Event) -> bool {
-        let has_wanted_tag = match &event.change {
-            EventChange::TagSet { tag, .. } | EventChange::TagDeleted { tag, .. } => {
-                self.tags.is_empty() || self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str()))
-            }
-            EventChange::ManifestPushed { .. } | EventChange::ManifestDeleted { .. } => true,
+        let tag = match &event.change {
+            EventChange::TagSet { tag, .. } | EventChange::TagDeleted { tag, .. } => Some(tag),
+            EventChange::ManifestPushed { .. } | EventChange::ManifestDeleted { .. } => None,
+            EventChange::Security(event) => event.tag.as_ref(),
         };
+        let has_wanted_tag = self.tags.is_empty()
+            || tag.is_none_or(|tag| self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str())));
         has_wanted_tag && self.events.contains(&EventType::of(event))
     }
 }

@@ -8,6 +8,7 @@ pub mod request_metrics;
 
 use std::sync::Arc;
 
+use crate::admission::Admission;
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
 use audit_log::AuditLog;
@@ -34,4 +35,10 @@ pub struct App {
     pub pull_counts: PullCounter,
     /// Begins when the process is asked to stop.
     pub drain: Drain,
+}
+
+impl App {
+    pub const fn admission(&self) -> Admission<'_> {
+        Admission { index: &self.index, store: &self.store }
+    }
 }

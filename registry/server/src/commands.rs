@@ -15,8 +15,8 @@ use crate::cli::api::ApiArgs;
 use crate::cli::resource::ResourceCommand;
 use crate::cli::{ConfigArgs, Failure, login};
 use crate::features::{
-    accounts, audit, backups, browse, cluster, events, images, mirrors, notes, overview, policies, quotas,
-    replications, retention, statistics, status, stored, uses, webhooks,
+    accounts, audit, backups, browse, cluster, events, gates, images, mirrors, notes, overview, policies, quotas,
+    replications, retention, scans, statistics, status, stored, uses, webhooks,
 };
 use crate::process::{config, scrub, serve};
 use roadstead_api::issuers::Issuers;
@@ -36,7 +36,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum CliCommand {
     /// Run the registry. By default it listens on 127.0.0.1:5000 and stores its data in ./data.
-    Serve(ConfigArgs),
+    Serve(serve::ServeArgs),
     /// Read all stored objects and verify their checksums. Stop the registry on the same data first.
     ///
     /// A running registry does this in the background: see blobs.scrub_days.
@@ -130,6 +130,20 @@ enum CliCommand {
     Events(events::cli::EventsArgs),
     /// Show which workloads run an image, and when it was pulled.
     Uses(uses::cli::UsesArgs),
+    /// Show the vulnerabilities of an image. It fails if the image is not scanned.
+    Vulnerabilities(scans::cli::VulnerabilitiesArgs),
+    /// Show which images have an advisory or a package, and which workloads run them.
+    Affected(scans::cli::AffectedArgs),
+    /// Print the SBOM that the scan of an image has written, in the format CycloneDX.
+    Sbom(scans::cli::SbomArgs),
+    /// Show how far scans have come, or scan an image again.
+    Scan(scans::cli::ScanArgs),
+    /// Show what the gates say about an image. It fails if one would refuse it.
+    Check(gates::cli::CheckArgs),
+    /// Scan the images of a registry with Trivy, until it is stopped.
+    ///
+    /// It needs the token of `roadstead robot create NAME --scanner` in ROADSTEAD_TOKEN. On one machine, `serve --scan` does the same.
+    Scanner(scans::scanner::cli::ScannerArgs),
     /// Show the state of a registry: what is stored, its index nodes, and its backups.
     Status(status::cli::StatusArgs),
     /// Show what needs attention, such as open access, failing webhooks and expiring robots.
@@ -220,6 +234,12 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Undo(arguments) => images::cli::undo::run(arguments),
         CliCommand::Events(arguments) => events::cli::run(arguments),
         CliCommand::Uses(arguments) => uses::cli::run(arguments),
+        CliCommand::Vulnerabilities(arguments) => scans::cli::vulnerabilities(&arguments),
+        CliCommand::Affected(arguments) => scans::cli::affected(&arguments),
+        CliCommand::Sbom(arguments) => scans::cli::sbom(&arguments),
+        CliCommand::Scan(arguments) => scans::cli::scan(&arguments),
+        CliCommand::Check(arguments) => gates::cli::check(&arguments),
+        CliCommand::Scanner(arguments) => scans::scanner::cli::run(arguments),
         CliCommand::Status(arguments) => status::cli::run(arguments),
         CliCommand::Overview(api) => overview::cli::run(&api),
         CliCommand::Audit(arguments) => audit::cli::run(arguments),

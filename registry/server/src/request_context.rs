@@ -162,6 +162,7 @@ impl RequestContext {
     /// The feature level in force, queried once for each request.
     pub async fn level(&self) -> Result<u32, IndexError> {
         match self.level.load(Ordering::Relaxed) {
+            0 if self.is_internal => self.app.index.level().await,
             0 => Ok(self.authorize(RequestedPermission::Nothing, self.is_strict).await?.level),
             known => Ok(known),
         }
@@ -169,8 +170,13 @@ impl RequestContext {
 
     /// Submits a command. It is applied only if the caller has the permission at that moment.
     pub async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
+        Ok(self.submit_with_warnings(command).await?.0)
+    }
+
+    /// Also returns what gates in the mode `Warn` would have refused.
+    pub async fn submit_with_warnings(&self, command: Command) -> Result<(Outcome, Vec<String>), IndexError> {
         if self.is_internal {
-            return self.app.index.submit(self.subject(), command).await;
+            return self.app.admission().submit(self.subject(), command).await;
         }
         let level = self.level().await?;
         // Below that level, entries have no caller, and only the handler has authorized the request.
@@ -184,6 +190,6 @@ impl RequestContext {
             }
             Command::OnBehalf(Box::new(OnBehalf { caller, command }))
         };
-        self.app.index.submit(self.subject(), command).await
+        self.app.admission().submit(self.subject(), command).await
     }
 }

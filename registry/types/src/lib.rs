@@ -7,6 +7,7 @@
 pub mod backoff;
 pub mod byte_range;
 pub mod checksum;
+pub mod content;
 pub mod content_range;
 pub mod digest;
 pub mod finding;

@@ -20,6 +20,8 @@ pub enum ReplicationState {
     Comparing,
     /// It cannot copy the next change, and tries again.
     Blocked,
+    /// A gate waits for the scan of an image that was copied.
+    Waiting,
     /// A second site changes nothing, since it may have what its source has lost.
     Diverged,
     /// The last sync has failed, or has left something missing.
@@ -34,7 +36,7 @@ pub struct NamedReplication {
     pub name: String,
     pub definition: ReplicationBody,
     pub state: ReplicationState,
-    /// Why it is blocked or has diverged.
+    /// Why it waits, is blocked or has diverged.
     pub cause: Option<String>,
     /// When the target last had all that the source had.
     pub synced: Option<String>,
@@ -81,17 +83,22 @@ impl NamedReplication {
             error: report.error.clone(),
             differences: Vec::new(),
         });
-        let cause = record
-            .following
-            .as_ref()
-            .and_then(|following| following.problem.clone())
-            .filter(|_| record.finished.is_none());
+        let cause = match &record.following {
+            Some(following) => following.problem.clone().map(|problem| (problem, following.is_waiting)),
+            None => record
+                .reports
+                .get(&Task::Sync)
+                .and_then(|report| report.gate.clone())
+                .map(|gate| (gate.reason, gate.is_waiting)),
+        };
+        let (cause, is_waiting) = cause.filter(|_| record.finished.is_none()).unzip();
         Self {
             name,
             definition: ReplicationBody::of(&record.replication),
             state: match record.reports.get(&Task::Sync) {
                 _ if record.finished.is_some() => ReplicationState::Finished,
                 _ if record.phase() == Some(Phase::Diverged) => ReplicationState::Diverged,
+                _ if is_waiting == Some(true) => ReplicationState::Waiting,
                 _ if cause.is_some() => ReplicationState::Blocked,
                 _ if record.phase() == Some(Phase::Comparing) => ReplicationState::Comparing,
                 None => ReplicationState::Copying,

@@ -238,9 +238,9 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Makes [`crate::state::apply`] refuse the entry, whatever its command returns. The first refusal wins.
-    pub fn refuse_entry(&mut self, refusal: Refusal) {
-        self.entry_refusal.get_or_insert(refusal);
+    /// Makes [`crate::state::apply`] refuse the entry, whatever its command returns. The first refusal wins, and is returned.
+    pub fn refuse_entry(&mut self, refusal: Refusal) -> &mut Refusal {
+        self.entry_refusal.get_or_insert(refusal)
     }
 
     /// Takes the refusal that [`Self::refuse_entry`] set.

@@ -50,4 +50,6 @@ pub enum Table {
     ImageRanks = 44,
     Statistics = 45,
     Replications = 46,
+    Scans = 47,
+    Admissions = 48,
 }

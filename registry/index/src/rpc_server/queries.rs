@@ -5,9 +5,10 @@ use crate::state::query::{Listed, ListedForCallers, Query, RepositoryQuery};
 use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedAnswer, EncodedQuery, Fault};
+use roadstead_protocol::scan::queries as scan;
 use roadstead_protocol::{
-    browse, changes, follower, image_list, mirror, notes, query, replication, resource, retention, statistics, uses,
-    webhook, worker,
+    browse, changes, follower, gate, image_list, mirror, notes, query, replication, resource, retention, statistics,
+    uses, webhook, worker,
 };
 
 macro_rules! queries {
@@ -48,6 +49,7 @@ queries! {
         query::ListTags,
         query::TagHistory,
         replication::GetCopies,
+        scan::GetScans,
         statistics::ListTagPulls,
         uses::GetImageUsage,
     ]
@@ -66,6 +68,8 @@ queries! {
         delegation::WebhookReaches,
         follower::ListAttempts,
         follower::ListFailures,
+        gate::GetEvidence,
+        gate::GetPullGuard,
         managed_by::GetManagedBy,
         messages::Allowed,
         messages::Authorize,
@@ -105,10 +109,19 @@ queries! {
         replication::ListMisses,
         replication::ListReplications,
         replication::ListUploads,
+        resource::GetStored,
+        resource::GetStoredRevision,
         resource::ListStored,
         retention::ListRetentions,
         retention::ReplayRetention,
         retention::RetentionScan,
+        scan::GetSbom,
+        scan::GetScanStatus,
+        scan::ListRunning,
+        scan::ListSboms,
+        scan::ListUnscanned,
+        scan::LocateImages,
+        scan::NextScans,
         statistics::GetFreed,
         statistics::GetSpace,
         statistics::GetStatistics,

@@ -69,7 +69,10 @@ struct EventFilter<'q> {
 }
 
 impl EventFilter<'_> {
-    fn is_wanted(&mut self, repository: &RepositoryName) -> bool {
+    fn is_wanted(&mut self, events::Event { repository, change, .. }: &events::Event) -> bool {
+        if matches!(change, Change::Security(_)) && !self.query.with_security {
+            return false;
+        }
         if let Some((last, is_wanted)) = &self.last
             && last == repository
         {
@@ -97,6 +100,10 @@ fn view(cursor: EventCursor, event: events::Event, hides_names: bool) -> Event {
         Change::ManifestDeleted { digest } => EventChange::ManifestDeleted { digest },
         Change::TagSet { tag, digest } => EventChange::TagSet { tag, digest, before },
         Change::TagDeleted { tag } => EventChange::TagDeleted { tag, before },
+        Change::Security(mut event) => {
+            event.workloads.retain(|_| !hides_names);
+            EventChange::Security(event)
+        }
     };
     let who = event.who.filter(|_| !hides_names);
     Event { cursor, time: event.time, who, repository: event.repository, change, cause: event.cause }
@@ -130,7 +137,7 @@ fn list_after(
         scanned += 1;
         match decode::<events::Event>(Table::Events, value) {
             Ok(event) => {
-                if filter.is_wanted(&event.repository) {
+                if filter.is_wanted(&event) {
                     items.push(view(cursor, event, filter.hides_names()));
                 }
                 seen = cursor;
@@ -168,7 +175,7 @@ fn list_before(
             }
             scanned += 1;
             seen = Some(cursor);
-            if filter.is_wanted(&event.repository) {
+            if filter.is_wanted(&event) {
                 items.push(view(cursor, event, filter.hides_names()));
             }
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::gates::admissions;
 use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
 use super::{Entry, blobs, images, links, mirrors, pulls, settings};
@@ -130,7 +131,8 @@ pub fn forget(
     for blob in &deleted.manifest.blobs {
         links::release(transaction, entry.time, entry.gc, name, blob)?;
     }
-    manifests::release_bytes(transaction, digest)?;
+    manifests::release_bytes(transaction, entry, digest)?;
+    admissions::forget(transaction, name, digest)?;
     if !exists(transaction, Table::Manifests, &keys::in_repository(name, digest))? {
         pulls::forget(transaction, name, digest)?;
     }

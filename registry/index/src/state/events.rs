@@ -11,6 +11,7 @@ use crate::db::keys;
 use crate::db::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
 use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
+use roadstead_protocol::gate::SecurityEvent;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -42,13 +43,14 @@ pub enum Change {
     ManifestDeleted { digest: Digest },
     TagSet { tag: Tag, digest: Digest },
     TagDeleted { tag: Tag },
+    Security(Box<SecurityEvent>),
 }
 
 impl Change {
     pub const fn tag(&self) -> Option<&Tag> {
         match self {
             Self::TagSet { tag, .. } | Self::TagDeleted { tag } => Some(tag),
-            Self::ManifestPushed { .. } | Self::ManifestDeleted { .. } => None,
+            Self::ManifestPushed { .. } | Self::ManifestDeleted { .. } | Self::Security(_) => None,
         }
     }
 }
@@ -65,6 +67,10 @@ fn key(position: u64, repository: &RepositoryName, change: &Change) -> Vec<u8> {
         Change::TagSet { tag, .. } | Change::TagDeleted { tag } => {
             key.push(2);
             key.extend_from_slice(tag.as_str().as_bytes());
+        }
+        Change::Security(event) => {
+            key.push(3);
+            key.extend_from_slice(Digest::of(&encode(event)).raw());
         }
     }
     key.push(0);
@@ -126,6 +132,15 @@ pub fn add_manifest(
     add(transaction, entry, repository, change, None);
 }
 
+pub fn add_security(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    repository: &RepositoryName,
+    event: SecurityEvent,
+) {
+    add(transaction, entry, repository, Change::Security(Box::new(event)), None);
+}
+
 /// The log position in the key of an event.
 pub fn position_of(key: &[u8]) -> u64 {
     key.first_chunk::<8>().map_or(0, |position| u64::from_be_bytes(*position))
@@ -142,13 +157,13 @@ pub fn latest_position(records: &dyn Records, end: Option<u64>) -> Result<Option
     Ok(latest)
 }
 
-/// The events of the entry at a log position, in order. Empty if there are none or some were removed.
+/// The changes of the entry at a log position, in order. Empty if there are none or some were removed.
 pub fn of_entry(records: &dyn Records, clock: &ClockRecord, position: u64) -> Result<Vec<Event>, RecordsError> {
     if position <= clock.events_since {
         return Ok(Vec::new());
     }
-    let found = scan_prefix_decoded(records, Table::Events, &keys::position(position), usize::MAX)?;
-    Ok(found.into_iter().map(|(_, event)| event).collect())
+    let found = scan_prefix_decoded::<Event>(records, Table::Events, &keys::position(position), usize::MAX)?;
+    Ok(found.into_iter().map(|(_, event)| event).filter(|event| !matches!(event.change, Change::Security(_))).collect())
 }
 
 /// Removes expired events, a bounded number with each entry, so that the table shrinks as fast as it can grow.

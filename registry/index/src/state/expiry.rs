@@ -4,8 +4,8 @@
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
 use super::{
-    Entry, deleted, image_list, latest, links, manifests, mirrors, referrers, replications, settings, statistics,
-    tag_history, uploads,
+    Entry, deleted, gates, image_list, latest, links, manifests, mirrors, referrers, replications, scans, settings,
+    statistics, tag_history, uploads,
 };
 use crate::db::records::{RecordsError, Transaction};
 use roadstead_protocol::command::{Expire, Outcome, Reply};
@@ -59,6 +59,9 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::Statistics { repository, tag } => {
                 statistics::expire(transaction, entry.time, repository, tag.as_ref())?;
             }
+            Item::QueueScans { from } => scans::sweep(transaction, entry, from)?,
+            Item::RetryScan { digest } => scans::retry(transaction, entry, digest)?,
+            Item::ExceptionExpiring { name } => gates::announce_expiry(transaction, entry, name)?,
             Item::CacheFill { key } => mirrors::fills::expire(transaction, entry, key)?,
             Item::PinMirror { mirror, from } => mirrors::pins::step(transaction, entry, mirror, from)?,
             Item::Sweep { after } => manifests::sweep(transaction, entry, after, MANIFESTS_PER_SWEEP)?,

@@ -92,6 +92,7 @@ impl<'r> ManifestReader<'r> {
             size,
             platforms,
             is_signed: is_signed(self.records, self.name, digest)?,
+            scan: super::scans::platforms::summary(self.records, self.name, *digest, &document)?,
         }))
     }
 }

@@ -6,10 +6,11 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
+use super::gates::admissions;
 use super::queue::{self, Item};
 use super::{
-    Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, settings,
-    tags,
+    Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, scans,
+    settings, tags,
 };
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
@@ -145,7 +146,8 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     insert(transaction, entry, name, digest, &record, |transaction| referrers::add(transaction, put))?;
     replications::local_changes::add_manifest(transaction, entry, name, digest)?;
     // The manifest is back, so it need not be restored.
-    deleted::forget(transaction, entry, name, digest).map(drop)
+    deleted::forget(transaction, entry, name, digest)?;
+    admissions::arrive(transaction, entry, name, digest)
 }
 
 /// Whether any repository has a manifest, or can restore it.
@@ -189,7 +191,7 @@ pub fn insert(
     })?;
     settings::update_counts(transaction, |counts| counts.manifests += 1)?;
     events::add_manifest(transaction, entry, name, digest, true);
-    Ok(())
+    scans::add_manifest(transaction, entry, (name, digest), record)
 }
 
 /// Gives a manifest of the repository `from` to another one, which has its blobs already.
@@ -214,7 +216,8 @@ pub fn mount(
             transaction.put(Table::Referrers, &key, referrer);
         }
     })?;
-    deleted::forget(transaction, entry, name, digest).map(drop)
+    deleted::forget(transaction, entry, name, digest)?;
+    admissions::arrive(transaction, entry, name, digest)
 }
 
 /// An image index of the repository that lists this manifest.
@@ -285,8 +288,10 @@ pub fn remove(
         referrers::remove(transaction, name, subject, digest);
     }
     referrers::record_removal(transaction, entry, name, digest, record.subject.as_ref())?;
+    scans::remove_manifest(transaction, entry, name, digest)?;
     if !is_restorable {
-        release_bytes(transaction, digest)?;
+        admissions::forget(transaction, name, digest)?;
+        release_bytes(transaction, entry, digest)?;
         pulls::forget(transaction, name, digest)?;
     }
     repositories::update_counters(transaction, entry.time, name, |repository| {
@@ -306,10 +311,15 @@ pub fn remove(
 }
 
 /// Removes the bytes of a manifest if no repository needs them any more.
-pub fn release_bytes(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), RecordsError> {
+pub fn release_bytes(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
     if count_repositories(transaction, digest, -1)? == 0 {
         transaction.remove(Table::ManifestBytes, &keys::digest(digest));
         retention::usage::forget(transaction, digest)?;
+        scans::forget(transaction, entry, digest)?;
     }
     Ok(())
 }

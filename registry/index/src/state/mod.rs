@@ -18,6 +18,7 @@ mod deleted_parts;
 mod events;
 mod expiry;
 mod followers;
+mod gates;
 mod image_list;
 mod image_summary;
 mod images;
@@ -37,6 +38,7 @@ mod replications;
 mod repositories;
 mod resources;
 mod retention;
+mod scans;
 mod settings;
 pub mod small_view;
 mod statistics;
@@ -58,6 +60,7 @@ pub use settings::{draft, level};
 
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
+use roadstead_protocol::gate::Verdict;
 use roadstead_protocol::query::Cluster;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -74,6 +77,8 @@ pub struct Entry<'a> {
     level: u32,
     /// What caused the change, for history and events. `None` means a request of the caller.
     cause: Option<&'a str>,
+    /// For the guarded tags that the command sets.
+    verdicts: &'a [Verdict],
 }
 
 /// Applies one entry at log position `position`.
@@ -95,8 +100,16 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
 
     let gc = settings::gc(transaction)?;
     let level = settings::level(transaction)?;
-    let entry =
-        Entry { position, time: clock.time, who: proposal.who.as_deref(), caller: None, gc: &gc, level, cause: None };
+    let entry = Entry {
+        position,
+        time: clock.time,
+        who: proposal.who.as_deref(),
+        caller: None,
+        gc: &gc,
+        level,
+        cause: None,
+        verdicts: &[],
+    };
     let mut reply = dispatch(transaction, &entry, &proposal.command)?;
     if let Some(refusal) = transaction.take_refusal() {
         reply = reply.and(Err(refusal));
@@ -125,7 +138,10 @@ fn trial<T>(
     let (time, gc, level) = (time(records)?, settings::gc(records)?, level(records)?);
     let mut transaction = Transaction::new(records);
     transaction.begin_entry(position);
-    change(&mut transaction, &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None })
+    change(
+        &mut transaction,
+        &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None, verdicts: &[] },
+    )
 }
 
 /// The cluster that a state belongs to; `None` before the bootstrap.
@@ -213,6 +229,12 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
         Command::Worker(command) => resources::apply(transaction, entry, command),
         Command::Replication(command) => replications::commands::apply(transaction, entry, command),
+        Command::Scan(command) => scans::commands::apply(transaction, entry, command),
+        Command::Gate(command) => gates::admissions::apply(transaction, entry, command),
+        Command::Judged(judged) => {
+            let verdicts = gates::admissions::verdicts(transaction, judged)?;
+            dispatch(transaction, &Entry { verdicts, ..*entry }, &judged.command)
+        }
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(note) => Ok(settings::upgrade_probe(transaction, note)),
     }
@@ -265,7 +287,10 @@ fn pushed_repository(command: &Command) -> Option<&RepositoryName> {
         | Command::ForgetImageUsage(_)
         | Command::Mirror(_)
         | Command::Worker(_)
-        | Command::Replication(_) => None,
+        | Command::Replication(_)
+        | Command::Scan(_)
+        | Command::Gate(_)
+        | Command::Judged(_) => None,
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(_) => None,
     }

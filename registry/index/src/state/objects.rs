@@ -27,7 +27,7 @@ pub enum Object {
         /// The log position of the entry that first recorded the object.
         #[serde(default)]
         born: u64,
-        /// Only mirrors had the object, so no backup needs it.
+        /// Only mirrors or the inventory had the object, so no backup needs it.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_mirrored: bool,
     },
@@ -40,13 +40,20 @@ pub enum Object {
         upload: UploadId,
         born: u64,
     },
+    /// An SBOM, or a part of the inventory.
+    OfScans {
+        born: u64,
+    },
 }
 
 impl Object {
     fn born(&self) -> u64 {
         match self {
             Self::Blob(_) | Self::Upload(_) => 0,
-            Self::Condemned { born, .. } | Self::OfBlob { born, .. } | Self::OfUpload { born, .. } => *born,
+            Self::Condemned { born, .. }
+            | Self::OfBlob { born, .. }
+            | Self::OfUpload { born, .. }
+            | Self::OfScans { born } => *born,
         }
     }
 }
@@ -56,6 +63,7 @@ impl Object {
 pub enum ObjectOwner<'a> {
     Blob(&'a Digest),
     Upload(&'a UploadId),
+    Scans,
 }
 
 fn key_of(segment: &Segment) -> Option<&ObjectKey> {
@@ -98,6 +106,7 @@ pub fn set_owner(
         let object = match owner {
             ObjectOwner::Blob(digest) => Object::OfBlob { digest: *digest, born },
             ObjectOwner::Upload(upload) => Object::OfUpload { upload: upload.clone(), born },
+            ObjectOwner::Scans => Object::OfScans { born },
         };
         transaction.save(Table::Objects, key.0.as_bytes(), &object);
     }

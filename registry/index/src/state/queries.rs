@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use super::gates::admissions;
 use super::{
     backups, blobs, links, manifests, mirrors, notes, objects, queue, referrers, repositories, settings, tag_history,
     tags, uploads,
@@ -50,7 +51,9 @@ impl Query for GetManifest {
         } else {
             None
         };
+        let has_subject = record.subject.is_some();
         Ok(Lookup::Here(Manifest {
+            is_unadmitted: self.bytes && admissions::is_unadmitted(records, &self.repository, &digest, has_subject)?,
             digest,
             media_type: record.media_type,
             size: record.size,
@@ -75,7 +78,7 @@ impl Query for GetManifest {
     }
 
     fn is_final(&self, answer: &Self::Answer) -> bool {
-        self.can_be_final() && matches!(answer, Lookup::Here(_))
+        self.can_be_final() && matches!(answer, Lookup::Here(manifest) if !manifest.is_unadmitted)
     }
 
     fn omit_cached(&mut self, cache: &dyn ManifestCache) -> Option<Bytes> {

@@ -61,6 +61,12 @@ pub enum Item {
     Statistics { repository: RepositoryName, tag: Option<Tag> },
     /// Remove the deletions and the misses of the replication that was created at this position.
     ForgetReplication { created: u64 },
+    /// Queue the images from this key of the table of manifests on for their scans.
+    QueueScans { from: Bytes },
+    /// An image whose scan has failed.
+    RetryScan { digest: Digest },
+    /// The stored resource with this name is an exception that ends in a week.
+    ExceptionExpiring { name: String },
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {

@@ -131,7 +131,7 @@ fn authorize_stored(
 ) -> Result<Result<(), Denial>, RecordsError> {
     let before = stored::get(records, name)?.map(|found| found.resource);
     let both = || before.iter().chain(after);
-    if both().any(|resource| resource.grants.is_empty()) {
+    if both().any(|resource| resource.grants.is_empty() || resource.rule.is_some()) {
         return Ok(caller.check_administrator());
     }
     Ok(check_managed(caller, both().flat_map(|resource| &resource.grants).map(|grant| &grant.repositories)))

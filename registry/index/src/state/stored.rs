@@ -3,14 +3,31 @@
 use super::access::invalid;
 use super::query::Query;
 use super::resources::Summary;
-use super::{Entry, followers};
+use super::{Entry, followers, gates, settings};
+use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::follower::{RecordDeliveries, Resend};
-use roadstead_protocol::resource::{ListStored, StoredRecord, StoredResource, stored_name};
+use roadstead_protocol::gate::Rule;
+use roadstead_protocol::resource::{
+    GetStored, GetStoredRevision, ListStored, StoredRecord, StoredResource, stored_name,
+};
 
-const MAX_RESOURCES_OF_KIND: usize = 100;
+/// The kind of key in [`Table::Counts`] that counts the resources of a kind.
+const COUNT_KIND: u8 = b'K';
+
+fn limit(resource: &StoredResource) -> u64 {
+    match resource.rule {
+        None => 100,
+        Some(Rule::Gate(_)) => 200,
+        Some(Rule::Exception { .. }) => 10_000,
+    }
+}
+
+fn count(transaction: &mut Transaction<'_>, kind: &str, change: i64) -> Result<u64, RecordsError> {
+    settings::add_to_counter(transaction, &keys::count(COUNT_KIND, kind.as_bytes()), change)
+}
 
 pub fn get(records: &dyn Records, name: &str) -> Result<Option<StoredRecord>, RecordsError> {
     load(records, Table::Resources, &followers::key(name))
@@ -31,9 +48,11 @@ pub fn put(
     if expected.is_some_and(|expected| expected != revision) {
         return Ok(Err(Refusal::Outdated));
     }
-    if before.is_none() && (ListStored { kind: kind.to_owned() }).answer(transaction)?.len() >= MAX_RESOURCES_OF_KIND {
-        return Ok(invalid(format!("there can be at most {MAX_RESOURCES_OF_KIND} {kind}")));
+    if before.is_none() && count(transaction, kind, 1)? > limit(resource) {
+        return Ok(invalid(format!("there can be at most {} {kind}", limit(resource))));
     }
+    let rule = before.as_ref().and_then(|before| before.resource.rule.as_ref());
+    gates::replace_rule(transaction, entry, name, [rule, resource.rule.as_ref()])?;
     let mut state = followers::restarted(transaction, entry, before.map(|before| before.state))?;
     state.resend = (failures > 0).then_some(Resend::All);
     let record = StoredRecord { resource: resource.clone(), revision: entry.position, state, failures };
@@ -43,9 +62,11 @@ pub fn put(
 }
 
 pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
-    if get(transaction, name)?.is_none() {
+    let Some((before, (kind, _))) = get(transaction, name)?.zip(name.split_once('/')) else {
         return Ok(Err(Refusal::ResourceUnknown { name: name.to_owned() }));
-    }
+    };
+    count(transaction, kind, -1)?;
+    gates::replace_rule(transaction, entry, name, [before.resource.rule.as_ref(), None])?;
     followers::remove(transaction, name)?;
     Summary::update(transaction, |summary| summary.stored = Some(entry.position))?;
     Ok(Ok(Outcome::Done))
@@ -66,5 +87,23 @@ impl Query for ListStored {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         followers::list(records, &stored_name(&self.kind, ""))
+    }
+}
+
+impl Query for GetStored {
+    type Answer = Option<StoredRecord>;
+    const NAME: &'static str = "get_stored";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        get(records, &self.name)
+    }
+}
+
+impl Query for GetStoredRevision {
+    type Answer = u64;
+    const NAME: &'static str = "get_stored_revision";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        Ok(Summary::load(records)?.stored.unwrap_or_default())
     }
 }

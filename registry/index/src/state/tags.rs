@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas;
+use super::gates::admissions;
 use super::queue::{self, Item};
 use super::{Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo};
 use crate::db::keys;
@@ -129,6 +130,9 @@ pub fn set_with_origin(
 ) -> Result<(), RecordsError> {
     let before = get(transaction, name, tag)?;
     let is_restored = is_restoring(transaction, entry, (name, tag), digest, before.as_ref())?;
+    if before.as_ref().is_none_or(|before| before.digest != *digest) {
+        admissions::guard_tag(transaction, entry, (name, tag), digest, is_restored)?;
+    }
     let left = before.as_ref().map(|before| before.digest).filter(|before| before != digest);
     let may_lose_its_place = before.is_some() && (is_restored || copied.is_some());
     if may_lose_its_place || (left.is_some() && retention::counts_images(transaction, name)?) {

@@ -108,7 +108,7 @@ pub fn plan(records: &dyn Records, undo: &Undo) -> Result<Vec<Step>, RecordsErro
                 continue;
             }
             // It stays: a manifest without a tag does no harm, and its client may need it.
-            events::Change::ManifestPushed { .. } => continue,
+            events::Change::ManifestPushed { .. } | events::Change::Security(_) => continue,
             events::Change::TagSet { tag, .. } => (tag, false),
             events::Change::TagDeleted { tag } => (tag, true),
         };

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::retention::knowledge::Silences;
-use super::{Entry, retention};
+use super::{Entry, retention, scans};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::unknown_names::is_account_name;
@@ -141,6 +141,7 @@ pub fn report(
             let listed = [list_prefix(name), keys::used_image(&used.image)].concat();
             transaction.put(Table::Uses, &listed, Bytes::new());
             cluster.images += 1;
+            scans::add_use(transaction, entry, &used.image)?;
         }
         transaction.save(Table::Uses, &key, used);
     }

@@ -182,6 +182,8 @@ pub struct PutAccount {
     /// The first password. Only used when the account is created.
     #[serde(default)]
     pub password: Option<PasswordHash>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_scanner: Option<bool>,
 }
 
 impl PutAccount {
@@ -198,6 +200,7 @@ impl PutAccount {
             grants: None,
             groups: None,
             password: None,
+            is_scanner: None,
         }
     }
 }
@@ -270,6 +273,8 @@ pub struct AccountView {
     pub groups: BTreeSet<String>,
     pub grants: Vec<Grant>,
     pub has_password: bool,
+    #[serde(default)]
+    pub is_scanner: bool,
 }
 
 /// A token without its secret.
@@ -431,6 +436,8 @@ pub enum RequestedPermission {
     Keep(String),
     /// Manage accounts and policies.
     Administrate,
+    /// Do the work of a scanner.
+    Scan,
 }
 
 /// Checks whether a caller has a permission.

@@ -15,9 +15,11 @@ use crate::feature_level::{
     ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RESTORE_LEVEL,
     RETENTION_LEVEL, SESSIONS_LEVEL,
 };
+use crate::gate::GateCommand;
 use crate::mirror::MirrorCommand;
 use crate::replication::ReplicationCommand;
 use crate::resource::{ReplicationChange, ResourceChange, is_stored_name};
+use crate::scan::{InventoryChange, ScanCommand};
 use crate::worker::WorkerCommand;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
@@ -139,6 +141,14 @@ impl Command {
             Self::Mirror(command) => of_mirror(command),
             Self::Worker(command) => of_worker(command),
             Self::Replication(command) => of_replication(command),
+            Self::Scan(command) => of_scan(command),
+            Self::Gate(command) => match **command {
+                GateCommand::AdmitPull { .. } => row("admit_pull", DRAFT_LEVEL, Registry),
+                GateCommand::RecordRefusal { .. } => row("record_refusal", DRAFT_LEVEL, Registry).adding_data(),
+            },
+            Self::Judged(judged) => {
+                judged.command.traits().raised_if(true, DRAFT_LEVEL).with_content(512 * judged.verdicts.len())
+            }
             #[cfg(feature = "next-level")]
             Self::UpgradeProbe(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
         }
@@ -170,6 +180,7 @@ fn of_access(change: &AccessChange) -> Traits {
     match change {
         AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
             .raised_if(put.password.as_ref().is_some_and(|hash| hash.bcrypt.is_some()), DRAFT_LEVEL)
+            .raised_if(put.is_scanner.is_some(), DRAFT_LEVEL)
             .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
             .adding_data_if(put.is_new),
         AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
@@ -231,7 +242,9 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::DeleteRetention { .. } => row("delete_retention", RETENTION_LEVEL, Caller),
         ResourceChange::ConfirmRetention { .. } => row("confirm_retention", RETENTION_LEVEL, Caller),
         ResourceChange::PutWebhook { webhook, .. } => {
-            row("put_webhook", RETENTION_LEVEL, Caller).raised_if(!webhook.success_codes.is_empty(), DRAFT_LEVEL)
+            let is_new =
+                !webhook.success_codes.is_empty() || webhook.events.iter().any(|kind| kind.is_about_security());
+            row("put_webhook", RETENTION_LEVEL, Caller).raised_if(is_new, DRAFT_LEVEL)
         }
         ResourceChange::DeleteWebhook { .. } => row("delete_webhook", RETENTION_LEVEL, Caller),
         ResourceChange::ResendWebhook { .. } => row("resend_webhook", RETENTION_LEVEL, Caller),
@@ -269,6 +282,32 @@ fn of_replication(command: &ReplicationCommand) -> Traits {
         ReplicationCommand::AddMiss { .. } => row("add_miss", DRAFT_LEVEL, Registry),
         ReplicationCommand::SettleMiss { .. } => row("settle_miss", DRAFT_LEVEL, Registry),
         ReplicationCommand::SetUpload { .. } => row("set_upload", DRAFT_LEVEL, Registry),
+    }
+}
+
+fn of_scan(command: &ScanCommand) -> Traits {
+    let row = |name| row(name, DRAFT_LEVEL, Registry);
+    match command {
+        ScanCommand::Enable => row("enable_scans").adding_data(),
+        ScanCommand::Claim { .. } => row("claim_scan").adding_data(),
+        ScanCommand::Finish { .. } => row("finish_scan").adding_data(),
+        ScanCommand::Request { digests, .. } => row("request_scan").with_content(96 * digests.len()).adding_data(),
+        ScanCommand::Prioritize { digests } | ScanCommand::Requeue { digests, .. } => {
+            row("queue_scans").with_content(96 * digests.len()).adding_data()
+        }
+        // New advisories matter most when nothing else can be done, and they replace what is there.
+        ScanCommand::Inventory { change, .. } => row("change_inventory").with_content(match change {
+            InventoryChange::SwitchBase(rematched) => 1024 * rematched.found.len(),
+            InventoryChange::Count { counts, .. } => 128 * counts.len(),
+            InventoryChange::Claim
+            | InventoryChange::Renew
+            | InventoryChange::Release
+            | InventoryChange::Stage(_)
+            | InventoryChange::SwitchRecent
+            | InventoryChange::Hold(_) => 0,
+        }),
+        ScanCommand::DiscardInventory { .. } => row("discard_inventory"),
+        ScanCommand::ConfirmDatabase => row("confirm_database"),
     }
 }
 

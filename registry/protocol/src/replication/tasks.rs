@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Checkpoint, Replication};
+use crate::gate::GateRefusal;
 use crate::statistics::day_of;
 use roadstead_types::backoff::backoff;
 use roadstead_types::time::Time;
@@ -74,6 +75,9 @@ pub struct Following {
     pub phase: Phase,
     /// Why it does not go on.
     pub problem: Option<String>,
+    /// The problem is only that a gate waits for a scan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_waiting: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +123,9 @@ pub struct Report {
     pub counts: TagCounts,
     /// Why it has not seen all of the source.
     pub error: Option<String>,
+    /// Why a gate has not admitted one of the missing images. A refusal comes before one that waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<GateRefusal>,
 }
 
 impl Report {

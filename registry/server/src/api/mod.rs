@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 
+use crate::admission::Admission;
 use crate::api_error::{ApiError, Code, bad_request};
 use crate::request_context::{RequestContext, denied};
 pub use handler::{ApiResult, Handler, ResourceHandler};
@@ -31,6 +32,7 @@ use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::{RESERVED_ACCOUNT_NAMES, is_account_name};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_store::Store;
@@ -73,11 +75,15 @@ impl<'d> ApiContext<'d> {
         }
     }
 
+    pub(crate) const fn admission(&self) -> Admission<'d> {
+        Admission { index: self.index, store: self.store }
+    }
+
     /// Submits a change. The index checks the caller's permission again when it applies the change.
     pub(crate) async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
         self.check_delegation(&command).await?;
         match self.by {
-            RequestOrigin::HostAdministrator => self.index.submit(Some("machine"), command).await,
+            RequestOrigin::HostAdministrator => Ok(self.admission().submit(Some("machine"), command).await?.0),
             RequestOrigin::Client(request) => request.submit(command).await,
         }
     }
@@ -217,6 +223,11 @@ impl<'d> ApiContext<'d> {
                 (RequestedPermission::Keep((*account).to_owned()), OWNER_REQUIRED)
             }
             Permission::Administrator => (RequestedPermission::Administrate, ADMINISTRATOR_REQUIRED),
+            Permission::Scanner => {
+                // An index node of an older version could not read the query.
+                self.check_level(DRAFT_LEVEL).await?;
+                (RequestedPermission::Scan, SCANNER_REQUIRED)
+            }
         };
         match request.authorize(asks, true).await {
             Err(IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. }) => {
@@ -231,6 +242,8 @@ const HOST_ACCESS_REQUIRED: &str = "permission denied: this needs shell access t
                                     run the command there with --data or --config";
 const ADMINISTRATOR_REQUIRED: &str =
     "permission denied: this needs a registry administrator, logged in without a limited token";
+const SCANNER_REQUIRED: &str =
+    "permission denied: this needs a scanner; ask a registry administrator for `roadstead robot create NAME --scanner`";
 const OWNER_REQUIRED: &str = "permission denied: this needs the owner of the account or a registry administrator, logged in without a \
                               limited token";
 const PASSWORD_LOGIN_REQUIRED: &str =

@@ -58,7 +58,7 @@ pub(crate) struct ApiArgs {
     user: Option<String>,
     /// A PEM file with CA certificates to trust for --url, in addition to those of the system.
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_CA")]
-    ca: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
     /// Print JSON instead of text.
     #[arg(long, global = true)]
     pub json: bool,
@@ -147,9 +147,9 @@ impl ApiArgs {
 /// The registry answered that it does not do what was asked.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-struct RefusedRequest {
-    status: u16,
-    message: String,
+pub(crate) struct RefusedRequest {
+    pub status: u16,
+    pub message: String,
 }
 
 /// Whether a request can succeed later: the registry could not be reached, or could not answer.

@@ -5,12 +5,13 @@ use clap::{Args, Command};
 use crate::cli::ConfigArgs;
 
 /// The headings of the commands, with their names.
-const GROUPS: [(&str, &str); 6] = [
+const GROUPS: [(&str, &str); 7] = [
     ("Login commands", "login logout whoami"),
     ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
+    ("Security commands", "vulnerabilities affected sbom scan check gate exception"),
     ("Access commands", "user robot group token session person policy issuer audit"),
     (OF_STORED_KINDS, "retention webhook mirror replication quota"),
-    ("Server commands", "serve overview status config backup restore scrub index certificates"),
+    ("Server commands", "serve scanner overview status config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
 ];
 /// Also has all commands that no group names.
@@ -39,6 +40,15 @@ uses team/app:1.4
 events --repository 'team/**' --follow
 promote build/app:7f3c prod/app:stable
 undo 8123
+vulnerabilities team/app:1.4 --fixable --severity high
+affected CVE-2021-44228 --running
+affected --package log4j-core
+check build/app:7f3c --for prod/app:stable --wait
+gate try gate.yaml
+gate apply prod gate.yaml
+exception add CVE-2021-44228 --repository 'prod/**' --expires 30d --reason unreachable
+exception import app.openvex.json --repository 'prod/**'
+scanner --url registry.example.com --database ghcr.io/aquasecurity/trivy-db:2
 user create alice --administrator
 token create --expires 90d
 policy apply team policy.yaml

@@ -11,6 +11,8 @@ mod comparison;
 pub(crate) mod events;
 #[cfg(test)]
 mod example;
+mod exceptions;
+pub(crate) mod gates;
 pub(crate) mod images;
 mod issuers;
 mod managed_by;
@@ -21,6 +23,7 @@ pub(crate) mod policies;
 pub(crate) mod quotas;
 pub mod replications;
 pub(crate) mod retention;
+pub mod scans;
 mod selection;
 pub(crate) mod statistics;
 pub(crate) mod status;

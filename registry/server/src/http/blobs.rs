@@ -26,6 +26,7 @@ use roadstead_config::PRESIGNED_URL_LIFETIME;
 use roadstead_index::archive::owner;
 use roadstead_protocol::command::{BlobLink, Command, MarkDamaged};
 use roadstead_protocol::query::{Blob, GetBlob, Lookup};
+use roadstead_protocol::scan::SCANNER_SUBJECT;
 use roadstead_store::blob_reader::ReadError;
 use roadstead_types::byte_range::{self, ByteRange};
 use roadstead_types::digest::Digest;
@@ -52,7 +53,10 @@ pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Bl
         ByteRange::TooMany => return Err(ranges::too_many_ranges()),
     };
     let length = range.end - range.start;
-    if let Some(address) = redirect(&call.context.app, &blob, length).await? {
+    // A scanner can reach only the registry.
+    if call.context.subject() != Some(SCANNER_SUBJECT)
+        && let Some(address) = redirect(&call.context.app, &blob, length).await?
+    {
         let builder = response_with_digest(StatusCode::TEMPORARY_REDIRECT, &digest).header(LOCATION, address);
         let builder = response::mark_stale(builder, stale);
         return response::empty(builder.header(CONTENT_LENGTH, 0));

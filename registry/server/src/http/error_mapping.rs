@@ -158,7 +158,12 @@ impl From<Refusal> for ApiError {
                 let detail = json!({ "quota": quota, "share": share, "what": what, "needed": needed, "most": most });
                 new(StatusCode::FORBIDDEN, Code::Denied, &refusal).detail(detail)
             }
-            Refusal::Mirrored { .. } | Refusal::Replicated { .. } => new(StatusCode::FORBIDDEN, Code::Denied, &refusal),
+            Refusal::EvidenceUnavailable { .. } | Refusal::NeedsVerdicts { .. } => {
+                temporary_failure(&refusal.to_string(), refusal)
+            }
+            Refusal::Mirrored { .. } | Refusal::Replicated { .. } | Refusal::Gate(_) => {
+                new(StatusCode::FORBIDDEN, Code::Denied, &refusal)
+            }
             Refusal::AccountExists { .. }
             | Refusal::LastAdministrator
             | Refusal::AdministratorExists

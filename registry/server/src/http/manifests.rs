@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use self::push::ManifestPush;
 use super::body::Body;
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult, OCI_SUBJECT, OCI_TAG};
-use super::{HandlerContext, announced_length, blobs, conditions, tags};
+use super::{HandlerContext, announced_length, blobs, conditions, gated, tags};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use crate::listener::ClientDisconnected;
 use crate::push::receive::RequestBody;
@@ -21,6 +21,7 @@ use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
 use roadstead_protocol::command::{Command, DeleteManifest, DeleteTag};
 use roadstead_protocol::query::{GetManifest, Lookup, Manifest};
+use roadstead_protocol::scan::SCANNER_SUBJECT;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{self, ManifestError};
 use roadstead_types::reference::{Reference, Tag};
@@ -28,6 +29,8 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// The size that nearly all manifests stay below.
 const SMALL_MANIFEST_BYTES: usize = 64 << 10;
+/// A push can set 100 tags, and clients refuse that many headers.
+const MAX_WARNINGS: usize = 3;
 /// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
 static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 
@@ -82,11 +85,16 @@ pub async fn find(
 pub async fn respond(
     call: &HandlerContext,
     repository: &RepositoryName,
-    manifest: Manifest,
+    mut manifest: Manifest,
     builder: Builder,
     (Asked { head, tag }, is_stale): (Asked<'_>, bool),
 ) -> HandlerResult {
-    let is_use = !call.headers.contains_key(REPLICATION_HEADER);
+    // HEAD stays open: a push begins with it, and containerd prints only the reason of a refused GET.
+    if manifest.is_unadmitted && !head {
+        let warning = Box::pin(gated::admit(call, repository, &manifest, tag)).await?;
+        manifest.warnings.extend(warning);
+    }
+    let is_use = !call.headers.contains_key(REPLICATION_HEADER) && call.context.subject() != Some(SCANNER_SUBJECT);
     // HEAD counts, too: a node that has the image sends nothing else.
     if is_use && manifest.fetched.is_some() && !is_stale {
         Box::pin(call.mirrors.record_use(repository, &manifest)).await;
@@ -156,7 +164,7 @@ pub async fn put(
     // Large manifests queue for the index, for seconds if there are many. They are cancelled when their client disconnects.
     let cancel_on_disconnect = call.disconnected.clone().filter(|_| large_permit.is_some());
     let submission = push.submit(call, manifest);
-    let flaws = match cancel_on_disconnect {
+    let (flaws, warnings) = match cancel_on_disconnect {
         None => submission.await?,
         Some(ClientDisconnected(token)) => {
             token.run_until_cancelled(Box::pin(submission)).await.ok_or_else(client_disconnected)??
@@ -169,6 +177,7 @@ pub async fn put(
     if !flaws.is_empty() {
         builder = builder.header(WARNING, format!("299 - \"{flaws}\""));
     }
+    builder = warnings.iter().take(MAX_WARNINGS).fold(builder, |builder, text| response::warn(builder, text));
     if let Some(subject) = subject {
         builder = builder.header(OCI_SUBJECT, subject.to_string());
     }

@@ -22,10 +22,10 @@ use crate::upstream::UpstreamError;
 use roadstead_protocol::query::{GetBlob, ListReferrers, ListTags, Page, Referrer};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
 
 /// The mirrored repository of a request that may need the upstream.
 pub fn repository(call: &HandlerContext, action: &Action) -> Option<MirroredRepository> {
-    let mirror = call.target.mirror.as_ref().filter(|mirror| mirror.defined.mirror.has_upstream())?;
     let (Action::GetManifest { repository, .. }
     | Action::GetBlob { repository, .. }
     | Action::ListTags { repository, .. }
@@ -33,6 +33,11 @@ pub fn repository(call: &HandlerContext, action: &Action) -> Option<MirroredRepo
     else {
         return None;
     };
+    of_name(call, repository)
+}
+
+pub fn of_name(call: &HandlerContext, repository: &RepositoryName) -> Option<MirroredRepository> {
+    let mirror = call.target.mirror.as_ref().filter(|mirror| mirror.defined.mirror.has_upstream())?;
     let caller = call.context.caller.subject.clone();
     Some(MirroredRepository::new(call.mirrors.clone(), mirror.clone(), repository.clone(), caller))
 }

@@ -19,6 +19,7 @@ mod download;
 mod drain_body;
 mod error_mapping;
 mod event_stream;
+mod gated;
 mod groups;
 mod location;
 mod manifests;

@@ -9,7 +9,7 @@ use http::{Method, Response, StatusCode};
 use super::action::{Action, PageRequest};
 use super::response::{self, HandlerResult};
 use super::{
-    HandlerContext, access, blobs, conditions, error_mapping, manifests, mirrored, pagination, referrers, tags,
+    HandlerContext, access, blobs, conditions, error_mapping, gated, manifests, mirrored, pagination, referrers, tags,
 };
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::features::mirrors::blobs::BlobBody;
@@ -154,6 +154,9 @@ impl Pull<'_> {
                     repository.add_miss(&reference, found.digest).await.map_err(error_mapping::unavailable)?;
                     let (manifest, asked) =
                         (found.as_stored(app.index.time()), manifests::Asked::new(&reference, head));
+                    if let Reference::Tag(tag) = &reference {
+                        gated::refuse_uncopied(call, &repository.name, &manifest, tag).await?;
+                    }
                     return manifests::respond(call, &repository.name, manifest, Response::builder(), (asked, false))
                         .await;
                 }

@@ -25,6 +25,7 @@ use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::{Allowed, Authorize, RequestedPermission};
 use roadstead_protocol::access::policy::{Verb, Verbs};
+use roadstead_protocol::scan::SCANNER_SUBJECT;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time;
 use roadstead_types::time::Time;
@@ -157,6 +158,13 @@ pub async fn issue(
     let credentials = if credentials.is_placeholder() && !post { Credentials::None } else { credentials };
     let Granted { authentication, access, is_stale } = grant_access(app, &credentials, &request.scopes, source).await?;
     audited.known.clone_from(&authentication.caller.subject);
+    if authentication.caller.subject.as_deref() == Some(SCANNER_SUBJECT) {
+        return Err(ApiError::new(
+            http::StatusCode::FORBIDDEN,
+            crate::api_error::Code::Denied,
+            "the token of a scan cannot be renewed",
+        ));
+    }
     let is_nothing = !request.scopes.is_empty() && access.iter().all(TokenScope::is_catalog);
     if is_nothing && authentication.caller.everyone != app.config.access.anonymous_access() {
         return Err(ApiError::unknown_host());
@@ -173,7 +181,8 @@ pub async fn issue(
     let now = app.index.time();
     let expires_in = if is_stale { MIN_TOKEN_TTL_SECONDS } else { ttl_seconds(&authentication, now) };
     let scope = access.iter().filter_map(scope).collect::<Vec<_>>().join(" ");
-    let claims = claims(service, authentication.caller, access, now, expires_in)?;
+    let claims = Claims::new(service, authentication.caller, access, now, expires_in)
+        .map_err(|error| internal_error().cause(error))?;
     let token = key.map_or_else(|| Ok(ANONYMOUS_TOKEN.to_owned()), |key| claims.sign(&key));
     let token = token.map_err(|error| internal_error().cause(error))?;
     let is_exchange = request.grant_type.as_deref() == Some(TOKEN_EXCHANGE_GRANT);
@@ -297,32 +306,6 @@ fn ttl_seconds(authentication: &Authentication, now: Time) -> u64 {
     authentication
         .expires
         .map_or(lifetime, |expires| expires.saturating_sub(now.0 / 1000).clamp(MIN_TOKEN_TTL_SECONDS, lifetime))
-}
-
-fn claims(
-    service: &str,
-    caller: Caller,
-    access: Vec<TokenScope>,
-    now: Time,
-    lifetime: u64,
-) -> Result<Claims, ApiError> {
-    let mut id = [0; 16];
-    roadstead_types::random::fill(&mut id).map_err(|error| internal_error().cause(error))?;
-    let seconds = now.0 / 1000;
-    Ok(Claims {
-        iss: service.to_owned(),
-        aud: service.to_owned(),
-        sub: caller.subject.unwrap_or_default(),
-        exp: seconds + lifetime,
-        nbf: seconds,
-        iat: seconds,
-        jti: hex::encode(id),
-        access,
-        name: caller.name,
-        groups: caller.groups,
-        proof: caller.proof,
-        issuer_version: caller.issuer_version,
-    })
 }
 
 async fn form(mut body: RequestBody) -> Result<BytesMut, ApiError> {

@@ -13,6 +13,7 @@ use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::SigningKey;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs};
+use roadstead_types::random::{self, RandomError};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -149,6 +150,33 @@ impl TokenScope {
 }
 
 impl Claims {
+    /// `lifetime` is in seconds.
+    pub fn new(
+        service: &str,
+        caller: Caller,
+        access: Vec<TokenScope>,
+        now: Time,
+        lifetime: u64,
+    ) -> Result<Self, RandomError> {
+        let mut id = [0; 16];
+        random::fill(&mut id)?;
+        let seconds = now.0 / 1000;
+        Ok(Self {
+            iss: service.to_owned(),
+            aud: service.to_owned(),
+            sub: caller.subject.unwrap_or_default(),
+            exp: seconds + lifetime,
+            nbf: seconds,
+            iat: seconds,
+            jti: hex::encode(id),
+            access,
+            name: caller.name,
+            groups: caller.groups,
+            proof: caller.proof,
+            issuer_version: caller.issuer_version,
+        })
+    }
+
     pub fn sign(&self, key: &SigningKey) -> Result<String, jsonwebtoken::errors::Error> {
         let mut header = Header::new(Algorithm::EdDSA);
         header.kid = Some(key.id.clone());

@@ -18,6 +18,7 @@ use tokio_util::task::TaskTracker;
 use super::certificate_files;
 use super::readiness::Readiness;
 use super::readiness::endpoints::AdminHandler;
+use crate::cli::{ConfigArgs, Failure};
 use crate::listener::ConnectionLimits;
 use crate::listener::accept::{self, ListenerService};
 use crate::listener::drain::{Drain, Signals};
@@ -35,6 +36,22 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Open files that are not connections: those of the index, and objects that are read or written.
 const RESERVED_FILES: u64 = 256;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ServeArgs {
+    #[command(flatten)]
+    config: ConfigArgs,
+    /// Scan images for vulnerabilities, with trivy from the PATH (scanning.enabled).
+    #[arg(long)]
+    scan: bool,
+}
+
+impl ServeArgs {
+    pub fn load(mut self) -> Result<Config, Failure> {
+        self.config.set.extend(self.scan.then(|| "scanning.enabled=true".to_owned()));
+        self.config.load()
+    }
+}
 
 /// Runs the registry until a signal stops it.
 pub(crate) fn run(config: Config) -> anyhow::Result<()> {

@@ -48,11 +48,12 @@ impl DownloadedManifest {
             digest: self.digest,
             media_type: self.parsed.media_type.to_owned(),
             size: self.bytes.len() as u64,
-            subject: None,
+            subject: self.parsed.subject,
             time,
             bytes: Some(self.bytes.clone()),
             fetched: None,
             warnings: Vec::new(),
+            is_unadmitted: true,
         }
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
+use super::scan_metrics::ScanMetrics;
 use super::{Job, repeat};
 use roadstead_index::Index;
 use roadstead_protocol::retention::{ListRetentions, RetentionView};
@@ -19,6 +20,7 @@ pub struct WorkerMetrics {
     pub(crate) deleted_tags: IntCounter,
     pub(crate) deleted_manifests: IntCounter,
     pub(crate) attempts: IntCounterVec,
+    scans: ScanMetrics,
     over_limit: IntGaugeVec,
     paused: IntGaugeVec,
     pending: IntGaugeVec,
@@ -49,6 +51,7 @@ impl WorkerMetrics {
                 "Manifests deleted by retention",
             )?,
             attempts,
+            scans: ScanMetrics::register(registry)?,
             over_limit: gauge(
                 "roadstead_retention_braked_repositories",
                 "retention",
@@ -67,7 +70,7 @@ impl WorkerMetrics {
 
     /// Keeps the gauges up to date. Only the leader has them.
     pub(crate) async fn report(&self, index: &Index) {
-        repeat(index, GAUGE_INTERVAL, self.clone()).await;
+        tokio::join!(repeat(index, GAUGE_INTERVAL, self.clone()), repeat(index, GAUGE_INTERVAL, self.scans.clone()));
     }
 
     fn set_gauges(&self, retentions: &[RetentionView], webhooks: &[(String, WebhookRecord)]) {

@@ -6,6 +6,7 @@
 pub(crate) mod follower;
 mod metrics;
 pub(crate) mod pace;
+mod scan_metrics;
 
 use std::time::Duration;
 

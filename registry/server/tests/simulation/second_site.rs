@@ -110,8 +110,15 @@ async fn events(index: &Index) -> Vec<Event> {
     loop {
         let inventory = index.query(ListInventory { scope: scope.clone(), last: None, replication: None }).await;
         let order = EventOrder::After(EventCursor { epoch: index.cluster().epoch, position: 0, number: 0 });
-        let answer =
-            index.query_allow_stale(ListEvents { caller: None, order, repositories: Vec::new(), limit: 10_000 }).await;
+        let answer = index
+            .query_allow_stale(ListEvents {
+                caller: None,
+                order,
+                repositories: Vec::new(),
+                limit: 10_000,
+                with_security: false,
+            })
+            .await;
         let Ok(EventPage::Events { items, more: false, .. }) = answer.unwrap().answer else { panic!("no events") };
         if let Ok(Ok(page)) = inventory
             && items.last().is_some_and(|last| last.cursor.position >= page.checkpoint.position)

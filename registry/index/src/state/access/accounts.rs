@@ -43,6 +43,9 @@ pub struct Account {
     /// The IDs of its tokens, the oldest first.
     #[serde(default)]
     pub tokens: Vec<String>,
+    /// It can do the work of a scanner, and so read all images.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scanner: bool,
 }
 
 impl Account {
@@ -120,6 +123,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccoun
     account.description = put.description.clone().unwrap_or(account.description);
     account.is_disabled = put.is_disabled.unwrap_or(account.is_disabled);
     account.is_administrator = put.is_administrator.unwrap_or(account.is_administrator);
+    account.is_scanner = put.is_scanner.unwrap_or(account.is_scanner);
     account.expires = match put.expires {
         None => account.expires,
         Some(AccountExpiry::Never) => None,
@@ -143,6 +147,7 @@ fn new(kind: AccountKind, created: Time) -> Account {
         grants: Vec::new(),
         password: None,
         tokens: Vec::new(),
+        is_scanner: false,
     }
 }
 
@@ -161,6 +166,9 @@ fn problem(put: &PutAccount, most_groups: usize) -> Option<String> {
         return Some(
             "a robot cannot be an administrator: give it what it needs on the repositories it works with".into(),
         );
+    }
+    if !robot && put.is_scanner == Some(true) {
+        return Some("only a robot can be a scanner".into());
     }
     if !robot && put.grants.as_ref().is_some_and(|grants| !grants.is_empty()) {
         return Some("only robots have grants of their own: a user gets what policies grant".into());

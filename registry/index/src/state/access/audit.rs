@@ -14,6 +14,7 @@ use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::AUDIT_LEVEL;
 use roadstead_protocol::mirror::MirrorCommand;
 use roadstead_protocol::replication::ReplicationCommand;
+use roadstead_protocol::scan::ScanCommand;
 use roadstead_protocol::worker::WorkerCommand;
 use roadstead_types::time::Time;
 
@@ -43,6 +44,7 @@ pub fn record_command(
         // Other refusals are no access decisions, and nothing was changed.
         Err(_) => return Ok(()),
     };
+    let command = if let Command::Judged(judged) = command { &judged.command } else { command };
     let (command, caller) = match command {
         Command::OnBehalf(on_behalf) => (&on_behalf.command, Some(&on_behalf.caller)),
         command => (command, None),
@@ -150,6 +152,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             _ => return None,
         },
         Command::Worker(command) if matches!(**command, WorkerCommand::ApplyRetention(_)) => {}
+        Command::Scan(command) if **command == ScanCommand::ConfirmDatabase => {}
         Command::Access(change) => {
             match &**change {
                 AccessChange::RecordTokenUse { .. }
@@ -205,6 +208,9 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         | Command::ForgetBackup(_)
         | Command::RaiseLevel(_)
         | Command::OnBehalf(_)
+        | Command::Scan(_)
+        | Command::Gate(_)
+        | Command::Judged(_)
         | Command::RecordPulls(_)
         | Command::ReportImageUsage(_)
         | Command::ForgetImageUsage(_)

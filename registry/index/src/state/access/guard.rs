@@ -22,6 +22,7 @@ use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccountKind, SessionIdentity, has_own_record};
 use roadstead_protocol::access::policy::{Grant, Verb, Verbs, anonymous_verbs};
 use roadstead_protocol::access::visibility::VisiblePrefixes;
+use roadstead_protocol::scan::SCANNER_SUBJECT;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -37,6 +38,7 @@ pub struct ResolvedCaller {
     groups: Groups,
     grants: Vec<Grant>,
     pub is_administrator: bool,
+    is_scanner: bool,
     /// The account that the caller uses.
     account: Option<String>,
     limits: Option<TokenLimits>,
@@ -57,6 +59,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
         groups: caller.groups.clone(),
         grants: caller.grants.clone(),
         is_administrator: false,
+        is_scanner: false,
         account: None,
         limits: caller.limits.clone(),
         everyone: anonymous_verbs(caller.everyone),
@@ -115,6 +118,8 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
     resolved.groups.merge(&account.groups);
     resolved.grants.extend_from_slice(&account.grants);
     resolved.is_administrator = account.is_administrator;
+    // A token that a repository administrator has made stays within its repositories.
+    resolved.is_scanner = account.is_scanner && resolved.bounds.is_empty();
     resolved.account = Some(proof.account.clone());
     Ok(Ok(resolved))
 }
@@ -163,7 +168,8 @@ impl ResolvedCaller {
     pub fn decide(&self, verb: Verb, repository: &str) -> Decision<'_> {
         let principal = self.principal();
         let rules = &self.policies.rules;
-        if self.is_administrator {
+        // No rule hides an image from its scan. The token names the one repository.
+        if self.is_administrator || (verb == Verb::Pull && self.is_trivy()) {
             return Decision { is_allowed: true, reason: DecisionReason::Administrator };
         }
         if self.subject.is_none() && self.restricted.as_ref().is_some_and(|names| names.contains(repository)) {
@@ -237,6 +243,33 @@ impl ResolvedCaller {
             return Ok(());
         }
         Err(if self.subject.is_none() { Denial::Unauthenticated } else { Denial::Denied })
+    }
+
+    /// Checks that the caller is a scanner or an administrator, without a limited token.
+    pub fn check_scanner(&self) -> Result<(), Denial> {
+        if self.is_scanner && self.limits.is_none() { Ok(()) } else { self.check_administrator() }
+    }
+
+    /// Whether the caller has one of the short tokens that scanners get for Trivy.
+    pub fn is_trivy(&self) -> bool {
+        self.limits.is_some() && self.subject.as_deref() == Some(SCANNER_SUBJECT)
+    }
+
+    /// Whether the caller's credentials allow a push, although its bearer token may have been requested only for a pull.
+    pub fn could_push(
+        &self,
+        records: &dyn Records,
+        caller: &Caller,
+        name: &RepositoryName,
+    ) -> Result<bool, RecordsError> {
+        let grants = match &caller.proof {
+            Some(AccountCredentials { by: CredentialKind::Token(id), .. }) => {
+                tokens::get(records, id)?.and_then(|token| token.limits)
+            }
+            _ => None,
+        };
+        let allows = |grants| TokenLimits { grants, ..TokenLimits::default() }.allows(Verb::Push, name.as_str());
+        Ok(self.decide(Verb::Push, name.as_str()).is_allowed && grants.is_none_or(allows))
     }
 
     /// Checks that the caller can manage the password and the tokens of an account: as its owner or as an administrator.

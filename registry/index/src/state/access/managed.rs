@@ -37,7 +37,8 @@ pub fn allows(
         AccessChange::PutAccount(put) => {
             let is_unprivileged_robot = put.kind == AccountKind::Robot
                 && put.groups.as_ref().is_none_or(BTreeSet::is_empty)
-                && put.is_administrator != Some(true);
+                && put.is_administrator != Some(true)
+                && put.is_scanner != Some(true);
             let grants = put.grants.as_deref();
             let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants));
             let may_exist = match put {
@@ -77,6 +78,7 @@ pub fn allows(
 pub fn is_managed(repository_admin: &ResolvedCaller, area: &ManagedArea, name: &str, account: &Account) -> bool {
     account.kind == AccountKind::Robot
         && account.groups.is_empty()
+        && !account.is_scanner
         && are_in(area, &account.grants)
         && covers_robot_permissions(repository_admin, name)
 }

@@ -17,7 +17,7 @@ pub mod people;
 pub mod policies;
 pub mod queries;
 pub mod quotas;
-mod record_cache;
+pub(super) mod record_cache;
 mod session_queries;
 pub mod sessions;
 pub mod tokens;

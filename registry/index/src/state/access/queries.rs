@@ -42,6 +42,7 @@ fn view(name: &str, account: Account) -> AccountView {
         groups: (*account.groups).clone(),
         grants: account.grants,
         has_password: account.password.is_some(),
+        is_scanner: account.is_scanner,
     }
 }
 
@@ -290,6 +291,7 @@ impl Query for Authorize {
             RequestedPermission::On(verb, repository) => resolved.check(*verb, repository),
             RequestedPermission::Keep(account) => resolved.check_owner(account),
             RequestedPermission::Administrate => resolved.check_administrator(),
+            RequestedPermission::Scan => resolved.check_scanner(),
         };
         Ok(guard::resolve_caller(records, &self.caller)?.and_then(check).map(|()| Authorized { level }))
     }
@@ -387,6 +389,7 @@ repository_query!(ListImages, "asked_list_images", Pull);
 repository_query!(PlanDeletion, "asked_plan_deletion", Pull);
 repository_query!(ListTagPulls, "asked_list_tag_pulls", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
+repository_query!(roadstead_protocol::scan::queries::GetScans, "asked_get_scans", Pull);
 
 impl RepositoryQuery for GetBlob {
     const AUTHORIZED_NAME: &'static str = "asked_get_blob";

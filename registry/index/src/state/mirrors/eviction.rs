@@ -10,6 +10,7 @@ use super::super::{Entry, images, manifests, settings, tags, use_queries};
 use super::{Kind, definitions, fetched, mirror_of, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, scan_prefix};
+use crate::state::gates::admissions;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, EVICTION_PROTECTION_MS, MirrorUsage};
@@ -168,7 +169,7 @@ fn run(
         if use_queries::is_run_from_mirror(transaction, &repository, &digest)? {
             set_used(transaction, &repository, &digest, entry.time);
         } else {
-            manifests::remove(transaction, entry, &repository, &digest, entry.time)?;
+            admissions::evict(transaction, entry, &repository, &digest)?;
         }
     }
     if examined > 0 {

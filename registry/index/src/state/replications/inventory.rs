@@ -172,6 +172,7 @@ impl Reader<'_> {
                 (Some(*digest), false, record.as_ref().map_or(Some(time), pushed))
             }
             Change::TagDeleted { .. } => (before, true, None),
+            Change::Security(_) => return Ok(None),
         };
         Ok(digest.map(|digest| InventoryItem {
             pushed,

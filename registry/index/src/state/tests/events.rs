@@ -18,7 +18,8 @@ fn world() -> World {
 }
 
 fn list(world: &World, order: EventOrder, limit: usize) -> (Vec<Event>, Option<EventCursor>, bool) {
-    match world.ask(ListEvents { caller: None, order, repositories: Vec::new(), limit }).unwrap() {
+    match world.ask(ListEvents { caller: None, order, repositories: Vec::new(), limit, with_security: false }).unwrap()
+    {
         EventPage::Events { items, next, more } => (items, next, more),
         gone @ EventPage::Gone { .. } => panic!("{gone:?}"),
     }
@@ -102,7 +103,13 @@ fn a_list_that_lost_events_says_where_to_begin_again() {
     // Nothing after the first push was lost, although its own events are gone.
     assert_eq!(follow(&world, first, 10).len(), 2);
     let gone = |after| {
-        let query = ListEvents { caller: None, order: EventOrder::After(after), repositories: Vec::new(), limit: 9 };
+        let query = ListEvents {
+            caller: None,
+            order: EventOrder::After(after),
+            repositories: Vec::new(),
+            limit: 9,
+            with_security: false,
+        };
         match world.ask(query).unwrap() {
             EventPage::Gone { oldest, latest } => (oldest, latest),
             page @ EventPage::Events { .. } => panic!("{page:?}"),
@@ -133,7 +140,8 @@ fn events_of_hidden_repositories_are_left_out_and_anonymous_callers_see_no_names
     let everyone = |access| {
         let caller = Some(Caller::anonymous(access, None, world.now));
         let order = EventOrder::After(START_CURSOR);
-        match world.ask(ListEvents { caller, order, repositories: Vec::new(), limit: 9 }).unwrap() {
+        match world.ask(ListEvents { caller, order, repositories: Vec::new(), limit: 9, with_security: false }).unwrap()
+        {
             EventPage::Events { items, .. } => items,
             gone @ EventPage::Gone { .. } => panic!("{gone:?}"),
         }
@@ -142,6 +150,7 @@ fn events_of_hidden_repositories_are_left_out_and_anonymous_callers_see_no_names
     let seen = everyone(AnonymousAccess::Pull);
     assert!(seen.len() == 2 && seen.iter().all(|event| event.who.is_none()), "{seen:?}");
     let order = EventOrder::After(START_CURSOR);
-    let query = ListEvents { caller: None, order, repositories: vec!["b/**".parse().unwrap()], limit: 9 };
+    let query =
+        ListEvents { caller: None, order, repositories: vec!["b/**".parse().unwrap()], limit: 9, with_security: false };
     assert!(matches!(world.ask(query).unwrap(), EventPage::Events { items, .. } if items.is_empty()));
 }

@@ -206,6 +206,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
         grants: change.grants.as_deref().map(grants).transpose().map_err(bad_request)?,
         groups: change.groups.clone(),
         password: None,
+        is_scanner: change.scanner,
     })
 }
 

@@ -119,6 +119,7 @@ impl UserFields {
             expires: self.expires.clone().map(|expiry| expiry.0),
             groups: (!groups.is_empty()).then_some(groups),
             grants: None,
+            scanner: None,
         }
     }
 }
@@ -192,6 +193,9 @@ pub(crate) struct RobotFields {
     /// repeated. Replaces all earlier grants. Policies can allow more.
     #[arg(long = "allow", value_name = "PATTERN=ROLE", value_parser = grant)]
     grants: Vec<GrantBody>,
+    /// Let it run `roadstead scanner`, which reads all images; `false` ends that.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    scanner: Option<bool>,
     /// Disable the account; `false` enables it again.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     disabled: Option<bool>,
@@ -209,6 +213,7 @@ impl RobotFields {
             expires: self.expires.clone().map(|expiry| expiry.0),
             groups: None,
             grants: (!self.grants.is_empty()).then(|| self.grants.clone()),
+            scanner: self.scanner,
         }
     }
 }

@@ -246,6 +246,7 @@ impl AccountForm {
             }),
             groups: groups.map(names),
             grants: self.grants.as_deref().filter(|_| !is_user).map(read_grants).transpose()?,
+            scanner: None,
         })
     }
 }

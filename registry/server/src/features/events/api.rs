@@ -25,8 +25,8 @@ pub struct Events {
 impl ApiContext<'_> {
     /// Lists the events that the caller can see.
     pub async fn events(&self, query: &EventQuery) -> Result<Events, ApiError> {
-        let EventQuery { order, repositories, limit, .. } = query.clone();
-        let query = ListEvents { caller: self.caller(), order, repositories, limit };
+        let EventQuery { order, repositories, limit, with_security, .. } = query.clone();
+        let query = ListEvents { caller: self.caller(), order, repositories, limit, with_security };
         let page = self.index.query_allow_stale(query).await?;
         match page.answer.map_err(crate::request_context::denied)? {
             EventPage::Events { items, next, more } => {

@@ -39,6 +39,9 @@ pub(crate) struct EventsArgs {
     /// --after.
     #[arg(long, short = 'n', value_name = "NUMBER")]
     limit: Option<usize>,
+    /// Also show the events of scans, gates and exceptions.
+    #[arg(long)]
+    security: bool,
     #[command(flatten)]
     api: ApiArgs,
 }
@@ -47,7 +50,7 @@ pub(crate) struct EventsArgs {
 const LATEST_EVENTS: usize = 20;
 
 pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
-    let EventsArgs { repository, after, follow, limit, api } = arguments;
+    let EventsArgs { repository, after, follow, limit, security, api } = arguments;
     api.run(|client| async move {
         let patterns: Vec<Pattern> =
             repository.iter().map(|pattern| client.without_host(pattern).parse()).collect::<Result<_, _>>()?;
@@ -57,7 +60,8 @@ pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
             Some(after) if after.contains('.') => after.parse()?,
             Some(position) => cursor_after(&client, &position).await?,
             None => {
-                let (events, latest) = latest_events(&client, &patterns, limit.unwrap_or(LATEST_EVENTS)).await?;
+                let (events, latest) =
+                    latest_events(&client, (&patterns, security), limit.unwrap_or(LATEST_EVENTS)).await?;
                 if !follow {
                     if events.is_empty() {
                         eprintln!(
@@ -76,7 +80,7 @@ pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
         while left > 0 {
             let wait_seconds = if follow { FOLLOW_WAIT_SECONDS } else { 0 };
             let query = EventQuery::new(EventOrder::After(after), patterns.clone(), EVENTS_PER_PAGE);
-            let query = EventQuery { wait_seconds, registry: registry.clone(), ..query };
+            let query = EventQuery { wait_seconds, registry: registry.clone(), with_security: security, ..query };
             let page = match client.call(ListEvents { query }).await {
                 Err(error) if follow && is_temporary(&error) => {
                     // The registry restarts, or has no leader. No event is missed.
@@ -104,15 +108,15 @@ pub(crate) fn run(arguments: EventsArgs) -> Result<(), Failure> {
 /// The newest events, the newest first, and the ID of the latest event of all.
 async fn latest_events(
     client: &ApiClient,
-    patterns: &[Pattern],
+    (patterns, with_security): (&[Pattern], bool),
     count: usize,
 ) -> anyhow::Result<(Vec<EventBody>, EventCursor)> {
     let (mut events, mut before, mut latest) = (Vec::new(), None, None);
     loop {
         let rest = count - events.len();
-        let page = client
-            .call(ListEvents { query: EventQuery::new(EventOrder::Before(before), patterns.to_vec(), rest) })
-            .await?;
+        let query =
+            EventQuery { with_security, ..EventQuery::new(EventOrder::Before(before), patterns.to_vec(), rest) };
+        let page = client.call(ListEvents { query }).await?;
         events.extend(page.events.into_iter().take(rest));
         let newest = *latest.get_or_insert(page.latest);
         // A page examines a limited number of events.
@@ -125,7 +129,7 @@ async fn latest_events(
 
 /// The ID after which the events behind a position of the log follow.
 async fn cursor_after(client: &ApiClient, position: &str) -> anyhow::Result<EventCursor> {
-    let (_, latest) = latest_events(client, &[], 0).await?;
+    let (_, latest) = latest_events(client, (&[], false), 0).await?;
     Ok(format!("{}.{position}.{}", latest.epoch, u32::MAX).parse()?)
 }
 
@@ -163,6 +167,9 @@ fn line(event: &EventBody) -> String {
         (None, Some(digest)) => format!("{}@{digest}", event.repository),
         (None, None) => event.repository.clone(),
     };
+    if let Some(security) = &event.security {
+        return format!("{} {} {what} {security}", event.position, event.time);
+    }
     let change = match (event.kind.as_str(), event.before.as_ref().map(short), digest) {
         ("tag.set", Some(before), Some(now)) => format!("moved from {before} to {now}"),
         ("tag.set", None, Some(now)) => format!("set to {now}"),
@@ -193,6 +200,7 @@ pub(crate) async fn print_history(
         before: change.before,
         who: change.who,
         cause: change.cause,
+        security: None,
     };
     let events: Vec<_> = changes.into_iter().map(event).collect();
     let uses = uses_of_tags(client, &events).await;
@@ -217,6 +225,7 @@ mod tests {
             before: Some(digest("a")),
             who: Some("robot:ci".into()),
             cause: Some("release:2027.1".into()),
+            security: None,
         };
         let expected = "8123 2026-12-01T02:13:00Z robot:ci team/app:latest moved from sha256:aaaaaaaaaaaa to sha256:bbbbbbbbbbbb \
                         (release:2027.1)";

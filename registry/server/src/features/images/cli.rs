@@ -189,6 +189,7 @@ pub(super) fn print_changes(json: bool, what: &str, changes: &Changes) -> anyhow
     if json {
         return print_json(changes);
     }
+    crate::cli::api::print_warnings(&changes.warnings);
     let undo = changes.positions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
     let hint = if undo.is_empty() { String::new() } else { format!("; `roadstead undo {undo}` reverts it") };
     if changes.tags + changes.manifests > 0 || changes.skipped == 0 {

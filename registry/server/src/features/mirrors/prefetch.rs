@@ -27,6 +27,9 @@ const MAX_NEW_ATTACHMENTS: usize = 64;
 const MAX_ATTACHMENTS: usize = 1000;
 /// After this time, a pull looks for new attachments.
 const ATTACHMENTS_INTERVAL_MS: u64 = 24 * 3_600_000;
+/// How often an image that a gate refuses makes the mirror look for new signatures, and how long its client waits for that.
+const SIGNATURES_INTERVAL_MS: u64 = 60_000;
+const SIGNATURES_TIMEOUT: Duration = Duration::from_secs(10);
 /// How soon a pull starts the work for an image again, after a success and after a failure.
 const PREFETCH_INTERVAL: Duration = Duration::from_hours(1);
 const PREFETCH_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -114,6 +117,15 @@ impl MirroredRepository {
             }
         };
         tokio::spawn(self.mirrors.transfers.stopping.clone().run_until_cancelled_owned(Box::pin(work)));
+    }
+
+    /// Fetches the attachments of an image that a gate is about to judge. The gate judges by what is here, also if this fails.
+    pub async fn fetch_signatures(&self, manifest: &Manifest) {
+        let is_due = |time: Time| time.after(SIGNATURES_INTERVAL_MS) <= self.app().index.time();
+        if manifest.fetched.is_some() && self.attachments_time(manifest).is_none_or(is_due) {
+            let key = self.image_key(manifest);
+            drop(tokio::time::timeout(SIGNATURES_TIMEOUT, Box::pin(self.fetch_attachments(&key))).await);
+        }
     }
 
     /// Leaves an upstream that refuses requests to the clients.

@@ -11,6 +11,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use crate::upstream::api::DownloadedManifest;
+use roadstead_protocol::gate::GateRefusal;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::ManifestParts;
 
@@ -33,6 +34,9 @@ pub enum CopyError {
     /// The target takes no more into this repository.
     #[error("{0}")]
     Refused(String),
+    /// A gate has not admitted an image. Its content is here, and its tag is not.
+    #[error(transparent)]
+    Gated(GateRefusal),
     /// Nothing else can be copied either.
     #[error("{0}")]
     Stopped(String),

@@ -148,6 +148,9 @@ impl Pass {
             }
             Err(error) => {
                 self.tally.missing(image, &error);
+                if let CopyError::Gated(refusal) = error {
+                    self.tally.gated(refusal);
+                }
                 Ok(())
             }
         }

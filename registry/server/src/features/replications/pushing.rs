@@ -62,7 +62,7 @@ async fn check_original(pass: &Pass, record: &ReplicationRecord) -> CopyResult {
 
 async fn present(pass: &Pass) -> CopyResult<Following> {
     let checkpoint = pass.active.local_page(pass.active.local_patterns(), None).await?.checkpoint;
-    Ok(Following { checkpoint, phase: Phase::Following, problem: None })
+    Ok(Following { checkpoint, phase: Phase::Following, problem: None, is_waiting: false })
 }
 
 pub async fn follow(pass: &Pass) -> CopyResult {

@@ -14,9 +14,11 @@ use super::is_mutant;
 use super::limits::MAX_TRANSFERS;
 use super::pass::Pass;
 pub use comparison::compare;
+use comparison::comparing;
 use roadstead_protocol::replication::{
     Commit, Following, InventoryChanges, InventoryEntry, InventoryItem, ItemKey, MAX_COMMITTED_ITEMS, Phase,
 };
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::time::Time;
 
 /// How far it looks for the deletion of an image that cannot be copied.
@@ -78,7 +80,8 @@ impl Follower<'_> {
     /// Changes that are too many for one entry show as a comparison meanwhile.
     async fn commit(&mut self, mut items: Vec<InventoryItem>, after: Following, synced: Option<Time>) -> CopyResult {
         items.retain(|item| if item.deleted { !is_mutant!(IgnoredDeletion) } else { item.tag.is_some() });
-        items.sort_by_key(|item| item.tag.is_none());
+        // Signatures come before the tags that gates judge by them.
+        items.sort_by_key(|item| item.tag.as_ref().map_or(2, |tag| u8::from(attached_to(tag).is_none())));
         let most = if is_mutant!(TornRelease) { 1 } else { MAX_COMMITTED_ITEMS };
         loop {
             let part = items.drain(..most.min(items.len())).collect();
@@ -102,8 +105,9 @@ impl Follower<'_> {
         let problem = result.as_ref().err().map(ToString::to_string);
         let synced = is_mutant!(HiddenLag).then(|| self.pass.active.index().time());
         if problem.is_some() && problem != self.state.problem {
+            let is_waiting = matches!(&result, Err(CopyError::Gated(refusal)) if refusal.is_waiting);
             // The first error tells more.
-            drop(self.commit(Vec::new(), Following { problem, ..self.state.clone() }, synced).await);
+            drop(self.commit(Vec::new(), Following { problem, is_waiting, ..self.state.clone() }, synced).await);
         }
         result
     }
@@ -128,7 +132,7 @@ impl Follower<'_> {
         }
         let checkpoint = active.source_page(None).await?.checkpoint;
         self.check_registry(&checkpoint)?;
-        self.commit(Vec::new(), Following { checkpoint, phase: Phase::Comparing, problem: None }, None).await?;
+        self.commit(Vec::new(), comparing(checkpoint), None).await?;
         Ok(None)
     }
 
@@ -139,7 +143,8 @@ impl Follower<'_> {
         mut synced: Option<Time>,
     ) -> CopyResult<Option<Items>> {
         let active = &self.pass.active;
-        let (mut taken, mut is_skipping) = (entries.len(), false);
+        // `tried` is the most entries that were attempted at once.
+        let (mut taken, mut tried, mut is_skipping) = (entries.len(), entries.len(), false);
         loop {
             active.limits.set_waiting_tags(count_tags(&entries));
             let items = merge(&entries[..taken]);
@@ -150,7 +155,7 @@ impl Follower<'_> {
             });
             // What blocks a comparison is not among its events.
             let problem = self.state.problem.clone().filter(|_| self.state.phase == Phase::Comparing);
-            let after = Following { checkpoint, problem, phase: self.state.phase };
+            let after = Following { checkpoint, problem, ..self.state.clone() };
             let Failure(manifest, error) = match self.pass.stage(&due).await {
                 Ok(()) => match self.commit(due.into_values().collect(), after, synced).await {
                     Ok(()) => {
@@ -178,6 +183,11 @@ impl Follower<'_> {
                 }
                 if entries.iter().map(|entry| entry.items.len()).sum::<usize>() > MAX_WAITING_ITEMS {
                     return if error.is_permanent() { Ok(None) } else { Err(error) };
+                }
+                // A later entry may bring the signature that a gate misses, or move the tag on.
+                if !has_more && matches!(error, CopyError::Gated(_)) && tried < entries.len() {
+                    tried = entries.len();
+                    break tried - taken;
                 }
                 let Some(last) = entries.last().filter(|_| has_more) else { return Err(error) };
                 let InventoryChanges::Entries { entries: later, more } =

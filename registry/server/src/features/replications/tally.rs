@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use roadstead_protocol::gate::GateRefusal;
 use roadstead_protocol::replication::{Difference, MAX_DIFFERENCES, TagCounts};
 
 const MAX_TEXT_CHARS: usize = 500;
 
 #[derive(Debug, Default)]
-pub struct Tally(Mutex<(TagCounts, BTreeSet<Difference>)>);
+pub struct Tally(Mutex<(TagCounts, BTreeSet<Difference>)>, Mutex<Option<GateRefusal>>);
 
 impl Tally {
     fn lock(&self) -> MutexGuard<'_, (TagCounts, BTreeSet<Difference>)> {
@@ -38,6 +39,18 @@ impl Tally {
         if differences.len() > MAX_DIFFERENCES {
             differences.pop_last();
         }
+    }
+
+    /// Keeps one of the refusals of gates. A final one replaces one that waits.
+    pub fn gated(&self, refusal: GateRefusal) {
+        let mut kept = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        if kept.as_ref().is_none_or(|kept| kept.is_waiting) {
+            *kept = Some(refusal);
+        }
+    }
+
+    pub fn take_gated(&self) -> Option<GateRefusal> {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     pub fn counts(&self) -> TagCounts {

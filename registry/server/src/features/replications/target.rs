@@ -47,6 +47,7 @@ impl From<PushError> for CopyError {
             PushError::Refused(refusal @ (Refusal::QuotaExceeded { .. } | Refusal::Mirrored { .. })) => {
                 Self::Refused(refusal.to_string())
             }
+            PushError::Refused(Refusal::Gate(refusal)) => Self::Gated(refusal),
             PushError::Refused(refusal) => Self::Failed(refusal.to_string()),
             PushError::Digest { expected, .. } => {
                 Self::Unusable(format!("the blob {expected} is damaged at the source"))

@@ -94,6 +94,7 @@ impl ResourcePages for Replications {
             ReplicationState::Following => title("Following", "跟隨中"),
             ReplicationState::Comparing => title("Comparing", "比對中"),
             ReplicationState::Blocked => title("Blocked", "受阻"),
+            ReplicationState::Waiting => title("Waiting for a scan", "等待掃描"),
             ReplicationState::Diverged => title("Diverged", "已分歧"),
             ReplicationState::Incomplete => title("Incomplete", "不完整"),
             ReplicationState::Finished => title("Finished", "已結束"),

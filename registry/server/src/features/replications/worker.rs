@@ -204,5 +204,15 @@ async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
     if error.is_some() || counts.copied + counts.missing > 0 {
         tracing::info!(replication = pass.active.name, %counts, error, "a replication has compared its repositories");
     }
-    (Report { request: None, began, ended: pass.active.index().time(), counts, error }, differences)
+    (
+        Report {
+            request: None,
+            began,
+            ended: pass.active.index().time(),
+            counts,
+            error,
+            gate: pass.tally.take_gated(),
+        },
+        differences,
+    )
 }

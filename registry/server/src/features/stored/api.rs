@@ -1,5 +1,6 @@
 //! API operations on stored resources.
 
+use super::StoredFeature;
 use crate::api::{ApiContext, ApiResult, ResourceHandler, changed_meanwhile, check_name};
 use crate::api_error::{bad_request, internal_error};
 use roadstead_api::stored::{FollowerStatus, Named, Stored, StoredKind};
@@ -8,25 +9,42 @@ use roadstead_protocol::access::delegation::{Authored, ObjectKind};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::resource::{ListStored, ResourceChange, StoredRecord, StoredResource, stored_name};
+use roadstead_protocol::resource::{GetStored, ListStored, ResourceChange, StoredRecord, StoredResource, stored_name};
 
-impl<K: StoredKind> ResourceHandler for Stored<K> {
+/// Those of the records that the caller can see.
+async fn shown<K: StoredKind>(
+    context: ApiContext<'_>,
+    records: Vec<(String, StoredRecord)>,
+) -> ApiResult<Vec<Named<K>>> {
+    let mut all = Vec::new();
+    for (name, StoredRecord { resource: StoredResource { spec, grants, .. }, revision, state, failures }) in records {
+        let is_managed = !grants.is_empty() && grants.iter().all(|grant| context.shows(&grant.repositories));
+        if context.area.is_none() || is_managed {
+            let spec = serde_json::from_str(&spec).map_err(|error| internal_error().cause(error))?;
+            let status = (!K::IS_RULE).then(|| FollowerStatus::of(state, failures));
+            all.push(Named { name, spec, revision, authored: Authored::default(), status });
+        }
+    }
+    let names: Vec<_> = all.iter().map(|named| stored_name(K::PLURAL, &named.name)).collect();
+    let places = names.iter().zip(all.iter_mut().map(|named| &mut named.authored)).collect();
+    context.add_authors(ObjectKind::Resource, places).await?;
+    Ok(all)
+}
+
+impl<K: StoredFeature> ResourceHandler for Stored<K> {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<Named<K>>> {
         context.check_level(DRAFT_LEVEL).await?;
-        let mut all = Vec::new();
-        for (name, record) in context.index.query(ListStored { kind: K::PLURAL.to_owned() }).await? {
-            let StoredRecord { resource: StoredResource { spec, grants }, revision, state, failures } = record;
-            let is_managed = !grants.is_empty() && grants.iter().all(|grant| context.shows(&grant.repositories));
-            if context.area.is_none() || is_managed {
-                let spec = serde_json::from_str(&spec).map_err(|error| internal_error().cause(error))?;
-                let status = FollowerStatus::of(state, failures);
-                all.push(Named { name, spec, revision, authored: Authored::default(), status });
-            }
-        }
-        let names: Vec<_> = all.iter().map(|named| stored_name(K::PLURAL, &named.name)).collect();
-        let places = names.iter().zip(all.iter_mut().map(|named| &mut named.authored)).collect();
-        context.add_authors(ObjectKind::Resource, places).await?;
-        Ok(all)
+        shown(context, context.index.query(ListStored { kind: K::PLURAL.to_owned() }).await?).await
+    }
+
+    async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<Named<K>> {
+        context.check_level(DRAFT_LEVEL).await?;
+        // No longer name is valid, and the index limits the length of a key.
+        let record = context.index.query(GetStored { name: stored_name(K::PLURAL, &format!("{name:.100}")) }).await?;
+        shown(context, Vec::from_iter(record.map(|record| (name.to_owned(), record))))
+            .await?
+            .pop()
+            .ok_or_else(|| Self::unknown(name))
     }
 
     async fn store(context: ApiContext<'_>, name: &str, spec: K) -> ApiResult<Named<K>> {
@@ -41,7 +59,7 @@ impl<K: StoredKind> ResourceHandler for Stored<K> {
 }
 
 /// Stores a spec. With `expected`, only if the resource has that revision.
-pub(super) async fn put<K: StoredKind>(
+pub(super) async fn put<K: StoredFeature>(
     context: ApiContext<'_>,
     name: &str,
     spec: &K,
@@ -49,10 +67,11 @@ pub(super) async fn put<K: StoredKind>(
 ) -> ApiResult {
     check_name(K::NOUN, name)?;
     let grants = spec.validate().map_err(bad_request)?;
+    let rule = spec.check(context.index.time()).and_then(|()| spec.rule()).map_err(bad_request)?;
     let spec = serde_json::to_string(spec).map_err(|error| internal_error().cause(error))?;
     // An index node of an older version could not read the command.
     context.check_level(DRAFT_LEVEL).await?;
-    let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants });
+    let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants, rule });
     let change = AccessChange::Resource(Box::new(ResourceChange::PutResource { name, resource, expected }));
     match context.submit(Command::Access(Box::new(change))).await {
         Ok(_) => Ok(()),

@@ -2,26 +2,38 @@
 
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
 
+use super::{MoreCommands, StoredFeature};
 use crate::cli::Failure;
 use crate::cli::api::files::read_document;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use crate::cli::table::print_rows;
 use crate::cli::terminal::print_line;
+use crate::cli::times::now;
 use roadstead_api::stored::{Named, Stored, StoredKind};
 
-pub(super) fn command<K: StoredKind>() -> Command {
+pub(super) fn command<K: StoredFeature>() -> Command {
     let command = ResourceCommand::<Stored<K>>::augment_subcommands(Command::new(K::NOUN));
-    command.about(K::ABOUT).subcommand_required(true).arg_required_else_help(true)
+    K::Commands::augment_subcommands(command).about(K::ABOUT).subcommand_required(true).arg_required_else_help(true)
 }
 
-pub(super) fn run<K: StoredKind>(matches: &ArgMatches) -> Result<(), Failure> {
+pub(super) fn run<K: StoredFeature>(matches: &ArgMatches) -> Result<(), Failure> {
+    if matches.subcommand_name().is_some_and(K::Commands::has_subcommand) {
+        return K::Commands::from_arg_matches(matches).unwrap_or_else(|error| error.exit()).run();
+    }
     ResourceCommand::<Stored<K>>::from_arg_matches(matches).unwrap_or_else(|error| error.exit()).run()
 }
 
 impl<K: StoredKind> ResourceCommands for Stored<K> {
-    const LIST: &str = "List them, how far they have come, and why they fail";
-    const APPLY: &str =
-        "Create one, which gets the events from now on, or change it and attempt its failed events again";
+    const LIST: &str = if K::IS_RULE {
+        "List them with their authors"
+    } else {
+        "List them, how far they have come, and why they fail"
+    };
+    const APPLY: &str = if K::IS_RULE {
+        "Create or change one. What was admitted before stays admitted"
+    } else {
+        "Create one, which gets the events from now on, or change it and attempt its failed events again"
+    };
 
     type ApplyArgs = FileArg;
     type DeleteArgs = NoArgs;
@@ -31,10 +43,9 @@ impl<K: StoredKind> ResourceCommands for Stored<K> {
     }
 
     fn print_list(objects: &[Named<K>]) {
-        let row = |named: &Named<K>| {
-            [named.name.clone(), named.authored.text().unwrap_or_default(), named.status.to_string()]
-        };
-        print_rows(["NAME", "AUTHOR", "STATUS"], objects.iter().map(row));
+        let row =
+            |named: &Named<K>| [named.name.clone(), named.authored.text().unwrap_or_default(), named.summary(now())];
+        print_rows(["NAME", "AUTHOR", if K::IS_RULE { "RULE" } else { "STATUS" }], objects.iter().map(row));
     }
 
     fn print_applied(object: &Named<K>) {

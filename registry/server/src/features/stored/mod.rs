@@ -1,5 +1,5 @@
 //! The API, the commands, the editor and the background work of each kind in [`roadstead_api::StoredKinds`]. The folder of such a kind only
-//! implements [`EventHandler`]: see `../example/`.
+//! implements [`EventHandler`]: see `../example/`. That of a rule implements [`StoredFeature`].
 
 mod api;
 mod cli;
@@ -9,7 +9,7 @@ mod web;
 mod worker;
 
 use axum::Router;
-use clap::ArgMatches;
+use clap::{ArgMatches, Subcommand};
 use futures::future::BoxFuture;
 
 use crate::cli::Failure;
@@ -17,8 +17,45 @@ use crate::web::documents;
 use crate::workers::WorkerContext;
 use crate::workers::follower::follow;
 use roadstead_api::StoredKinds;
-use roadstead_api::stored::Stored;
+use roadstead_api::stored::{Stored, StoredKind};
+use roadstead_types::time::Time;
 pub(crate) use worker::EventHandler;
+
+/// What the server adds to a kind.
+pub(crate) trait StoredFeature: StoredKind {
+    /// Those besides `list`, `show`, `apply` and `delete`.
+    type Commands: MoreCommands;
+
+    /// The checks of a spec that [`StoredKind::validate`] cannot make.
+    fn check(&self, _now: Time) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn work(_: WorkerContext) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+}
+
+pub(crate) trait MoreCommands: Subcommand {
+    fn run(self) -> Result<(), Failure>;
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NoCommands {}
+
+impl MoreCommands for NoCommands {
+    fn run(self) -> Result<(), Failure> {
+        match self {}
+    }
+}
+
+impl<K: EventHandler> StoredFeature for K {
+    type Commands = NoCommands;
+
+    fn work(context: WorkerContext) -> BoxFuture<'static, ()> {
+        Box::pin(async move { follow::<worker::Worker<K>>(&context.index.clone(), context).await })
+    }
+}
 
 /// The parts of one kind.
 pub(crate) struct Parts {
@@ -32,7 +69,7 @@ pub(crate) fn all() -> Vec<Parts> {
     StoredKinds::parts()
 }
 
-/// A list of kinds that all have a handler.
+/// A list of kinds that all have a feature.
 trait Handled {
     fn parts() -> Vec<Parts>;
 }
@@ -43,13 +80,13 @@ impl Handled for () {
     }
 }
 
-impl<K: EventHandler, Rest: Handled> Handled for (K, Rest) {
+impl<K: StoredFeature, Rest: Handled> Handled for (K, Rest) {
     fn parts() -> Vec<Parts> {
         let own = Parts {
             command: cli::command::<K>(),
             run: cli::run::<K>,
             routes: documents::routes::<Stored<K>>,
-            work: |context| Box::pin(async move { follow::<worker::Worker<K>>(&context.index.clone(), context).await }),
+            work: K::work,
         };
         std::iter::once(own).chain(Rest::parts()).collect()
     }

@@ -1,15 +1,17 @@
 //! The editor of stored resources.
 
+use super::StoredFeature;
 use super::api::put;
+use crate::cli::times::now;
 use crate::web::documents::fields::Preset;
 use crate::web::documents::{DocumentForm, ResourcePages};
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageResult};
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
-use roadstead_api::stored::{Named, Stored, StoredKind};
+use roadstead_api::stored::{Named, Stored};
 
-impl<K: StoredKind> ResourcePages for Stored<K> {
+impl<K: StoredFeature> ResourcePages for Stored<K> {
     const PRESETS: &'static [Preset] = &[Preset { title: K::TITLE, name: "", yaml: K::EXAMPLE }];
 
     fn title(language: Language) -> &'static str {
@@ -17,7 +19,7 @@ impl<K: StoredKind> ResourcePages for Stored<K> {
     }
 
     fn summary(named: Named<K>) -> String {
-        named.status.to_string()
+        named.summary(now())
     }
 
     fn delete_hint(t: &Texts) -> &'static str {

@@ -38,9 +38,7 @@ impl ApiContext<'_> {
         }
         let mut found = ImageUsage::from(found);
         if self.hides_names() {
-            for used in &mut found.uses {
-                used.more += std::mem::take(&mut used.workloads).len() as u64;
-            }
+            found.uses.iter_mut().for_each(api::ImageUseBody::hide_workloads);
         }
         Ok(found)
     }

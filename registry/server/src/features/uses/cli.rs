@@ -35,7 +35,7 @@ pub(crate) async fn fetch_all(client: &ApiClient, images: &[ImageName]) -> Vec<V
 }
 
 /// The names of the workloads that the caller may see, and the number of the others.
-pub(super) fn workloads(used: &ImageUseBody) -> String {
+pub(crate) fn workloads(used: &ImageUseBody) -> String {
     let names = escape_invisible(&used.workloads.join(", "));
     match (used.more, used.workloads.is_empty()) {
         (0, _) => names,

@@ -44,7 +44,7 @@ impl Message<'_> {
             EventType::TagRestored => "tag.restored",
             _ => &body.kind,
         };
-        json!({
+        let mut event = json!({
             "specversion": "1.0",
             "id": body.id,
             "type": format!("dev.roadstead.{kind}"),
@@ -63,7 +63,11 @@ impl Message<'_> {
                 "cause": body.cause,
                 "position": body.position,
             },
-        })
+        });
+        if let (Some(security), Some(data)) = (&body.security, event["data"].as_object_mut()) {
+            data.insert("security".into(), json!(security));
+        }
+        event
     }
 
     /// The envelope of distribution (`notifications/event.go`). Keel builds the image from `request.host`, and Jenkins needs `target.url`.
@@ -115,8 +119,11 @@ impl Message<'_> {
     fn slack(&self, body: &EventBody) -> Value {
         let verb = if self.is_push() { "pushed" } else { "deleted" };
         let cause = body.cause.as_ref().map(|cause| format!(" ({cause})")).unwrap_or_default();
-        let text =
-            format!("{} {verb} {}/{}{cause}", body.who.as_deref().unwrap_or("anonymous"), self.host(), body.image());
+        let (who, image) = (body.who.as_deref().unwrap_or("anonymous"), format!("{}/{}", self.host(), body.image()));
+        let text = body
+            .security
+            .as_ref()
+            .map_or_else(|| format!("{who} {verb} {image}{cause}"), |what| format!("{image} {what}"));
         json!({ "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"), "mrkdwn": false })
     }
 }

@@ -35,8 +35,12 @@ pub struct ManifestPush {
 }
 
 impl ManifestPush {
-    /// Stores the manifest and returns its flaws.
-    pub async fn submit(&self, call: &HandlerContext, mut manifest: Manifest) -> Result<ManifestFlaws, ApiError> {
+    /// Stores the manifest and returns its flaws, and the warnings of gates.
+    pub async fn submit(
+        &self,
+        call: &HandlerContext,
+        mut manifest: Manifest,
+    ) -> Result<(ManifestFlaws, Vec<String>), ApiError> {
         let config = &call.context.app.config.manifests;
         if manifest.needs_lookup() {
             let is_new = self.correct(call, &mut manifest).await?;
@@ -45,11 +49,11 @@ impl ManifestPush {
             }
         }
         let mut proposals = 1;
-        loop {
+        let warnings = loop {
             let command = Command::PutManifest(Box::new(self.command(&manifest, config.sparse)));
             fail_points::fail_point("push::manifest::before_entry");
-            match call.context.submit(command).await {
-                Ok(_) => break,
+            match call.context.submit_with_warnings(command).await {
+                Ok((_, warnings)) => break warnings,
                 Err(error @ IndexError::Refused { refusal: Refusal::SizeMismatch { .. }, .. }) if !config.strict => {
                     if proposals == MAX_PROPOSALS {
                         return Err(error_mapping::unavailable(error));
@@ -71,9 +75,9 @@ impl ManifestPush {
                 }
                 Err(error) => return Err(convert_error(error)),
             }
-        }
+        };
         fail_points::fail_point("push::manifest::after_entry");
-        Ok(manifest.flaws)
+        Ok((manifest.flaws, warnings))
     }
 
     /// Replaces the sizes in the manifest by those in the repository. Returns whether the manifest is new there.

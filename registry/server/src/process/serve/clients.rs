@@ -16,6 +16,7 @@ use crate::app::{App, cache_tasks};
 use crate::cli::peers;
 use crate::features::mirrors::Mirrors;
 use crate::features::mirrors::configured::ConfiguredMirrors;
+use crate::features::scans::scanner::Scanner;
 use crate::features::start_workers;
 use crate::http::service;
 use crate::listener::ConnectionLimits;
@@ -113,6 +114,8 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         volume: is_index_local.then(|| (app.config.server.data.clone(), app.config.server.min_free_bytes)),
     });
 
+    // Only now, since its directory is in the data directory, which this process has locked.
+    let scanner = Scanner::in_process(&app, address).await.context("could not start to scan images")?;
     let stop_background = CancellationToken::new();
     let mut background = Vec::new();
     if let Some((reclaimer, workers)) = opened.reclaimer.zip(opened.workers) {
@@ -152,6 +155,14 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         let following = running.follow_configuration(applied, |problem| readiness.set_mirrors_problem(problem));
         tokio::join!(running.run(&stop), stop.run_until_cancelled(following), running.replications.run(&stop));
     }));
+    if let Some(scanner) = scanner {
+        let stop = stop_background.clone();
+        background.push(tokio::spawn(async move {
+            if let Some(error) = stop.run_until_cancelled(Box::pin(scanner.run())).await {
+                tracing::error!(error = format!("{error:#}"), "stopped to scan images");
+            }
+        }));
+    }
     handler.set_app(mirrors);
     let _ = opened_now.send(()); // fails if the process accepts clients already
     startup_message::print_addresses(scheme, address, process.admin_address);

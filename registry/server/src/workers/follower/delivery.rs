@@ -197,7 +197,13 @@ impl<F: Follower> Delivery<F> {
     /// Reads a page of events. Returns whether more can be read now.
     async fn read(&mut self) -> Result<bool, IndexError> {
         let (follower, order) = (&self.follower, EventOrder::After(self.outbox.read()));
-        let query = ListEvents { caller: None, order, repositories: follower.repositories(), limit: EVENTS_PER_READ };
+        let query = ListEvents {
+            caller: None,
+            order,
+            repositories: follower.repositories(),
+            limit: EVENTS_PER_READ,
+            with_security: true,
+        };
         match self.index.query_allow_stale(query).await?.answer {
             Ok(EventPage::Events { items, next, more }) => {
                 let has_room =

@@ -81,6 +81,7 @@ impl ResolvedCaller {
             groups: Groups::new(),
             grants: Vec::new(),
             is_administrator: false,
+            is_scanner: false,
             account: None,
             limits: None,
             everyone: Verbs::NONE,

@@ -7,7 +7,7 @@ use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::replications::commands::is_importable;
 use crate::state::replications::items;
 use crate::state::uses::{self, ClusterRecord};
-use crate::state::{images, resources, settings, tags, undo};
+use crate::state::{images, resources, scans, settings, tags, undo};
 use roadstead_protocol::access::caller::{Caller, Denial};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Verb;
@@ -72,6 +72,7 @@ pub fn authorize_command<'c>(
         Command::DeleteImages(delete) => may_delete_images(records, &resolved, delete)?,
         Command::DeleteSelected(delete) => resolved.check(Verb::Delete, &delete.repository),
         Command::Replication(command) => may_import(records, &resolved, command)?,
+        Command::Scan(command) => scans::commands::authorize(&resolved, command),
         Command::Undo(undo) => may_undo(records, &resolved, undo)?,
         Command::ReportImageUsage(ReportImageUsage { cluster, .. })
         | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => {
@@ -89,6 +90,8 @@ pub fn authorize_command<'c>(
         | Command::ForgetBackup(_)
         | Command::RaiseLevel(_)
         | Command::OnBehalf(_)
+        | Command::Gate(_)
+        | Command::Judged(_)
         | Command::RecordPulls(_)
         | Command::Mirror(_)
         | Command::Worker(_) => Err(Denial::Denied),

@@ -21,6 +21,7 @@ fn account_row(account: &Account, now: Time) -> [String; 6] {
         account.name.clone(),
         marks([
             (account.administrator, "administrator"),
+            (account.scanner, "scanner"),
             (account.disabled, "disabled"),
             (is_expired(account, now), "expired"),
         ]),
@@ -45,6 +46,7 @@ pub(super) fn print_account(account: &Account, now: Time) {
     line("author", &account.authored.text().unwrap_or_default());
     line(expiry_label(is_expired(account, now)), account.expires.as_deref().unwrap_or_default());
     line("administrator", yes(account.administrator));
+    line("scanner", yes(account.scanner));
     line("disabled", yes(account.disabled));
     line("groups", &account.groups.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
     for grant in &account.grants {

@@ -60,7 +60,7 @@ pub async fn push_until_lost(pass: &Pass, mut state: Following) -> CopyResult<Fo
                 }
             };
             let Some((checkpoint, synced)) = latest else { continue };
-            let after = Following { checkpoint, phase: Phase::Following, problem: None };
+            let after = Following { checkpoint, phase: Phase::Following, problem: None, is_waiting: false };
             // It may have come back with less than it had.
             let needs_sync = !pass.tally.take().1.is_empty() || was_blocked;
             pass.commit(Commit { synced, needs_sync, ..pass.step(Some(state.clone()), Some(after.clone())) }).await?;

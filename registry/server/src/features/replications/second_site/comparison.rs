@@ -45,8 +45,8 @@ pub async fn compare(pass: &Pass) -> CopyResult<bool> {
     pass.settle(misses).await.map(|()| true)
 }
 
-const fn comparing(checkpoint: Checkpoint) -> Following {
-    Following { checkpoint, phase: Phase::Comparing, problem: None }
+pub(super) const fn comparing(checkpoint: Checkpoint) -> Following {
+    Following { checkpoint, phase: Phase::Comparing, problem: None, is_waiting: false }
 }
 
 impl Pass {
@@ -55,7 +55,7 @@ impl Pass {
         let problem = format!(
             "{reason:.500}; see what differs with `roadstead replication diff {name}`, and discard it with `roadstead replication sync {name} --accept-source`"
         );
-        Following { checkpoint, phase: Phase::Diverged, problem: Some(problem) }
+        Following { checkpoint, phase: Phase::Diverged, problem: Some(problem), is_waiting: false }
     }
 
     /// The next items of the source and of this registry. `last` becomes `None` at the end.

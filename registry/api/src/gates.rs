@@ -1,0 +1,218 @@
+//! Gates: what an image must be to get a guarded tag, and what they say about an image.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::endpoint::endpoints;
+use crate::retention::{duration, repository_patterns, tag_patterns};
+use crate::stored::{StoredKind, Title};
+use roadstead_config::input::document::{Definition, Kind};
+use roadstead_protocol::access::policy::Grant;
+use roadstead_protocol::gate::{GATES, GateMode, GateScope, Rule};
+use roadstead_types::finding::Severity;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::time::Time;
+
+const MAX_SIGNERS: usize = 20;
+
+endpoints! {
+    /// Judges an image by the gates of a tag, and changes no tag. An image that waits for its scan moves to the front of the queue.
+    CheckImage {
+        image: ImageName,
+        /// The tag that it would get, such as `prod/app:stable`. A repository alone means all its gates. Default: its own repository
+        target: Option<String>,
+    } = GET "gate-checks" () -> Check,
+        name "api_check_image", needs Index, about image.repository, 503 "The inventory is being built again";
+
+    /// Judges the tags that a gate guards. The gate need not be applied.
+    ReportGate {
+        /// The name of the gate, for the exceptions that waive it
+        name: Option<String>,
+        /// The `next` of the previous page
+        last: Option<String>,
+    } = POST "gate-reports" (Gate) -> GateReport,
+        name "api_report_gate", needs Administrator;
+
+    /// Verifies the signatures of an image against the signers of all gates.
+    GetSigners { image: ImageName } = GET "signers" () -> Signers,
+        name "api_get_signers", needs Index, about image.repository;
+}
+
+/// Admits only images that are signed or have no serious findings. All gates of a tag must pass. An admission is never taken back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Gate {
+    /// Patterns of repositories, such as `prod/**`.
+    #[schemars(length(min = 1, max = 50))]
+    pub repositories: Vec<String>,
+    /// The tags that it guards. `*` matches any characters. Default: all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    #[serde(default)]
+    pub mode: GateMode,
+    /// One of them must have signed the image, or an image index that lists it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 20))]
+    pub signed_by: Vec<Signer>,
+    /// The content of a `trusted_root.json`, for keyless signers of a private Sigstore. Default: the root of the public one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trusted_root: Option<String>,
+    /// Refuses images by their findings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vulnerabilities: Option<VulnerabilityRule>,
+    /// Also judges each image at its first pull, by any tag or by digest. In a mirror, a gate does nothing else.
+    #[serde(default)]
+    pub pulls: bool,
+}
+
+/// Either a key, or an issuer with an identity.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Signer {
+    /// What people see after "signed by".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// A public key in PEM, such as the content of `cosign.pub`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The OpenID provider of a keyless signer, such as `https://token.actions.githubusercontent.com`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// The subject in the certificate of a keyless signer. `*` matches any characters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    /// The type of attestation that counts, such as `https://slsa.dev/provenance/v1`. Default: a signature of cosign.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicate: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct VulnerabilityRule {
+    /// Refuses findings of this severity or a worse one.
+    pub severity: Severity,
+    /// Only findings that have a fix count.
+    #[serde(default = "yes")]
+    pub fixable: bool,
+    #[serde(default)]
+    pub unscanned: UnscannedRule,
+    /// With an older database, all images count as unscanned. Default: `7d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_age: Option<String>,
+}
+
+const fn yes() -> bool {
+    true
+}
+
+/// What happens to an image that is not scanned yet, or cannot be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum UnscannedRule {
+    #[default]
+    #[serde(alias = "refuse")]
+    Refuse,
+    #[serde(alias = "allow")]
+    Allow,
+}
+
+impl VulnerabilityRule {
+    /// In milliseconds.
+    pub fn max_database_age(&self) -> Result<u64, String> {
+        Ok(duration("vulnerabilities.databaseAge", self.database_age.as_ref(), 1000)?.unwrap_or(7 * 24 * 3_600_000))
+    }
+}
+
+impl Gate {
+    pub fn scope(&self) -> Result<GateScope, String> {
+        let (repositories, tags) = (repository_patterns(&self.repositories)?, tag_patterns("tags", &self.tags, 0)?);
+        Ok(GateScope { repositories, tags, mode: self.mode, pulls: self.pulls })
+    }
+}
+
+impl Definition for Gate {
+    const KIND: Kind = Kind::Spec("RegistryGate");
+}
+
+impl StoredKind for Gate {
+    const NOUN: &str = "gate";
+    const PLURAL: &str = GATES;
+    const TITLE: Title = Title { english: "Gates", traditional_chinese: "關卡" };
+    const ABOUT: &str = "Admit only images that are signed or have no serious vulnerabilities";
+    const EXAMPLE: &str = "repositories: [\"prod/**\"]\nmode: Report\nvulnerabilities:\n  severity: critical\n";
+    const IS_RULE: bool = true;
+
+    fn validate(&self) -> Result<Vec<Grant>, String> {
+        self.scope()?;
+        if self.signed_by.is_empty() && self.vulnerabilities.is_none() {
+            return Err("a gate needs signedBy, vulnerabilities or both".into());
+        }
+        if self.signed_by.len() > MAX_SIGNERS {
+            return Err(format!("signedBy can have at most {MAX_SIGNERS} items"));
+        }
+        self.vulnerabilities.as_ref().map(VulnerabilityRule::max_database_age).transpose()?;
+        Ok(Vec::new())
+    }
+
+    fn rule(&self) -> Result<Option<Rule>, String> {
+        Ok(Some(Rule::Gate(self.scope()?)))
+    }
+
+    fn summary(&self, _: Time) -> String {
+        let signed = (!self.signed_by.is_empty()).then(|| "signed".to_owned());
+        let findings = self.vulnerabilities.as_ref().map(|rule| format!("below {}", rule.severity));
+        let demands: Vec<_> = signed.into_iter().chain(findings).collect();
+        let pulls = if self.pulls { ", also for pulls" } else { "" };
+        format!("{} in {}: {}{pulls}", self.mode, self.repositories.join(", "), demands.join(", "))
+    }
+}
+
+/// What a gate says about an image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GateResult {
+    pub gate: String,
+    pub mode: GateMode,
+    /// What speaks against the image, at most 100. Empty if it passes.
+    pub reasons: Vec<String>,
+    /// The number of further reasons.
+    pub more: u64,
+    /// It fails only because its scan has not ended.
+    pub waiting: bool,
+    pub signed_by: Option<String>,
+    /// The exceptions without which it would fail.
+    pub exceptions: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Check {
+    pub digest: String,
+    /// No gate in the mode `Enforce` refuses it.
+    pub admitted: bool,
+    pub gates: Vec<GateResult>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GateReport {
+    /// The number of tags on this page whose images pass.
+    pub passed: u64,
+    /// The other tags. They stay, and can be pulled.
+    pub failed: Vec<ReportedTag>,
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ReportedTag {
+    pub repository: String,
+    pub tag: String,
+    pub digest: String,
+    /// The first reasons, in one line.
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Signers {
+    /// The signers whose signatures were verified.
+    pub verified: Vec<String>,
+    /// The number of signatures and attestations of cosign that the image has, verified or not.
+    pub signatures: u64,
+}

@@ -1,0 +1,136 @@
+//! Gates: where those apply that warn or refuse, and since when. Their specs are stored resources, which only registry processes read.
+
+pub mod admissions;
+mod evidence;
+
+use std::sync::{Arc, LazyLock};
+
+use serde::{Deserialize, Serialize};
+
+use super::access::record_cache::RecordCache;
+use super::queue::{self, Item};
+use super::{Entry, events, queries, stored};
+use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, prefix_end, try_scan};
+use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
+use roadstead_protocol::gate::{GateMode, GateScope, Rule, SecurityEvent, SecurityEventKind};
+use roadstead_protocol::retention::matches_any;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::{Time, rfc3339};
+
+const GATES_KEY: &str = "gates";
+/// Those of them that guard pulls. Without any, a pull costs one lookup.
+const PULL_GATES_KEY: &str = "pull_gates";
+/// How long before its end an exception causes an event.
+const EXPIRY_NOTICE_MS: u64 = 7 * 24 * 3_600_000;
+
+/// A gate in the mode `Warn` or `Enforce`. What arrived before one of its log positions counts as admitted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ActiveGate {
+    name: String,
+    scope: GateScope,
+    /// The last change of the scope.
+    tags_since: u64,
+    /// For each pattern of repositories. Adding one admits nothing in the others.
+    pulls_since: Vec<u64>,
+}
+
+impl ActiveGate {
+    /// `None` if it does not guard the pulls of this repository.
+    fn pulls_since(&self, name: &RepositoryName) -> Option<u64> {
+        let all = self.scope.repositories.iter().zip(&self.pulls_since).filter(|_| self.scope.pulls);
+        all.filter(|(pattern, _)| matches_any(std::slice::from_ref(pattern), name.as_str()))
+            .map(|(_, since)| *since)
+            .min()
+    }
+}
+
+fn active(records: &dyn Records, key: &str) -> Result<Option<Arc<Vec<ActiveGate>>>, RecordsError> {
+    static GATES: LazyLock<RecordCache<Vec<ActiveGate>>> = LazyLock::new(|| RecordCache::new(Table::Settings));
+    GATES.load(records, key)
+}
+
+/// Follows a change of the stored resource with this name.
+pub fn replace_rule(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    [before, after]: [Option<&Rule>; 2],
+) -> Result<(), RecordsError> {
+    let item = Item::ExceptionExpiring { name: name.to_owned() };
+    match (before, after) {
+        _ if before == after => return Ok(()),
+        (_, Some(Rule::Gate(scope))) => return replace_gate(transaction, entry, name, Some(scope)),
+        (Some(Rule::Gate(_)), _) => return replace_gate(transaction, entry, name, None),
+        _ => {}
+    }
+    if let Some(Rule::Exception { expires, .. }) = before {
+        queue::remove(transaction, notice_time(*expires), &item);
+    }
+    // The author of a shorter exception knows when it ends.
+    if let Some(Rule::Exception { expires, .. }) = after
+        && notice_time(*expires) > entry.time
+    {
+        queue::push(transaction, notice_time(*expires), &item);
+    }
+    Ok(())
+}
+
+const fn notice_time(expires: Time) -> Time {
+    expires.before(EXPIRY_NOTICE_MS)
+}
+
+fn replace_gate(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    scope: Option<&GateScope>,
+) -> Result<(), RecordsError> {
+    let name = name.rsplit('/').next().unwrap_or(name);
+    let mut all = active(transaction, GATES_KEY)?.map(Arc::unwrap_or_clone).unwrap_or_default();
+    let before = all.iter().position(|gate| gate.name == name).map(|at| all.remove(at));
+    if let Some(scope) = scope.filter(|scope| scope.mode != GateMode::Report) {
+        let before = before.filter(|before| before.scope.pulls && before.scope.mode == scope.mode);
+        let since = |pattern| {
+            let before = before.as_ref()?;
+            before.pulls_since.get(before.scope.repositories.iter().position(|old| old == pattern)?).copied()
+        };
+        let pulls_since = scope.repositories.iter().map(|pattern| since(pattern).unwrap_or(entry.position)).collect();
+        all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), tags_since: entry.position, pulls_since });
+    }
+    let on_pulls: Vec<_> = all.iter().filter(|gate| gate.scope.pulls).cloned().collect();
+    for (key, gates) in [(GATES_KEY, all), (PULL_GATES_KEY, on_pulls)] {
+        if gates.is_empty() {
+            transaction.remove_existing(Table::Settings, key.as_bytes())?;
+        } else {
+            transaction.save(Table::Settings, key.as_bytes(), &gates);
+        }
+    }
+    Ok(())
+}
+
+/// Adds an event to the first repository of each pattern of an exception.
+pub fn announce_expiry(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<(), RecordsError> {
+    let rule = stored::get(transaction, name)?.and_then(|record| record.resource.rule);
+    let Some(Rule::Exception { repositories, expires }) = rule else { return Ok(()) };
+    let own = name.rsplit('/').next().unwrap_or(name);
+    let message = format!("has the exception {own}, which expires at {}", rfc3339(expires));
+    for pattern in &repositories {
+        if let Some(repository) = first_repository(transaction, pattern)? {
+            let event = SecurityEvent::new(SecurityEventKind::ExceptionExpiring, None, message.clone());
+            events::add_security(transaction, entry, &repository, event);
+        }
+    }
+    Ok(())
+}
+
+fn first_repository(records: &dyn Records, pattern: &Pattern) -> Result<Option<RepositoryName>, RecordsError> {
+    let no_names = PatternVariables { user: None, groups: &std::collections::BTreeSet::new() };
+    let (prefix, mut found, mut scanned) = (pattern.prefixes(no_names).pop().unwrap_or_default(), None, 0);
+    try_scan(records, Table::Repositories, (prefix.as_bytes(), &prefix_end(prefix.as_bytes())), false, |key, _| {
+        let name: RepositoryName = queries::parse_key_text(Table::Repositories, key)?;
+        found = Some(name).filter(|name| pattern.matches(name.as_str(), no_names));
+        scanned += 1;
+        Ok(go_on_if(found.is_none() && scanned < queries::MAX_SCANNED_RECORDS))
+    })?;
+    Ok(found)
+}

@@ -1,0 +1,168 @@
+//! The record of the inventory: which objects have the distinct packages and their findings. Only the holder of its lease changes it.
+//!
+//! It can be built again from the SBOMs, so backups do not hold its objects.
+
+use std::collections::BTreeSet;
+
+use super::commands::{notify, too_many};
+use super::{Problem, get, running, save};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load};
+use crate::state::access::invalid;
+use crate::state::objects::{self, ObjectOwner};
+use crate::state::{Entry, events};
+use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
+use roadstead_protocol::scan::{
+    HeldDatabase, ImageCounts, InventoryChange, InventoryRecord, LEASE_MS, Lease, MAX_SCAN_ITEMS, NewFinding,
+};
+use roadstead_types::segment::Segment;
+
+const INVENTORY_KEY: &[u8] = b"inventory";
+const MAX_PARTS: usize = 1000;
+const MAX_NAMED_WORKLOADS: usize = 20;
+
+pub(super) fn record(records: &dyn Records) -> Result<InventoryRecord, RecordsError> {
+    Ok(load(records, Table::Settings, INVENTORY_KEY)?.unwrap_or_default())
+}
+
+fn condemn(transaction: &mut Transaction<'_>, entry: &Entry<'_>, parts: &mut Vec<Segment>) -> Result<(), RecordsError> {
+    objects::condemn_as(transaction, entry.time, entry.gc, &std::mem::take(parts), true)
+}
+
+pub(super) fn change(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    id: u64,
+    change: &InventoryChange,
+) -> Result<Reply, RecordsError> {
+    let mut record = record(transaction)?;
+    let holder = Lease::holder(record.lease, entry.time);
+    if holder != Some(id).filter(|_| *change != InventoryChange::Claim) {
+        return Ok(Err(Refusal::Outdated));
+    }
+    match change {
+        InventoryChange::Claim | InventoryChange::Renew => {
+            if holder.is_none() {
+                condemn(transaction, entry, &mut record.staged)?;
+            }
+            record.lease = Some(Lease { id, until: entry.time.after(LEASE_MS) });
+        }
+        InventoryChange::Release => {
+            condemn(transaction, entry, &mut record.staged)?;
+            record.lease = None;
+        }
+        InventoryChange::Stage(_) if record.staged.len() >= MAX_PARTS => {
+            return Ok(invalid(format!("the inventory can have at most {MAX_PARTS} parts")));
+        }
+        InventoryChange::Stage(part) => {
+            if let Err(refusal) = objects::check_new(transaction, part)? {
+                return Ok(Err(refusal));
+            }
+            objects::set_owner(transaction, std::slice::from_ref(part), ObjectOwner::Scans)?;
+            record.staged.push(part.clone());
+        }
+        InventoryChange::SwitchRecent | InventoryChange::SwitchBase(_) if record.staged.is_empty() => {
+            return Ok(Err(Refusal::Outdated));
+        }
+        InventoryChange::SwitchRecent => {
+            condemn(transaction, entry, &mut record.recent)?;
+            (record.recent, record.revision) = (std::mem::take(&mut record.staged), entry.position);
+        }
+        InventoryChange::SwitchBase(rematched) if rematched.found.len() > MAX_SCAN_ITEMS => return Ok(Err(too_many())),
+        InventoryChange::SwitchBase(rematched) => {
+            condemn(transaction, entry, &mut record.base)?;
+            condemn(transaction, entry, &mut record.recent)?;
+            rematched.found.iter().try_for_each(|found| announce(transaction, entry, found))?;
+            record = InventoryRecord {
+                revision: entry.position,
+                base: std::mem::take(&mut record.staged),
+                database: Some(rematched.database),
+                held: None,
+                needs_counts: true,
+                is_damaged: false,
+                disagreements: rematched.disagreements,
+                found: if rematched.found.is_empty() { record.found } else { Some(entry.time) },
+                ..record
+            };
+        }
+        InventoryChange::Count { counts, .. } if counts.len() > MAX_SCAN_ITEMS => return Ok(Err(too_many())),
+        InventoryChange::Count { counts, is_last } => {
+            counts.iter().try_for_each(|image| set_counts(transaction, entry, image))?;
+            record.needs_counts &= !is_last;
+        }
+        InventoryChange::Hold(held) => record.held = Some(HeldDatabase { is_confirmed: false, ..*held }),
+    }
+    transaction.save(Table::Settings, INVENTORY_KEY, &record);
+    Ok(Ok(Outcome::Done))
+}
+
+/// Counts of an SBOM that was replaced meanwhile are ignored.
+fn set_counts(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &ImageCounts) -> Result<(), RecordsError> {
+    let mut record = get(transaction, &image.digest)?.unwrap_or_default();
+    if record.read.as_ref().is_none_or(|read| read.time != image.read) {
+        return Ok(());
+    }
+    let is_new = std::mem::take(&mut record.is_unmatched) || record.counts.is_some() != image.counts.is_some();
+    record.counts = image.counts;
+    if is_new {
+        let reason = "Trivy cannot match its packages with this database";
+        record.problem = image.counts.is_none().then(|| Problem { is_unsupported: true, reason: reason.into() });
+        let (kind, message) = match image.counts {
+            Some(counts) => (SecurityEventKind::ScanFinished, format!("was scanned: {counts}")),
+            None => (SecurityEventKind::ScanFailed, format!("could not be scanned: {reason}")),
+        };
+        notify(transaction, entry, &image.digest, kind, message)?;
+    }
+    save(transaction, entry, &image.digest, Some(&record))
+}
+
+fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFinding) -> Result<(), RecordsError> {
+    let NewFinding { advisory, severity, package, repository, digests } = found;
+    let mut workloads = BTreeSet::new();
+    for digest in digests.iter().take(NewFinding::MAX_DIGESTS) {
+        for used in running::place(transaction, repository.clone(), *digest)?.uses {
+            workloads.extend(used.image.workloads.iter().map(|workload| format!("{}/{workload}", used.cluster)));
+        }
+    }
+    let [advisory, package] = [advisory, package].map(|text| text.chars().take(200).collect::<String>());
+    let message = format!("is running, and has {advisory} ({severity}) in {package}");
+    let event = SecurityEvent {
+        advisory: Some(advisory),
+        severity: Some(*severity),
+        workloads: workloads.into_iter().take(MAX_NAMED_WORKLOADS).collect(),
+        ..SecurityEvent::new(SecurityEventKind::VulnerabilityFound, digests.first().copied(), message)
+    };
+    events::add_security(transaction, entry, repository, event);
+    Ok(())
+}
+
+/// It ends the lease too, so that no worker puts in force what it has made from the damaged objects.
+pub(super) fn discard(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    revision: u64,
+) -> Result<Reply, RecordsError> {
+    let mut record = record(transaction)?;
+    if record.revision != revision {
+        return Ok(Err(Refusal::Outdated));
+    }
+    for parts in [&mut record.base, &mut record.recent, &mut record.staged] {
+        condemn(transaction, entry, parts)?;
+    }
+    let record = InventoryRecord {
+        revision: entry.position,
+        is_damaged: true,
+        found: record.found,
+        ..InventoryRecord::default()
+    };
+    transaction.save(Table::Settings, INVENTORY_KEY, &record);
+    Ok(Ok(Outcome::Done))
+}
+
+pub(super) fn confirm(transaction: &mut Transaction<'_>) -> Result<Reply, RecordsError> {
+    let mut record = record(transaction)?;
+    let Some(held) = &mut record.held else { return Ok(invalid("no database waits for a confirmation")) };
+    held.is_confirmed = true;
+    transaction.save(Table::Settings, INVENTORY_KEY, &record);
+    Ok(Ok(Outcome::Done))
+}

@@ -1,0 +1,312 @@
+//! Scans: a record for each image with a file system, whatever repositories it is in, and the queue of those to read.
+//!
+//! Nothing is stored until the first worker enables scans. [`save`] keeps all other keys in step with the record of an image.
+
+pub mod commands;
+mod inventory;
+pub mod platforms;
+mod queries;
+mod running;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::manifests::ManifestRecord;
+use super::queue::{self, Item};
+use super::{Entry, objects, queries as lists};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan};
+use roadstead_protocol::scan::queries::StoredSbom;
+use roadstead_protocol::scan::{Lease, ScanState};
+use roadstead_protocol::uses::UsedImage;
+use roadstead_types::content::Content;
+use roadstead_types::digest::Digest;
+use roadstead_types::finding::FindingCounts;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+pub use running::with_parents;
+
+const SUMMARY_KEY: &[u8] = b"scans";
+const MANIFESTS_PER_SWEEP: usize = if cfg!(test) { 3 } else { 200 };
+
+/// The first byte of a key in [`Table::Scans`].
+#[derive(Clone, Copy)]
+#[repr(u8)]
+enum Kind {
+    /// A digest follows, here and for the next two.
+    Record = b'r',
+    /// Its SBOM is not in the inventory yet.
+    Unmatched = b'm',
+    /// It has no counts.
+    Unscanned = b'u',
+    /// A digest and a repository that has it.
+    Place = b'p',
+    /// A priority, a time and a digest.
+    Queue = b'q',
+}
+
+impl Kind {
+    fn key(self, digest: &Digest) -> Vec<u8> {
+        keys::count(self as u8, &keys::digest(digest))
+    }
+}
+
+/// The order of the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum Priority {
+    /// A client waits for it. The oldest request comes first.
+    Awaited,
+    Running,
+    /// The newest push comes first.
+    Pushed,
+    /// Trivy was upgraded, or the scan failed a day ago.
+    Outdated,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Pending {
+    priority: Priority,
+    time: Time,
+    attempts: u32,
+    lease: Option<Lease>,
+    /// After a failure.
+    not_before: Time,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Problem {
+    is_unsupported: bool,
+    reason: String,
+}
+
+/// Results stay while an image is read again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct ScanRecord {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read: Option<StoredSbom>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    counts: Option<FindingCounts>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_unmatched: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    problem: Option<Problem>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pending: Option<Pending>,
+}
+
+impl ScanRecord {
+    const fn state(&self) -> ScanState {
+        match self {
+            Self { counts: Some(_), .. } => ScanState::Scanned,
+            Self { is_unmatched: true, .. } | Self { pending: Some(Pending { lease: Some(_), .. }), .. } => {
+                ScanState::Scanning
+            }
+            Self { pending: Some(_), .. } => ScanState::Queued,
+            Self { problem: Some(Problem { is_unsupported: true, .. }), .. } => ScanState::Unsupported,
+            _ => ScanState::Failed,
+        }
+    }
+
+    /// Queues it, or moves it forward.
+    fn enqueue(&mut self, priority: Priority, time: Time) {
+        let pending =
+            self.pending.get_or_insert(Pending { priority, time, attempts: 0, lease: None, not_before: Time(0) });
+        if priority < pending.priority {
+            (pending.priority, pending.time) = (priority, time);
+        }
+    }
+
+    /// Its keys besides that of the record.
+    fn keys(&self, digest: &Digest) -> Vec<Vec<u8>> {
+        let queued = self.pending.as_ref().map(|Pending { priority, time, .. }| {
+            let order = if *priority == Priority::Awaited { time.0 } else { !time.0 };
+            [&[Kind::Queue as u8, *priority as u8], order.to_be_bytes().as_slice(), &keys::digest(digest)].concat()
+        });
+        let unmatched = self.is_unmatched.then(|| Kind::Unmatched.key(digest));
+        let unscanned = self.counts.is_none().then(|| Kind::Unscanned.key(digest));
+        [queued, unmatched, unscanned].into_iter().flatten().collect()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Summary {
+    is_sweeping: bool,
+    images: BTreeMap<ScanState, u64>,
+    /// When an image last got a result, or began to wait while no other did.
+    progress: Time,
+}
+
+impl Summary {
+    /// `None` until scans are enabled.
+    fn load(records: &dyn Records) -> Result<Option<Self>, RecordsError> {
+        load(records, Table::Settings, SUMMARY_KEY)
+    }
+
+    fn has_pending(&self) -> bool {
+        self.images.keys().any(|state| state.is_pending())
+    }
+}
+
+pub fn is_enabled(records: &dyn Records) -> Result<bool, RecordsError> {
+    exists(records, Table::Settings, SUMMARY_KEY)
+}
+
+fn get(records: &dyn Records, digest: &Digest) -> Result<Option<ScanRecord>, RecordsError> {
+    load(records, Table::Scans, &Kind::Record.key(digest))
+}
+
+/// Replaces or removes the record of an image. An SBOM that it no longer has is condemned.
+fn save(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    digest: &Digest,
+    after: Option<&ScanRecord>,
+) -> Result<(), RecordsError> {
+    let before = get(transaction, digest)?;
+    let before = before.as_ref();
+    if before == after {
+        return Ok(());
+    }
+    let [old, new] = [before, after].map(|record| record.map(|record| record.keys(digest)).unwrap_or_default());
+    old.iter().filter(|key| !new.contains(key)).for_each(|key| transaction.remove(Table::Scans, key));
+    new.iter().filter(|key| !old.contains(key)).for_each(|key| transaction.put(Table::Scans, key, Bytes::new()));
+    match after {
+        Some(record) => transaction.save(Table::Scans, &Kind::Record.key(digest), record),
+        None => transaction.remove(Table::Scans, &Kind::Record.key(digest)),
+    }
+    let [old, new] = [before, after].map(|record| record.and_then(|record| record.read.as_ref()));
+    if let Some(old) = old.filter(|old| Some(*old) != new) {
+        objects::condemn(transaction, entry.time, entry.gc, std::slice::from_ref(&old.sbom))?;
+    }
+    let [old, new] = [before, after].map(|record| record.map(ScanRecord::state));
+    if old != new {
+        let mut summary = Summary::load(transaction)?.unwrap_or_default();
+        if !summary.has_pending() || new.is_some_and(|state| !state.is_pending()) {
+            summary.progress = entry.time;
+        }
+        for (state, change) in [(old, -1), (new, 1)] {
+            if let Some(count) = state.map(|state| summary.images.entry(state).or_default()) {
+                *count = count.saturating_add_signed(change);
+            }
+        }
+        summary.images.retain(|_, count| *count > 0);
+        transaction.save(Table::Settings, SUMMARY_KEY, &summary);
+    }
+    Ok(())
+}
+
+fn place_key(digest: &Digest, name: &RepositoryName) -> Vec<u8> {
+    keys::count(Kind::Place as u8, &keys::by_digest(digest, name))
+}
+
+/// The repositories that have an image, at most `limit`.
+fn places(records: &dyn Records, digest: &Digest, limit: usize) -> Result<Vec<RepositoryName>, RecordsError> {
+    let name = |key: &[u8], _: &[u8]| lists::parse_key_text(Table::Scans, key);
+    Ok(lists::list_page(records, Table::Scans, &Kind::Place.key(digest), None, limit, name)?.items)
+}
+
+/// Queues a manifest that a repository has got, unless it has a result or is no image.
+pub fn add_manifest(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    (name, digest): (&RepositoryName, &Digest),
+    manifest: &ManifestRecord,
+) -> Result<(), RecordsError> {
+    if manifest.blobs.is_empty()
+        || !is_enabled(transaction)?
+        || Content::of(&platforms::document(transaction, digest)?) != Content::Image
+    {
+        return Ok(());
+    }
+    transaction.put(Table::Scans, &place_key(digest, name), Bytes::new());
+    let mut record = get(transaction, digest)?.unwrap_or_default();
+    // This repository may have the layers that another one lacked.
+    if record.state() == ScanState::Failed {
+        record.enqueue(Priority::Pushed, manifest.time);
+    }
+    save(transaction, entry, digest, Some(&record))
+}
+
+/// An SBOM stays as long as the manifest can be restored.
+pub fn remove_manifest(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    let Some(record) = get(transaction, digest)? else { return Ok(()) };
+    transaction.remove_existing(Table::Scans, &place_key(digest, name))?;
+    if !places(transaction, digest, 1)?.is_empty() {
+        return Ok(());
+    }
+    let left = Some(ScanRecord { pending: None, ..record }).filter(|record| record.read.is_some());
+    save(transaction, entry, digest, left.as_ref())
+}
+
+/// Removes the record of a manifest that no repository has or can restore.
+pub fn forget(transaction: &mut Transaction<'_>, entry: &Entry<'_>, digest: &Digest) -> Result<(), RecordsError> {
+    save(transaction, entry, digest, None)
+}
+
+/// Queues an image again whose scan has failed, since the cause may have ended.
+pub fn retry(transaction: &mut Transaction<'_>, entry: &Entry<'_>, digest: &Digest) -> Result<(), RecordsError> {
+    let Some(mut record) = get(transaction, digest)?.filter(|record| record.state() == ScanState::Failed) else {
+        return Ok(());
+    };
+    record.enqueue(Priority::Outdated, entry.time);
+    save(transaction, entry, digest, Some(&record))
+}
+
+/// Moves queued images forward. Others are not read again.
+fn prioritize(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    digests: &[Digest],
+    priority: Priority,
+) -> Result<(), RecordsError> {
+    for digest in digests {
+        if let Some(mut record) = get(transaction, digest)?.filter(|record| record.pending.is_some()) {
+            record.enqueue(priority, entry.time);
+            save(transaction, entry, digest, Some(&record))?;
+        }
+    }
+    Ok(())
+}
+
+/// Moves the platforms of an image forward that a cluster has begun to use.
+pub fn add_use(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &UsedImage) -> Result<(), RecordsError> {
+    if !Summary::load(transaction)?.is_some_and(|summary| summary.has_pending()) {
+        return Ok(());
+    }
+    let used = running::Resolver::new(transaction)?.platforms(image)?;
+    prioritize(transaction, entry, &used.into_keys().collect::<Vec<_>>(), Priority::Running)
+}
+
+/// Queues the manifests from this key on that were there before scans were enabled, and then its next step.
+pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, from: &[u8]) -> Result<(), RecordsError> {
+    let mut found = Vec::new();
+    try_scan(transaction, Table::Manifests, (from, &[]), false, |key, value| {
+        found.push((key.to_vec(), decode::<ManifestRecord>(Table::Manifests, value)?));
+        Ok(go_on_if(found.len() < MANIFESTS_PER_SWEEP))
+    })?;
+    for (key, manifest) in &found {
+        let Some((name, digest)) =
+            keys::after_repository(key).and_then(|(name, rest)| Some((name, keys::digest_at(rest)?)))
+        else {
+            continue;
+        };
+        add_manifest(transaction, entry, (&name, &digest), manifest)?;
+        if running::has_uses(transaction)? && !running::place(transaction, name, digest)?.uses.is_empty() {
+            prioritize(transaction, entry, &[digest], Priority::Running)?;
+        }
+    }
+    let next = found.last().filter(|_| found.len() == MANIFESTS_PER_SWEEP).map(|(key, _)| keys::successor(key));
+    let summary = Summary { is_sweeping: next.is_some(), ..Summary::load(transaction)?.unwrap_or_default() };
+    transaction.save(Table::Settings, SUMMARY_KEY, &summary);
+    if let Some(next) = next {
+        queue::push(transaction, entry.time, &Item::QueueScans { from: next.into() });
+    }
+    Ok(())
+}

@@ -1,0 +1,176 @@
+//! Answers the queries about scans and their queue.
+
+use super::running::Visible;
+use super::{Kind, ScanRecord, Summary, get, inventory, places, platforms};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, exists, go_on_if, prefix_end, try_scan};
+use crate::state::queries::{MAX_SCANNED_RECORDS, list_page, not_found};
+use crate::state::query::Query;
+use crate::state::{manifests, tags};
+use roadstead_protocol::access::messages::AuthorizedAnswer;
+use roadstead_protocol::query::{Lookup, Page};
+use roadstead_protocol::scan::queries::{
+    GetSbom, GetScanStatus, GetScans, ListSboms, ListUnscanned, ListedSbom, NextScans, PlatformScan, ScanStatus,
+    StoredSbom, Unscanned,
+};
+use roadstead_protocol::scan::{Lease, ScanState};
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// The repositories of an image among which one with all its layers is looked for.
+const MAX_SOURCES: usize = 16;
+
+fn digest_at(key: &[u8]) -> Result<Digest, RecordsError> {
+    keys::digest_at(key).ok_or_else(|| RecordsError::Damaged { table: Table::Scans, reason: "not a digest".into() })
+}
+
+/// The digests in the keys of one kind.
+fn digests(
+    records: &dyn Records,
+    kind: Kind,
+    last: Option<&Digest>,
+    limit: usize,
+) -> Result<Page<Digest>, RecordsError> {
+    list_page(records, Table::Scans, &[kind as u8], last.map(keys::digest).as_deref(), limit, |key, _| digest_at(key))
+}
+
+impl Query for GetScans {
+    type Answer = Lookup<(Digest, Vec<PlatformScan>)>;
+    const NAME: &'static str = "get_scans";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let name = &self.repository;
+        let digest = match &self.reference {
+            Reference::Digest(digest) => manifests::get(records, name, digest)?.map(|_| *digest),
+            Reference::Tag(tag) => tags::get(records, name, tag)?.map(|record| record.digest),
+        };
+        let Some(digest) = digest else { return not_found(records, name) };
+        let manifest = platforms::document(records, &digest)?;
+        Ok(Lookup::Here((digest, platforms::of_image(records, std::slice::from_ref(name), digest, &manifest)?)))
+    }
+}
+
+impl Query for GetScanStatus {
+    type Answer = ScanStatus;
+    const NAME: &'static str = "get_scan_status";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let Some(summary) = Summary::load(records)? else { return Ok(ScanStatus::default()) };
+        Ok(ScanStatus {
+            is_enabled: true,
+            is_sweeping: summary.is_sweeping,
+            stalled_since: summary.has_pending().then_some(summary.progress),
+            images: summary.images,
+            inventory: inventory::record(records)?,
+        })
+    }
+}
+
+/// A repository that has all blobs of an image, or else any. A mirror fetches what it lacks.
+fn source(records: &dyn Records, digest: &Digest) -> Result<Option<RepositoryName>, RecordsError> {
+    let all = places(records, digest, MAX_SOURCES)?;
+    'names: for name in all.iter().filter(|_| all.len() > 1) {
+        for blob in manifests::get(records, name, digest)?.iter().flat_map(|manifest| &manifest.blobs) {
+            if !exists(records, Table::Links, &keys::in_repository(name, blob))? {
+                continue 'names;
+            }
+        }
+        return Ok(Some(name.clone()));
+    }
+    Ok(all.into_iter().next())
+}
+
+impl Query for NextScans {
+    type Answer = Vec<(Digest, RepositoryName)>;
+    const NAME: &'static str = "next_scans";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let (mut found, mut scanned, prefix) = (Vec::new(), 0, [Kind::Queue as u8]);
+        try_scan(records, Table::Scans, (&prefix, &prefix_end(&prefix)), false, |key, _| {
+            // After the kind, the priority and the time.
+            let digest = digest_at(key.get(10..).unwrap_or_default())?;
+            let pending = get(records, &digest)?.and_then(|record| record.pending);
+            if pending.is_some_and(|it| it.not_before <= self.now && Lease::holder(it.lease, self.now).is_none()) {
+                found.extend(source(records, &digest)?.map(|name| (digest, name)));
+            }
+            scanned += 1;
+            Ok(go_on_if(found.len() < self.limit && scanned < MAX_SCANNED_RECORDS))
+        })?;
+        Ok(found)
+    }
+}
+
+impl Query for ListSboms {
+    /// With the digest after which the next page begins.
+    type Answer = (Vec<ListedSbom>, Option<Digest>);
+    const NAME: &'static str = "list_sboms";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let kind = if self.only_unmatched { Kind::Unmatched } else { Kind::Record };
+        let page = digests(records, kind, self.last.as_ref(), self.limit)?;
+        let mut found = Vec::new();
+        for &digest in &page.items {
+            if let Some(ScanRecord { read: Some(read), counts, is_unmatched, .. }) = get(records, &digest)? {
+                found.push(ListedSbom { digest, read, counts, is_unmatched });
+            }
+        }
+        Ok((found, page.items.last().copied().filter(|_| page.more)))
+    }
+}
+
+impl Query for GetSbom {
+    type Answer = Option<StoredSbom>;
+    const NAME: &'static str = "get_sbom";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        Ok(get(records, &self.digest)?.and_then(|record| record.read))
+    }
+}
+
+impl Query for ListUnscanned {
+    type Answer = AuthorizedAnswer<Unscanned>;
+    const NAME: &'static str = "list_unscanned";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let visible = match Visible::of(records, self.caller.as_ref())? {
+            Ok(visible) => visible,
+            Err(denial) => return Ok(Err(denial)),
+        };
+        let mut found = Unscanned::default();
+        let is_counted = visible.is_everything();
+        if !is_counted || self.limit > 0 {
+            let page = digests(records, Kind::Unscanned, None, MAX_SCANNED_RECORDS)?;
+            found.is_partial = page.more && !is_counted;
+            for digest in page.items {
+                let Some(name) = visible.places(records, &digest)?.into_iter().next() else { continue };
+                let scan = platforms::of_platform(records, digest)?;
+                *found.images.entry(scan.state).or_default() += 1;
+                if !scan.state.is_pending() && found.problems.len() < self.limit {
+                    found.problems.push((name, scan));
+                }
+            }
+        }
+        if is_counted {
+            found.images = Summary::load(records)?.unwrap_or_default().images;
+        }
+        found.scanned = found.images.remove(&ScanState::Scanned).or(is_counted.then_some(0));
+        Ok(Ok(found))
+    }
+}

@@ -1,0 +1,217 @@
+//! Admission: a registry process judges an image by the gates, and the index checks that it has.
+//!
+//! A command is first sent as it is. If it would set a guarded tag, the index refuses it and names the tags. [`Admission::submit`] judges
+//! their images, and sends it again with the verdicts. So no command needs to know about gates, and none can forget them.
+
+mod evidence;
+pub mod inventory;
+pub mod judge;
+pub mod rules;
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use moka::sync::Cache;
+
+pub use evidence::Subject;
+use roadstead_api::gates::GateResult;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::command::{Command, Outcome, Refusal};
+use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateRefusal, Judged, Verdict};
+use roadstead_protocol::replication::ReplicationCommand;
+use roadstead_store::Store;
+use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+use rules::{CompiledGate, Rules};
+
+/// How often a command is sent again. Each time, the index names at most 1,000 tags, and gates may have changed.
+const MAX_ROUNDS: usize = 32;
+
+/// Nodes and replications repeat what was refused. Each process records the same refusal once in this time.
+static RECORDED: LazyLock<Cache<(String, GateCommand), ()>> =
+    LazyLock::new(|| Cache::builder().max_capacity(10_000).time_to_live(Duration::from_mins(10)).build());
+
+#[derive(Clone, Copy, Debug)]
+pub struct Admission<'a> {
+    pub index: &'a Index,
+    pub store: &'a Arc<dyn Store>,
+}
+
+pub fn unavailable(reason: impl ToString) -> IndexError {
+    IndexError::Refused { command: "judge", refusal: Refusal::EvidenceUnavailable { reason: reason.to_string() } }
+}
+
+/// A command without its caller.
+fn inner(command: &Command) -> &Command {
+    if let Command::OnBehalf(on_behalf) = command { &on_behalf.command } else { command }
+}
+
+/// Others are not copied for a second attempt.
+fn may_set_tags(command: &Command) -> bool {
+    match inner(command) {
+        Command::PutManifest(put) => !put.tags.is_empty(),
+        Command::MoveTags(_)
+        | Command::MountManifest(_)
+        | Command::Promote(_)
+        | Command::Undo(_)
+        | Command::Replication(_) => true,
+        _ => false,
+    }
+}
+
+/// The image of a candidate, with what the command itself brings for it.
+fn subject(command: &Command, Candidate { repository, digest, .. }: &Candidate) -> Subject {
+    let mut subject = Subject::new(repository.clone(), *digest);
+    let (mut mounts, mut items) = ([].as_slice(), [].as_slice());
+    match inner(command) {
+        Command::PutManifest(put) => subject.bytes = Some(put.bytes.clone()),
+        Command::MountManifest(mount) => mounts = std::slice::from_ref(mount),
+        Command::Promote(promote) => mounts = &promote.mounts,
+        Command::Replication(command) => match &**command {
+            ReplicationCommand::Commit(commit) => items = &commit.items,
+            ReplicationCommand::ImportExport(export) => items = &export.tags,
+            ReplicationCommand::CopyTags { tags, .. } => {
+                subject.signature_tags.extend(tags.iter().map(|copy| (copy.tag.clone(), copy.digest)));
+            }
+            _ => {}
+        },
+        _ => {}
+    }
+    let mounts = mounts.iter().filter(|mount| mount.repository == *repository && mount.digest == *digest);
+    subject.sources.extend(mounts.map(|mount| mount.from.clone()));
+    subject.sources.dedup();
+    let items = items.iter().filter(|item| item.repository == *repository && !item.deleted);
+    subject.signature_tags.extend(items.filter_map(|item| Some((item.tag.clone()?, item.digest))));
+    subject.signature_tags.retain(|(tag, _)| tag.as_str().split_once('.').is_some_and(|(_, suffix)| suffix == "sig"));
+    subject
+}
+
+impl Admission<'_> {
+    /// Submits a command with the verdicts that it needs. Also returns what gates in the mode `Warn` would refuse.
+    pub async fn submit(self, who: Option<&str>, command: Command) -> Result<(Outcome, Vec<String>), IndexError> {
+        let again = may_set_tags(&command).then(|| command.clone());
+        match (self.index.submit(who, command).await, again) {
+            (Err(IndexError::Refused { refusal: Refusal::NeedsVerdicts { candidates }, .. }), Some(command)) => {
+                Box::pin(self.submit_judged(who, command, candidates)).await
+            }
+            (result, _) => Ok((result?, Vec::new())),
+        }
+    }
+
+    async fn submit_judged(
+        self,
+        who: Option<&str>,
+        command: Command,
+        mut candidates: Vec<Candidate>,
+    ) -> Result<(Outcome, Vec<String>), IndexError> {
+        let mut judged = Judged { revision: 0, verdicts: Vec::new(), command };
+        for _ in 0..MAX_ROUNDS {
+            let rules = Rules::current(self.index).await?;
+            if std::mem::replace(&mut judged.revision, rules.revision) != rules.revision {
+                judged.verdicts.clear();
+            }
+            for candidate in candidates {
+                let gates =
+                    rules.active().filter(|gate| gate.scope.guards(&candidate.repository, &candidate.tag)).collect();
+                let subject = subject(&judged.command, &candidate);
+                let (_, warning) = self.decide(who, (&rules, gates), &subject, Some(&candidate.tag)).await?;
+                judged.verdicts.push(Verdict { candidate, warning });
+            }
+            judged.verdicts.sort_by(|one, other| one.candidate.cmp(&other.candidate));
+            let mut outcome = match self.index.submit(who, Command::Judged(Box::new(judged.clone()))).await {
+                Err(IndexError::Refused { refusal: Refusal::NeedsVerdicts { candidates: more }, .. }) => {
+                    candidates = more;
+                    continue;
+                }
+                result => result?,
+            };
+            let warning = |Verdict { candidate: Candidate { repository, tag, .. }, warning }| {
+                warning.map(|reason: String| format!("{repository}:{tag} would be refused by {reason}"))
+            };
+            let warnings: Vec<_> = judged.verdicts.into_iter().filter_map(warning).collect();
+            if let Outcome::Changed(changed) = &mut outcome {
+                changed.warnings.clone_from(&warnings);
+            }
+            return Ok((outcome, warnings));
+        }
+        Err(unavailable("the gates keep changing; try again"))
+    }
+
+    /// Judges the first pull of an image, and admits it. `bytes` are its manifest, which a mirror may not have stored. Returns a warning.
+    pub async fn pull(
+        self,
+        who: Option<&str>,
+        (repository, digest): (&RepositoryName, Digest),
+        bytes: Option<Bytes>,
+    ) -> Result<Option<String>, IndexError> {
+        let subject = Subject { bytes, is_pull: true, ..Subject::new(repository.clone(), digest) };
+        for _ in 0..MAX_ROUNDS {
+            let rules = Rules::current(self.index).await?;
+            let gates = rules.active().filter(|gate| gate.scope.pulls && gate.scope.covers(repository)).collect();
+            let (platforms, warning) = self.decide(who, (&rules, gates), &subject, None).await?;
+            let admit = GateCommand::AdmitPull {
+                repository: repository.clone(),
+                digests: [vec![digest], platforms].concat(),
+                revision: rules.revision,
+                warning: warning.clone(),
+            };
+            match self.index.submit(who, Command::Gate(Box::new(admit))).await {
+                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
+                result => {
+                    return result.map(|_| warning.map(|reason| format!("this image would be refused by {reason}")));
+                }
+            }
+        }
+        Err(unavailable("the gates keep changing; try again"))
+    }
+
+    /// Fails if a gate refuses an image. Otherwise returns the platforms that were judged, and a warning.
+    async fn decide(
+        self,
+        who: Option<&str>,
+        (rules, gates): (&Rules, Vec<&Arc<CompiledGate>>),
+        subject: &Subject,
+        tag: Option<&Tag>,
+    ) -> Result<(Vec<Digest>, Option<String>), IndexError> {
+        let (enforced, warning): (Vec<_>, _) = gates.into_iter().partition(|gate| gate.scope.mode == GateMode::Enforce);
+        let (platforms, results) = self.judge(rules, &enforced, subject).await?;
+        let failed = |results: Vec<GateResult>| {
+            results.into_iter().filter(|it| !it.reasons.is_empty()).min_by_key(|it| it.waiting)
+        };
+        if let Some(result) = failed(results) {
+            return Err(self.refuse(who, subject, tag, &result).await);
+        }
+        Ok(match self.judge(rules, &warning, subject).await {
+            Ok((more, results)) => (platforms.max(more), failed(results).as_ref().map(judge::one_line)),
+            // A gate that only warns stops nothing.
+            Err(IndexError::Refused { refusal, .. }) => {
+                (platforms, warning.first().map(|gate| format!("gate {}: {refusal}", gate.name)))
+            }
+            Err(error) => return Err(error),
+        })
+    }
+
+    async fn refuse(self, who: Option<&str>, subject: &Subject, tag: Option<&Tag>, result: &GateResult) -> IndexError {
+        let (Subject { repository, digest, .. }, reason) = (subject, judge::one_line(result));
+        let record = GateCommand::RecordRefusal {
+            repository: repository.clone(),
+            tag: tag.cloned(),
+            digest: *digest,
+            reason: reason.clone(),
+        };
+        if !result.waiting
+            && RECORDED.entry((self.index.cluster().id.clone(), record.clone())).or_insert(()).is_fresh()
+            && let Err(error) = self.index.submit(who, Command::Gate(Box::new(record))).await
+        {
+            tracing::warn!(%error, "could not record the refusal of a gate");
+        }
+        let image = tag.map_or_else(|| "this image".to_owned(), |tag| format!("{repository}:{tag}"));
+        let reason = format!("{image} {} {reason}", if result.waiting { "waits for" } else { "is refused by" });
+        IndexError::Refused {
+            command: "judge",
+            refusal: Refusal::Gate(GateRefusal { reason, is_waiting: result.waiting }),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The gates and exceptions in force, parsed once for each of their revisions.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use moka::sync::Cache;
+
+use super::unavailable;
+use roadstead_api::exceptions::Exception;
+use roadstead_api::gates::{Gate, Signer};
+use roadstead_api::stored::StoredKind;
+use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::gate::{GateMode, GateScope, Rule};
+use roadstead_protocol::resource::{GetStoredRevision, ListStored};
+use roadstead_protocol::retention::matches_any;
+use roadstead_signatures::{SignerSpec, Verifier};
+use roadstead_types::digest::Digest;
+use roadstead_types::finding::Finding;
+use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
+
+/// By the ID and the epoch of a cluster, since a simulation has several.
+static CURRENT: LazyLock<Cache<(String, u64), Arc<Rules>>> =
+    LazyLock::new(|| Cache::builder().time_to_idle(Duration::from_hours(1)).build());
+
+#[derive(Debug, Default)]
+pub struct Rules {
+    pub revision: u64,
+    pub gates: Vec<Arc<CompiledGate>>,
+    pub exceptions: Exceptions,
+}
+
+#[derive(Debug)]
+pub struct CompiledGate {
+    pub name: String,
+    pub spec: Gate,
+    pub scope: GateScope,
+    /// `None` if it demands no signature.
+    pub verifier: Option<Verifier>,
+    pub max_database_age: u64,
+}
+
+impl CompiledGate {
+    pub fn new(name: String, spec: Gate) -> Result<Self, String> {
+        fn signer(Signer { key, issuer, identity, predicate, .. }: &Signer) -> SignerSpec<'_> {
+            let [key, issuer, identity, predicate] = [key, issuer, identity, predicate].map(Option::as_deref);
+            SignerSpec { key, issuer, identity, predicate }
+        }
+        spec.validate()?;
+        let signers: Vec<_> = spec.signed_by.iter().map(signer).collect();
+        let verifier = Verifier::new(&signers, spec.trusted_root.as_deref()).map_err(|error| error.to_string())?;
+        let max_database_age = spec.vulnerabilities.as_ref().map_or(Ok(0), |rule| rule.max_database_age())?;
+        let verifier = Some(verifier).filter(|_| !signers.is_empty());
+        Ok(Self { name, scope: spec.scope()?, spec, verifier, max_database_age })
+    }
+}
+
+#[derive(Debug)]
+struct CompiledException {
+    name: String,
+    spec: Exception,
+    repositories: Vec<Pattern>,
+    digest: Option<Digest>,
+    expires: Time,
+}
+
+/// By the lower-case names of their advisories. Those for whole gates have the empty name.
+#[derive(Debug, Default)]
+pub struct Exceptions(std::collections::HashMap<String, Vec<Arc<CompiledException>>>);
+
+/// An image in a repository at a time, as exceptions name it.
+#[derive(Clone, Copy, Debug)]
+pub struct ExceptionScope<'s> {
+    pub repository: &'s RepositoryName,
+    /// Its own digest, and those of the image indexes that list it.
+    pub digests: &'s [Digest],
+    pub now: Time,
+}
+
+impl Exceptions {
+    pub fn add(&mut self, name: String, spec: Exception) -> Result<(), String> {
+        let Some(Rule::Exception { repositories, expires }) = spec.rule()? else { return Ok(()) };
+        let exception = Arc::new(CompiledException { name, digest: spec.image()?, spec, repositories, expires });
+        let advisory = exception.spec.advisory.clone().unwrap_or_default();
+        for advisory in std::iter::once(&advisory).chain(&exception.spec.aliases) {
+            self.0.entry(advisory.trim().to_lowercase()).or_default().push(Arc::clone(&exception));
+        }
+        Ok(())
+    }
+
+    fn find(&self, advisory: &str, scope: ExceptionScope<'_>, applies: impl Fn(&Exception) -> bool) -> Option<&str> {
+        let found = self.0.get(&advisory.to_lowercase())?.iter().find(|exception| {
+            scope.now < exception.expires
+                && exception.digest.is_none_or(|digest| scope.digests.contains(&digest))
+                && applies(&exception.spec)
+                && matches_any(&exception.repositories, scope.repository.as_str())
+        });
+        found.map(|exception| exception.name.as_str())
+    }
+
+    /// The name of an exception that covers a finding.
+    pub fn of_finding(&self, finding: &Finding, scope: ExceptionScope<'_>) -> Option<&str> {
+        let is = |wanted: &Option<String>, actual: &str| wanted.as_ref().is_none_or(|wanted| wanted.trim() == actual);
+        self.find(&finding.advisory, scope, |spec| {
+            spec.gate.is_none() && is(&spec.package, &finding.package) && is(&spec.version, &finding.version)
+        })
+    }
+
+    /// The name of an exception that waives a whole gate.
+    pub fn of_gate(&self, gate: &str, scope: ExceptionScope<'_>) -> Option<&str> {
+        self.find("", scope, |spec| spec.gate.as_deref().map(str::trim) == Some(gate))
+    }
+}
+
+/// A newer version may have written a spec that this one cannot read. It then admits nothing.
+async fn all<K: StoredKind>(index: &Index) -> Result<Vec<(String, K)>, IndexError> {
+    let stored = index.query(ListStored { kind: K::PLURAL.to_owned() }).await?.into_iter();
+    let parse = |(name, record): (String, roadstead_protocol::resource::StoredRecord)| {
+        let spec = serde_json::from_str(&record.resource.spec).map_err(|why| unreadable(K::NOUN, &name, why))?;
+        Ok((name, spec))
+    };
+    stored.map(parse).collect()
+}
+
+fn unreadable(noun: &str, name: &str, why: impl std::fmt::Display) -> IndexError {
+    unavailable(format!("could not read the {noun} {name}: {why}; ask a registry administrator to apply it again"))
+}
+
+impl Rules {
+    /// They may be newer than their revision. Then the index does not accept the verdicts, and they are read again.
+    pub async fn current(index: &Index) -> Result<Arc<Self>, IndexError> {
+        let (key, revision) =
+            ((index.cluster().id.clone(), index.cluster().epoch), index.query(GetStoredRevision).await?);
+        if let Some(rules) = CURRENT.get(&key).filter(|rules| rules.revision == revision) {
+            return Ok(rules);
+        }
+        let mut rules = Self { revision, ..Self::default() };
+        for (name, spec) in all::<Gate>(index).await? {
+            let gate = CompiledGate::new(name.clone(), spec).map_err(|why| unreadable(Gate::NOUN, &name, why))?;
+            rules.gates.push(Arc::new(gate));
+        }
+        for (name, spec) in all::<Exception>(index).await? {
+            rules.exceptions.add(name.clone(), spec).map_err(|why| unreadable(Exception::NOUN, &name, why))?;
+        }
+        let rules = Arc::new(rules);
+        CURRENT.insert(key, Arc::clone(&rules));
+        Ok(rules)
+    }
+
+    /// The gates that warn or refuse.
+    pub fn active(&self) -> impl Iterator<Item = &Arc<CompiledGate>> {
+        self.gates.iter().filter(|gate| gate.scope.mode != GateMode::Report)
+    }
+}

@@ -1,0 +1,133 @@
+//! API operations that judge images without changing them.
+
+use std::sync::Arc;
+
+use crate::admission::Subject;
+use crate::admission::judge::one_line;
+use crate::admission::rules::{CompiledGate, Rules};
+use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api_error::bad_request;
+use roadstead_api::gates::{self as api, Check, Gate, GateReport, ReportedTag, Signers};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::gate::GateMode;
+use roadstead_protocol::query::{GetManifest, ListRepositories, ListTags};
+use roadstead_protocol::retention::attached_to;
+use roadstead_types::digest::Digest;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
+
+/// What one page of a report examines.
+const TAGS_PER_PAGE: usize = 200;
+const REPOSITORIES_PER_QUERY: usize = 1000;
+
+impl ApiContext<'_> {
+    /// The digest of an image that its repository has, and the caller can pull.
+    async fn existing(&self, image: &ImageName) -> ApiResult<Digest> {
+        self.check_level(DRAFT_LEVEL).await?;
+        let (repository, reference) = (image.repository.clone(), Reference::Digest(self.resolve(image).await?));
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        Ok(self.query(query).await?.into_option().ok_or_else(|| missing(format!("there is no image {image}")))?.digest)
+    }
+
+    async fn is_mirrored(&self, repository: &RepositoryName) -> bool {
+        self.mirror_of(repository).await.is_some()
+    }
+}
+
+impl Handler for api::CheckImage {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Check> {
+        let (source, digest) = (self.image.repository.clone(), context.existing(&self.image).await?);
+        let parse = |text: &String| {
+            context.without_own_host(text).parse().map_err(|why| bad_request(format!("{text:?}: {why}")))
+        };
+        let target = self.target.as_ref().map(parse).transpose()?;
+        let (repository, tag) =
+            target.map_or((source.clone(), None), |ImageName { repository, tag, .. }| (repository, tag));
+        // The gates of a repository, and the signatures in it, are for those who may use it.
+        if context.precheck(Verb::Pull, &repository).await.is_err() {
+            context.precheck(Verb::Push, &repository).await?;
+        }
+        let (rules, is_pull) = (Rules::current(context.index).await?, context.is_mirrored(&repository).await);
+        let applies = |gate: &&Arc<CompiledGate>| match &tag {
+            _ if is_pull => gate.scope.pulls && gate.scope.covers(&repository),
+            Some(tag) if !gate.scope.pulls => gate.scope.guards(&repository, tag),
+            _ => gate.scope.covers(&repository),
+        };
+        let gates: Vec<_> = rules.gates.iter().filter(applies).collect();
+        let sources = Vec::from_iter(Some(source).filter(|source| *source != repository));
+        let subject = Subject { sources, is_pull, ..Subject::new(repository.clone(), digest) };
+        let (_, gates) = context.admission().judge(&rules, &gates, &subject).await?;
+        let admitted = gates.iter().all(|result| result.mode != GateMode::Enforce || result.reasons.is_empty());
+        Ok(Check { digest: digest.to_string(), admitted, gates })
+    }
+}
+
+impl Handler for api::ReportGate {
+    async fn handle(self, context: ApiContext<'_>, spec: Gate) -> ApiResult<GateReport> {
+        context.check_level(DRAFT_LEVEL).await?;
+        let gate = Arc::new(CompiledGate::new(self.name.unwrap_or_else(|| "trial".into()), spec).map_err(bad_request)?);
+        let (rules, mut report, mut left) =
+            (Rules::current(context.index).await?, GateReport::default(), TAGS_PER_PAGE);
+        let (mut last, mut last_tag) = self
+            .last
+            .as_deref()
+            .and_then(|last| last.split_once(':'))
+            .map(|(a, b)| (a.to_owned(), b.to_owned()))
+            .unzip();
+        let mut names: Vec<RepositoryName> = last.iter().filter_map(|name| name.parse().ok()).collect();
+        loop {
+            for repository in names.iter().filter(|name| gate.scope.covers(name)) {
+                let is_pull = context.is_mirrored(repository).await;
+                let query = ListTags { repository: repository.clone(), last: last_tag.take(), limit: left };
+                for tag in context.index.query(query).await?.into_iter().flat_map(|page| page.items) {
+                    let is_guarded = gate.scope.pulls || (!is_pull && gate.scope.guards(repository, &tag));
+                    let image = ImageName { repository: repository.clone(), tag: Some(tag.clone()), digest: None };
+                    if is_guarded
+                        && attached_to(&tag).is_none()
+                        && let Some(digest) = context.resolve(&image).await.map(Some).or_else(ignore_missing)?
+                    {
+                        let subject =
+                            Subject { is_pull, is_awaited: false, ..Subject::new(repository.clone(), digest) };
+                        let (_, results) = context.admission().judge(&rules, &[&gate], &subject).await?;
+                        match results.first().filter(|result| !result.reasons.is_empty()) {
+                            Some(result) => report.failed.push(ReportedTag {
+                                repository: repository.to_string(),
+                                tag: tag.to_string(),
+                                digest: digest.to_string(),
+                                reason: one_line(result)
+                                    .split_once(": ")
+                                    .map(|(_, reasons)| reasons.to_owned())
+                                    .unwrap_or_default(),
+                            }),
+                            None => report.passed += 1,
+                        }
+                    }
+                    left -= 1;
+                    if left == 0 {
+                        return Ok(GateReport { next: Some(image.to_string()), ..report });
+                    }
+                }
+            }
+            last_tag = None;
+            names = context.index.query(ListRepositories { last, limit: REPOSITORIES_PER_QUERY }).await?.items;
+            last = names.last().map(ToString::to_string);
+            if last.is_none() {
+                return Ok(report);
+            }
+        }
+    }
+}
+
+/// For a tag that was deleted after it was listed.
+fn ignore_missing(error: crate::api_error::ApiError) -> ApiResult<Option<Digest>> {
+    if error.status == http::StatusCode::NOT_FOUND { Ok(None) } else { Err(error) }
+}
+
+impl Handler for api::GetSigners {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Signers> {
+        let digest = context.existing(&self.image).await?;
+        Ok(context.admission().signers(&Subject::new(self.image.repository, digest)).await?)
+    }
+}

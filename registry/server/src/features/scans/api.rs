@@ -1,0 +1,233 @@
+//! API operations on the scans of one image, and on how far all scans have come.
+
+mod affected;
+mod scanner;
+
+use serde_json::value::RawValue;
+
+use crate::admission::inventory::read_segments;
+use crate::admission::rules::{ExceptionScope, Rules};
+use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api_error::{ApiError, bad_request, internal_error};
+use crate::request_context::denied;
+use roadstead_api::scans::{
+    self as api, Coverage, FindingBody, ImageFindings, PlatformFindings, Sbom, ScanProblem, ScanStatus,
+};
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::scan::queries::{
+    self, GetScanStatus, GetScans, ListRunning, ListUnscanned, PlatformScan, RunningPage, Unscanned,
+};
+use roadstead_protocol::scan::{ScanCommand, ScanState};
+use roadstead_store::blob_reader::ReadError;
+use roadstead_types::digest::Digest;
+use roadstead_types::image_name::ImageName;
+use roadstead_types::reference::Reference;
+use roadstead_types::time::{Time, rfc3339};
+
+const MAX_LISTED_PROBLEMS: usize = 100;
+/// After these times, the queue and the database need attention. One scan can take 15 minutes, and Trivy's database is built each day.
+const MAX_STALL_MS: u64 = 20 * 60_000;
+const MAX_DATABASE_AGE_MS: u64 = 3 * 24 * 3_600_000;
+
+impl ApiContext<'_> {
+    /// The digest of an image, and its platforms.
+    async fn scans(&self, image: &ImageName) -> ApiResult<(Digest, Vec<PlatformScan>)> {
+        self.check_level(DRAFT_LEVEL).await?;
+        let query =
+            GetScans { repository: image.repository.clone(), reference: Reference::Digest(self.resolve(image).await?) };
+        self.query(query).await?.into_option().ok_or_else(|| missing(format!("there is no image {image}")))
+    }
+
+    /// All platforms that clusters use and the caller can pull.
+    async fn running(&self, caller: Option<roadstead_protocol::access::caller::Caller>) -> ApiResult<RunningPage> {
+        let mut all = RunningPage::default();
+        loop {
+            let page = self
+                .index
+                .query(ListRunning { caller: caller.clone(), last: all.next.take() })
+                .await?
+                .map_err(denied)?;
+            page.images.into_iter().for_each(|(digest, image)| all.add(digest, image));
+            (all.foreign, all.next) = (all.foreign + page.foreign, page.next);
+            if all.next.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// `problems` is the most failed images to name.
+    async fn overall(&self, problems: usize) -> ApiResult<Overall> {
+        self.check_level(DRAFT_LEVEL).await?;
+        let status = self.index.query(GetScanStatus).await?;
+        let unscanned =
+            self.index.query(ListUnscanned { caller: self.caller(), limit: problems }).await?.map_err(denied)?;
+        let (running, built) =
+            (self.running(self.caller()).await?, status.inventory.database.map(|database| database.built));
+        let coverage = Coverage {
+            database: built.map(rfc3339),
+            database_age_seconds: built.map(|built| self.index.time().0.saturating_sub(built.0) / 1000),
+            unscanned: unscanned.images.values().sum(),
+            partial: !status.is_enabled || status.is_sweeping || unscanned.is_partial,
+            running: running.images.len() as u64,
+            running_unscanned: running.images.values().filter(|image| image.counts.is_none()).count() as u64,
+            running_elsewhere: if self.hides_names() { 0 } else { running.foreign },
+        };
+        Ok(Overall { status, unscanned, running, coverage })
+    }
+
+    async fn submit_scan(&self, command: ScanCommand) -> ApiResult {
+        self.check_level(DRAFT_LEVEL).await?;
+        Ok(self.submit(Command::Scan(Box::new(command))).await.map(drop)?)
+    }
+}
+
+struct Overall {
+    status: queries::ScanStatus,
+    unscanned: Unscanned,
+    running: RunningPage,
+    coverage: Coverage,
+}
+
+/// What needs an administrator.
+pub(crate) fn warnings(status: &queries::ScanStatus, now: Time) -> Vec<String> {
+    let inventory = &status.inventory;
+    let held = inventory.held.filter(|held| !held.is_confirmed).map(|held| {
+        format!(
+            "the new database of advisories has {} findings instead of {}, so the old results stay and new images wait; if that is right, run `roadstead scan --confirm`",
+            held.after, held.before
+        )
+    });
+    let stalled = status.stalled_since.filter(|since| since.after(MAX_STALL_MS) < now);
+    let old = inventory.database.map(|database| database.built).filter(|built| built.after(MAX_DATABASE_AGE_MS) < now);
+    [
+        held,
+        stalled.map(|since| format!("no scan has ended since {}; check that a scanner runs, and read its log", rfc3339(since))),
+        old.map(|built| format!("the database of advisories is from {}; check its source, and the log of the scanner", rfc3339(built))),
+        inventory.is_damaged.then(|| "the inventory of packages was lost, and a scanner must build it again".to_owned()),
+        (inventory.disagreements > 0).then(|| {
+            "Trivy found other advisories in single images than in their packages together, so those images were matched singly; report this".to_owned()
+        }),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+/// The error for an object that the store does not return.
+fn unreadable(error: ReadError, what: &str) -> ApiError {
+    match error {
+        ReadError::Store(error)
+            if !matches!(
+                error,
+                roadstead_store::StoreError::NotFound { .. } | roadstead_store::StoreError::Truncated { .. }
+            ) =>
+        {
+            error.into()
+        }
+        _ => missing(format!("{what} is lost or damaged in the store")),
+    }
+}
+
+impl Handler for api::GetVulnerabilities {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImageFindings> {
+        let (digest, platforms) = context.scans(&self.image).await?;
+        let (database, platforms) = context.admission().with_findings(platforms).await?;
+        let (rules, now) = (Rules::current(context.index).await?, context.index.time());
+        let body = |(scan, findings): (PlatformScan, Option<Vec<_>>)| {
+            let scope = ExceptionScope { repository: &self.image.repository, digests: &[digest, scan.digest], now };
+            let body = |finding| FindingBody {
+                exception: rules.exceptions.of_finding(&finding, scope).map(str::to_owned),
+                finding,
+            };
+            PlatformFindings {
+                digest: scan.digest.to_string(),
+                findings: findings.map(|findings| findings.into_iter().map(body).collect()),
+                platform: scan.platform,
+                state: scan.state,
+                reason: scan.reason,
+                read: scan.read.as_ref().map(|read| rfc3339(read.time)),
+                engine: scan.read.map(|read| read.engine),
+            }
+        };
+        let platforms = platforms.into_iter().map(body).collect();
+        Ok(ImageFindings { digest: digest.to_string(), platforms, database: database.map(rfc3339) })
+    }
+}
+
+impl Handler for api::GetScannedSbom {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Sbom> {
+        let (image, (_, platforms)) = (&self.image, context.scans(&self.image).await?);
+        let named =
+            |name: &str| platforms.iter().find(|scan| scan.platform.as_ref().is_none_or(|own| is_platform(own, name)));
+        let scan = match &self.platform {
+            Some(name) => named(name).ok_or_else(|| missing(format!("{image} has no image for {name}")))?,
+            None => named("linux/amd64")
+                .or(platforms.first())
+                .ok_or_else(|| missing(format!("{image} has no file system to scan")))?,
+        };
+        let Some(read) = &scan.read else {
+            let reason = scan.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+            return Err(missing(format!("{image} has no SBOM yet, since it is {}{reason}", scan.state)));
+        };
+        let gzip = read_segments(context.store, vec![read.sbom.clone()]).await;
+        let gzip = gzip.map_err(|error| unreadable(error, &format!("run `roadstead scan {image}`, since its SBOM")))?;
+        let parse =
+            move || anyhow::Ok(RawValue::from_string(String::from_utf8(roadstead_scanner::sbom::decompress(&gzip)?)?)?);
+        let parsed = tokio::task::spawn_blocking(parse).await.map_err(|error| internal_error().cause(error))?;
+        parsed.map(Sbom).map_err(|error| internal_error().cause(error))
+    }
+}
+
+/// `linux/arm64` also means `linux/arm64/v8`.
+pub(super) fn is_platform(own: &str, wanted: &str) -> bool {
+    own.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+impl Handler for api::GetScanStatus {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ScanStatus> {
+        let Overall { status, unscanned, coverage, .. } = context.overall(MAX_LISTED_PROBLEMS).await?;
+        let problem =
+            |(repository, scan): (roadstead_types::repository_name::RepositoryName, PlatformScan)| ScanProblem {
+                repository: repository.to_string(),
+                digest: scan.digest.to_string(),
+                state: scan.state,
+                reason: scan.reason.unwrap_or_default(),
+            };
+        let scanned = unscanned.scanned.map(|count| (ScanState::Scanned, count));
+        // They are about all images.
+        let warnings = if scanned.is_some() { warnings(&status, context.index.time()) } else { Vec::new() };
+        Ok(ScanStatus {
+            enabled: status.is_enabled,
+            images: unscanned.images.into_iter().chain(scanned).collect(),
+            coverage,
+            warnings,
+            needs_confirmation: status.inventory.held.is_some_and(|held| !held.is_confirmed),
+            problems: unscanned.problems.into_iter().map(problem).collect(),
+        })
+    }
+}
+
+impl Handler for api::RequestScan {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        let (image, (_, platforms)) = (&self.image, context.scans(&self.image).await?);
+        context.precheck(Verb::Push, &image.repository).await?;
+        if platforms.is_empty() {
+            return Err(bad_request(format!("{image} has no file system to scan")));
+        }
+        if !context.index.query(GetScanStatus).await?.is_enabled {
+            return Err(bad_request(
+                "no scanner has run yet; start the registry with --scan, or run `roadstead scanner`",
+            ));
+        }
+        let digests = platforms.iter().map(|platform| platform.digest).collect();
+        context.submit_scan(ScanCommand::Request { repository: image.repository.clone(), digests }).await
+    }
+}
+
+impl Handler for api::ConfirmDatabase {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
+        context.submit_scan(ScanCommand::ConfirmDatabase).await
+    }
+}

@@ -1,0 +1,179 @@
+//! API operations over all images: which have an advisory or a package, and which fixable findings run.
+//!
+//! The inventory gives digests. The index adds where they are, as far as the caller can pull them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Overall;
+use crate::admission::rules::{ExceptionScope, Rules};
+use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api_error::{bad_request, internal_error};
+use crate::request_context::denied;
+use roadstead_api::scans::{self as api, Affected, AffectedImage, AffectedPackage, RunningAdvisory, RunningFindings};
+use roadstead_api::uses::ImageUseBody;
+use roadstead_protocol::scan::queries::{ImagePlace, LocateImages};
+use roadstead_scanner::inventory::PackageName;
+use roadstead_types::digest::Digest;
+use roadstead_types::finding::Finding;
+
+const DIGESTS_PER_QUERY: usize = 2000;
+const MAX_NAMED_REPOSITORIES: usize = 5;
+
+enum Match {
+    Advisory(Vec<Finding>),
+    Package(Vec<PackageName>),
+}
+
+/// The place of a digest in the list: running ones come first.
+type Position = (Reverse<bool>, Digest);
+
+fn position(text: &str) -> ApiResult<Position> {
+    let parsed = text
+        .split_once('-')
+        .and_then(|(is_running, digest)| Some((Reverse(is_running == "running"), digest.parse().ok()?)));
+    parsed.ok_or_else(|| bad_request("last must be the `next` of the previous page"))
+}
+
+fn given(text: Option<&String>) -> Option<String> {
+    text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
+}
+
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
+}
+
+async fn search(request: &api::ListAffected, context: ApiContext<'_>) -> ApiResult<BTreeMap<Digest, Match>> {
+    let [advisory, package, version] =
+        [&request.advisory, &request.package, &request.version].map(|text| given(text.as_ref()));
+    if advisory.is_some() == package.is_some() || (version.is_some() && package.is_none()) {
+        return Err(bad_request(
+            "name either an advisory, such as CVE-2021-44228, or a package with an optional version",
+        ));
+    }
+    let findings = context.admission().findings().await?;
+    compute(move || {
+        findings.search(|inventory| match (&advisory, &package) {
+            (Some(id), _) => {
+                inventory.by_advisory(id).into_iter().map(|(image, it)| (image, Match::Advisory(it))).collect()
+            }
+            (None, name) => {
+                let found = inventory.by_package(name.as_deref().unwrap_or_default(), version.as_deref());
+                found.into_iter().map(|(image, it)| (image, Match::Package(it))).collect()
+            }
+        })
+    })
+    .await
+}
+
+impl Handler for api::ListAffected {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Affected> {
+        let Overall { running, coverage, .. } = context.overall(0).await?;
+        let (last, matches) = (self.last.as_deref().map(position).transpose()?, search(&self, context).await?);
+        let position_of = |digest: &Digest| (Reverse(running.images.contains_key(digest)), *digest);
+        let only_running = self.running == Some(true);
+        let mut order: Vec<_> =
+            matches.keys().map(position_of).filter(|it| Some(*it) > last && (it.0.0 || !only_running)).collect();
+        order.sort();
+        let (mut places, limit) = (Vec::<ImagePlace>::new(), self.limit.0);
+        for some in order.chunks(DIGESTS_PER_QUERY) {
+            let digests = some.iter().map(|(_, digest)| *digest).collect();
+            let query = LocateImages { caller: context.caller(), digests, limit: limit - places.len() };
+            places.extend(context.index.query(query).await?.map_err(denied)?);
+            if places.len() >= limit {
+                break;
+            }
+        }
+        // It names an image that the caller has just seen, and tells nothing about hidden ones.
+        let next = places.last().filter(|_| places.len() >= limit).map(|last| {
+            format!("{}-{}", if running.images.contains_key(&last.digest) { "running" } else { "stored" }, last.digest)
+        });
+        places.retain(|place| !only_running || !place.uses.is_empty());
+        places.sort_by_key(|place| place.uses.is_empty());
+        let rules = Rules::current(context.index).await?;
+        let images = places
+            .into_iter()
+            .filter_map(|place| Some(body(context, &rules, matches.get(&place.digest)?, place)))
+            .collect();
+        Ok(Affected { images, next, coverage })
+    }
+}
+
+fn body(context: ApiContext<'_>, rules: &Rules, found: &Match, place: ImagePlace) -> AffectedImage {
+    let ImagePlace { digest, repository, indexes, tags, uses } = place;
+    let digests = [indexes.as_slice(), &[digest]].concat();
+    let scope = ExceptionScope { repository: &repository, digests: &digests, now: context.index.time() };
+    let package = |name: &String, version: &String| AffectedPackage {
+        name: name.clone(),
+        version: version.clone(),
+        severity: None,
+        fixed: None,
+        exception: None,
+    };
+    let of_finding = |finding: &Finding| AffectedPackage {
+        severity: Some(finding.severity),
+        fixed: finding.fixed.clone(),
+        exception: rules.exceptions.of_finding(finding, scope).map(str::to_owned),
+        ..package(&finding.package, &finding.version)
+    };
+    let mut uses: Vec<ImageUseBody> = uses.into_iter().map(Into::into).collect();
+    uses.iter_mut().filter(|_| context.hides_names()).for_each(ImageUseBody::hide_workloads);
+    AffectedImage {
+        packages: match found {
+            Match::Advisory(findings) => findings.iter().map(of_finding).collect(),
+            Match::Package(packages) => packages.iter().map(|it| package(&it.name, &it.version)).collect(),
+        },
+        repository: repository.to_string(),
+        digest: digest.to_string(),
+        indexes: indexes.iter().map(ToString::to_string).collect(),
+        tags: tags.iter().map(ToString::to_string).collect(),
+        uses,
+    }
+}
+
+impl Handler for api::ListRunningFindings {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<RunningFindings> {
+        let Overall { running, coverage, .. } = context.overall(0).await?;
+        let (findings, rules) = (context.admission().findings().await?, Rules::current(context.index).await?);
+        let now = context.index.time();
+        let mut advisories: Vec<_> = compute(move || {
+            let mut all = BTreeMap::<String, RunningAdvisory>::new();
+            for (digest, image) in running.images.iter().filter(|(_, image)| image.counts.is_some()) {
+                let (digests, mut counted) = ([image.indexes.as_slice(), &[*digest]].concat(), BTreeSet::new());
+                for finding in findings.of(digest).into_iter().flatten().filter(|finding| finding.fixed.is_some()) {
+                    let is_excepted = image.repositories.iter().all(|repository| {
+                        rules
+                            .exceptions
+                            .of_finding(&finding, ExceptionScope { repository, digests: &digests, now })
+                            .is_some()
+                    });
+                    let new = || RunningAdvisory {
+                        finding: finding.clone(),
+                        images: 0,
+                        repositories: Vec::new(),
+                        excepted: true,
+                    };
+                    let advisory = all.entry(finding.advisory.clone()).or_insert_with(new);
+                    advisory.images += u64::from(counted.insert(finding.advisory.clone()));
+                    advisory.excepted &= is_excepted;
+                    for name in image.repositories.iter().map(ToString::to_string) {
+                        if advisory.repositories.len() < MAX_NAMED_REPOSITORIES
+                            && !advisory.repositories.contains(&name)
+                        {
+                            advisory.repositories.push(name);
+                        }
+                    }
+                    if finding.severity > advisory.finding.severity {
+                        advisory.finding = finding;
+                    }
+                }
+            }
+            all.into_values().collect()
+        })
+        .await?;
+        advisories.sort_by_key(|it| (it.excepted, Reverse(it.finding.severity), Reverse(it.images)));
+        let total = advisories.len() as u64;
+        advisories.truncate(self.limit.0);
+        Ok(RunningFindings { advisories, total, coverage })
+    }
+}

@@ -1,0 +1,243 @@
+//! `roadstead vulnerabilities`, `sbom`, `affected` and `scan`.
+
+use anyhow::{bail, ensure};
+use clap::Args;
+
+use super::api::is_platform;
+use crate::cli::Failure;
+use crate::cli::api::{ApiArgs, print_warnings};
+use crate::cli::names::Hosted;
+use crate::cli::table::print_rows;
+use crate::cli::terminal::{count, print_line};
+use crate::features::browse::cli::image_argument::ImageArgument;
+use crate::features::uses::cli::workloads;
+use roadstead_api::parameters::Limit;
+use roadstead_api::scans::{
+    Affected, AffectedImage, ConfirmDatabase, Coverage, FindingBody, GetScanStatus, GetScannedSbom, GetVulnerabilities,
+    ImageFindings, ListAffected, RequestScan, ScanStatus,
+};
+use roadstead_types::finding::{Finding, FindingCounts, Severity};
+
+/// The most tags in a row.
+const MAX_SHOWN_TAGS: usize = 3;
+
+#[derive(Debug, Args)]
+pub(crate) struct VulnerabilitiesArgs {
+    /// The image, such as team/app:1.4.
+    image: Hosted<ImageArgument>,
+    /// Show only findings that have a fix.
+    #[arg(long)]
+    fixable: bool,
+    /// Show only findings of this severity or a worse one: critical, high, medium or low.
+    #[arg(long)]
+    severity: Option<Severity>,
+    /// Show only this platform, such as linux/arm64.
+    #[arg(long)]
+    platform: Option<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+pub(crate) fn vulnerabilities(arguments: &VulnerabilitiesArgs) -> Result<(), Failure> {
+    let VulnerabilitiesArgs { image, fixable, severity, platform, api } = arguments;
+    api.run(|client| async move {
+        let image = image.complete(&client).await?;
+        let mut found = client.call(GetVulnerabilities { image: image.clone() }).await?;
+        ensure!(!found.platforms.is_empty(), "{image} has no file system to scan");
+        if let Some(wanted) = platform {
+            found.platforms.retain(|it| it.platform.as_ref().is_none_or(|own| is_platform(own, wanted)));
+            ensure!(!found.platforms.is_empty(), "{image} has no image for {wanted}");
+        }
+        for findings in found.platforms.iter_mut().filter_map(|platform| platform.findings.as_mut()) {
+            findings.retain(|it| (it.finding.fixed.is_some() || !fixable) && Some(it.finding.severity) >= *severity);
+        }
+        api.print(&found, |found| print_findings(found, *fixable || severity.is_some()))?;
+        // A script must not take an empty list for a clean image.
+        if found.platforms.iter().any(|platform| platform.findings.is_none()) {
+            bail!("{image} is not completely scanned; `roadstead scan` shows how far scans have come");
+        }
+        Ok(())
+    })
+}
+
+fn print_findings(found: &ImageFindings, is_filtered: bool) {
+    for platform in &found.platforms {
+        let name = platform.platform.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
+        let Some(findings) = &platform.findings else {
+            let reason = platform.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+            print_line(&format!("{name}{}{reason}", platform.state));
+            continue;
+        };
+        let mut counts = FindingCounts::default();
+        findings.iter().for_each(|it| counts.add(it.finding.severity, it.finding.fixed.is_some()));
+        print_line(&format!("{name}{counts}{}", if is_filtered { " of those asked for" } else { "" }));
+        let row = |FindingBody { finding, exception }: &FindingBody| {
+            let Finding { advisory, severity, package, version, fixed, .. } = finding.clone();
+            [
+                advisory,
+                severity.to_string(),
+                package,
+                version,
+                fixed.unwrap_or_default(),
+                exception.clone().unwrap_or_default(),
+            ]
+        };
+        if !findings.is_empty() {
+            print_rows(
+                ["ADVISORY", "SEVERITY", "PACKAGE", "VERSION", "FIXED IN", "EXCEPTION"],
+                findings.iter().map(row),
+            );
+            println!();
+        }
+    }
+    if let Some(built) = &found.database {
+        print_line(&format!("database of {built}"));
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SbomArgs {
+    /// The image, such as team/app:1.4.
+    image: Hosted<ImageArgument>,
+    /// The platform, such as linux/arm64. Default: linux/amd64, or else the first one.
+    #[arg(long)]
+    platform: Option<String>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+pub(crate) fn sbom(SbomArgs { image, platform, api }: &SbomArgs) -> Result<(), Failure> {
+    api.run(|client| async move {
+        let request = GetScannedSbom { image: image.complete(&client).await?, platform: platform.clone() };
+        println!("{}", client.call(request).await?.0.get());
+        Ok(())
+    })
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AffectedArgs {
+    /// The advisory, such as CVE-2021-44228.
+    #[arg(required_unless_present = "package", conflicts_with = "package")]
+    advisory: Option<String>,
+    /// Instead of an advisory: a package, such as log4j-core. It needs no advisory to exist.
+    #[arg(long, value_name = "NAME")]
+    package: Option<String>,
+    /// Only this version of the package.
+    #[arg(long, requires = "package")]
+    version: Option<String>,
+    /// Show only images that clusters use.
+    #[arg(long)]
+    running: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+pub(crate) fn affected(
+    AffectedArgs { advisory, package, version, running, api }: &AffectedArgs,
+) -> Result<(), Failure> {
+    api.run(|client| async move {
+        let coverage = std::cell::Cell::new(Coverage::default());
+        let request = |last| {
+            let (advisory, package, version) = (advisory.clone(), package.clone(), version.clone());
+            ListAffected { advisory, package, version, running: running.then_some(true), last, limit: Limit::default() }
+        };
+        let split = |page: Affected| {
+            coverage.set(page.coverage);
+            (page.images, page.next)
+        };
+        let images = client.list_all(request, split).await?;
+        api.print(&Affected { images, next: None, coverage: coverage.take() }, |found| {
+            if found.images.is_empty() {
+                print_line(if *running { "no scanned running image has it" } else { "no scanned image has it" });
+            } else {
+                print_rows(
+                    ["IMAGE", "PACKAGE", "VERSION", "FIXED IN", "RUNS IN"],
+                    found.images.iter().flat_map(affected_rows),
+                );
+                println!();
+            }
+            print_coverage(&found.coverage);
+        })
+    })
+}
+
+fn affected_rows(image: &AffectedImage) -> impl Iterator<Item = [String; 5]> {
+    let name = match image.tags.len() {
+        0 => format!("{}@{:.19}", image.repository, image.digest),
+        all if all > MAX_SHOWN_TAGS => format!("{}:{},…", image.repository, image.tags[..MAX_SHOWN_TAGS].join(",")),
+        _ => format!("{}:{}", image.repository, image.tags.join(",")),
+    };
+    // A cluster reports the same workload by its tag and by its digest.
+    let uses: std::collections::BTreeSet<_> =
+        image.uses.iter().map(|used| format!("{}: {}", used.cluster, workloads(used))).collect();
+    let uses = Vec::from_iter(uses).join("; ");
+    image.packages.iter().map(move |package| {
+        let excepted = package.exception.as_ref().map(|name| format!(" (exception {name})")).unwrap_or_default();
+        [
+            name.clone(),
+            package.name.clone() + &excepted,
+            package.version.clone(),
+            package.fixed.clone().unwrap_or_default(),
+            uses.clone(),
+        ]
+    })
+}
+
+fn print_coverage(coverage: &Coverage) {
+    let Some((built, age)) = coverage.database.as_ref().zip(coverage.database_age_seconds) else {
+        return print_line(
+            "no image is scanned yet, since no scanner has loaded a database; see `roadstead scanner --help`",
+        );
+    };
+    print_line(&format!("database of {built} ({} old)", count(age / 3600, "hour")));
+    let least = if coverage.partial { "at least " } else { "" };
+    print_line(&format!(
+        "not scanned: {least}{}, {} of them running; {} running from other registries",
+        count(coverage.unscanned, "image"),
+        coverage.running_unscanned,
+        count(coverage.running_elsewhere, "image")
+    ));
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ScanArgs {
+    /// An image to read again, such as team/app:1.4. New advisories are found without that.
+    image: Option<Hosted<ImageArgument>>,
+    /// Accept a new database that was held back because it lacks half of all findings.
+    #[arg(long, conflicts_with = "image")]
+    confirm: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+pub(crate) fn scan(ScanArgs { image, confirm, api }: &ScanArgs) -> Result<(), Failure> {
+    api.run(|client| async move {
+        if *confirm {
+            client.call(ConfirmDatabase {}).await?;
+            return api.print(&(), |()| print_line("the new database is accepted"));
+        }
+        if let Some(image) = image {
+            let image = image.complete(&client).await?;
+            client.call(RequestScan { image: image.clone() }).await?;
+            return api.print(&(), |()| print_line(&format!("{image} is queued; its present results stay until then")));
+        }
+        api.print(&client.call(GetScanStatus {}).await?, print_status)
+    })
+}
+
+fn print_status(status: &ScanStatus) {
+    let states: Vec<_> = status.images.iter().map(|(state, images)| format!("{images} {state}")).collect();
+    if status.enabled && !states.is_empty() {
+        print_line(&format!("images: {}", states.join(", ")));
+    }
+    print_coverage(&status.coverage);
+    if !status.problems.is_empty() {
+        println!();
+        let rows = status
+            .problems
+            .iter()
+            .map(|it| [format!("{}@{:.19}", it.repository, it.digest), it.state.to_string(), it.reason.clone()]);
+        print_rows(["IMAGE", "STATE", "REASON"], rows);
+    }
+    print_warnings(&status.warnings);
+}

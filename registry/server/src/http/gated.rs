@@ -1,0 +1,76 @@
+//! Pulls of manifests that no gate has admitted yet.
+
+use http::StatusCode;
+
+use super::HandlerContext;
+use crate::api_error::{ApiError, Code};
+use roadstead_index::IndexError;
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::gate::{GetPullGuard, PullGuard};
+use roadstead_protocol::query::Manifest;
+use roadstead_protocol::retention::attached_to;
+use roadstead_types::content::Content;
+use roadstead_types::image_document::ImageDocument;
+use roadstead_types::reference::Tag;
+use roadstead_types::repository_name::RepositoryName;
+
+async fn guard(call: &HandlerContext, repository: &RepositoryName, tag: Option<&Tag>) -> Result<PullGuard, IndexError> {
+    let query = GetPullGuard { caller: call.context.caller.clone(), repository: repository.clone(), tag: tag.cloned() };
+    match call.context.query_authorized(query).await {
+        // An index of an older version has no gates.
+        Err(IndexError::Unsupported { .. }) => Ok(PullGuard { guards_pull: false, tag_gate: None }),
+        answer => answer,
+    }
+}
+
+/// The index tells that about stored manifests. This is for those that are passed through.
+fn is_attachment(manifest: &Manifest, tag: Option<&Tag>) -> bool {
+    let document = ImageDocument::read(manifest.bytes.as_deref().unwrap_or_default());
+    (manifest.subject.is_some() || tag.is_some_and(|tag| attached_to(tag).is_some()))
+        && Content::of(&document).can_be_attachment()
+}
+
+/// Fails unless the gates on pulls admit a manifest, or do not apply. Returns a warning.
+pub async fn admit(
+    call: &HandlerContext,
+    repository: &RepositoryName,
+    manifest: &Manifest,
+    tag: Option<&Tag>,
+) -> Result<Option<String>, ApiError> {
+    if !guard(call, repository, None).await?.guards_pull || is_attachment(manifest, tag) {
+        return Ok(None);
+    }
+    let (app, digest) = (&call.context.app, manifest.digest);
+    if let Some(mirrored) = super::mirrored::of_name(call, repository) {
+        mirrored.fetch_signatures(manifest).await;
+    }
+    match app.admission().pull(call.context.subject(), (repository, digest), manifest.bytes.clone()).await {
+        Err(IndexError::Refused { refusal: Refusal::Gate(refusal), .. }) => {
+            let details = match app.config.server.public_url.first() {
+                _ if refusal.is_waiting => String::new(),
+                Some(url) => format!("; see {}/{repository}@{digest}", url.trim_end_matches('/')),
+                None => format!("; see `roadstead check {repository}@{digest}`"),
+            };
+            Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{refusal}{details}")))
+        }
+        result => Ok(result?),
+    }
+}
+
+/// A guarded tag of a replication exists only once a gate has admitted its copy, so it is not passed through from the source.
+pub async fn refuse_uncopied(
+    call: &HandlerContext,
+    repository: &RepositoryName,
+    manifest: &Manifest,
+    tag: &Tag,
+) -> Result<(), ApiError> {
+    let gate = guard(call, repository, Some(tag)).await?.tag_gate;
+    match gate.filter(|_| attached_to(tag).is_none() || !is_attachment(manifest, Some(tag))) {
+        Some(gate) => {
+            let text =
+                format!("this tag is not copied yet, and the gate {gate} must admit its image first; try again later");
+            Err(ApiError::new(StatusCode::NOT_FOUND, Code::ManifestUnknown, text))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,86 @@
+//! The metrics of scans. Only the leader has them, and only once a scanner has run.
+
+use prometheus::{IntGaugeVec, Opts, Registry};
+use strum::VariantArray;
+
+use super::Job;
+use roadstead_index::Index;
+use roadstead_protocol::scan::ScanState;
+use roadstead_protocol::scan::queries::GetScanStatus;
+use roadstead_types::time::Time;
+
+#[derive(Clone, Debug)]
+pub struct ScanMetrics {
+    images: IntGaugeVec,
+    /// The others have no labels. They are absent where they are unknown.
+    stalled: IntGaugeVec,
+    database: IntGaugeVec,
+    held: IntGaugeVec,
+    disagreements: IntGaugeVec,
+    found: IntGaugeVec,
+}
+
+impl ScanMetrics {
+    pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
+        let gauge = |name: &str, labels: &[&str], help: &str| {
+            let gauge = IntGaugeVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+        };
+        Ok(Self {
+            images: gauge("roadstead_scan_images", &["state"], "Platforms of images by the state of their scans")?,
+            stalled: gauge(
+                "roadstead_scan_stalled_seconds",
+                &[],
+                "For how long images have waited without any scan ending",
+            )?,
+            database: gauge("roadstead_scan_database_age_seconds", &[], "The age of the database of advisories")?,
+            held: gauge("roadstead_scan_database_held", &[], "1 if a new database waits for a confirmation")?,
+            disagreements: gauge(
+                "roadstead_scan_disagreements",
+                &[],
+                "Sampled images whose own findings differed from the batch",
+            )?,
+            found: gauge(
+                "roadstead_scan_last_found_timestamp_seconds",
+                &[],
+                "When a new advisory of high or critical severity last applied to a running image",
+            )?,
+        })
+    }
+}
+
+impl Job for ScanMetrics {
+    const NAME: &str = "updating the metrics of scans";
+
+    async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
+        let (status, now) = (index.query(GetScanStatus).await?, index.time());
+        if !status.is_enabled {
+            return Ok(());
+        }
+        for state in ScanState::VARIANTS.iter().filter(|state| **state != ScanState::Unscanned) {
+            self.images
+                .with_label_values(&[state.to_string()])
+                .set(status.images.get(state).map_or(0, |count| *count as i64));
+        }
+        let (inventory, age) = (&status.inventory, |time: Time| now.0.saturating_sub(time.0) / 1000);
+        for (gauge, value) in [
+            (&self.stalled, Some(status.stalled_since.map_or(0, age))),
+            (&self.database, inventory.database.map(|database| age(database.built))),
+            (&self.held, Some(inventory.held.is_some_and(|held| !held.is_confirmed).into())),
+            (&self.disagreements, Some(inventory.disagreements.into())),
+            (&self.found, inventory.found.map(|time| time.0 / 1000)),
+        ] {
+            match value {
+                Some(value) => gauge.with_label_values::<&str>(&[]).set(value as i64),
+                None => gauge.reset(),
+            }
+        }
+        Ok(())
+    }
+
+    fn stand_by(&mut self) {
+        for gauge in [&self.images, &self.stalled, &self.database, &self.held, &self.disagreements, &self.found] {
+            gauge.reset();
+        }
+    }
+}
