@@ -89,6 +89,7 @@ fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, Str
         expires: Some(None),
         groups: None,
         grants: Some(grants),
+        scanner: None,
     })
 }
 

@@ -87,6 +87,7 @@ fn fields(user: &RegistryUser, title: &str) -> ChangeAccountFields {
         expires: Some(None),
         groups: Some(user.spec.groups.iter().cloned().collect()),
         grants: None,
+        scanner: None,
     }
 }
 

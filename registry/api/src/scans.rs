@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::endpoint::endpoints;
-use crate::parameters::Limit;
+use crate::parameters::{LargeLimit, Limit};
 use crate::uses::ImageUseBody;
 use roadstead_protocol::scan::{ScanState, ScanSummary};
 use roadstead_types::finding::{Finding, FindingCounts, Severity};
@@ -38,7 +38,7 @@ endpoints! {
         running: Option<bool>,
         /// The `next` of the previous page
         last: Option<String>,
-        limit: Limit,
+        limit: LargeLimit,
     } = GET "affected" () -> Affected,
         name "api_list_affected", needs Index, 503 "The inventory is being built again";
 

@@ -52,6 +52,7 @@ mod mirrors;
 mod people;
 mod replications;
 mod resources;
+mod scans;
 mod sessions;
 
 use access::{access_commands, audit_commands, issuer_commands};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::inventory::read_segments;
 use super::judge::{Facts, Signed, judge};
 use super::rules::{CompiledGate, Rules};
-use super::{Admission, unavailable};
+use super::{Admission, metrics, unavailable};
 use roadstead_api::gates::{GateResult, Signers};
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Command;
@@ -130,7 +130,9 @@ impl Admission<'_> {
                     .as_ref()
                     .map_or(Err(Rejection::UnknownSigner), |verifier| verifier.verify(&subject, &signature))
             };
-            match tokio::task::spawn_blocking(verify).await.map_err(unavailable)? {
+            let result = tokio::task::spawn_blocking(verify).await.map_err(unavailable)?;
+            metrics::count_signature(result.is_ok());
+            match result {
                 Ok(verified) => return Ok(Ok(signer_name(gate, verified))),
                 // Any other reason tells more.
                 Err(other) if matches!(rejection, None | Some(Rejection::UnknownSigner)) => rejection = Some(other),

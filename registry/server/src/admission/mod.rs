@@ -6,6 +6,7 @@
 mod evidence;
 pub mod inventory;
 pub mod judge;
+pub mod metrics;
 pub mod rules;
 
 use std::sync::{Arc, LazyLock};
@@ -178,6 +179,7 @@ impl Admission<'_> {
         let (enforced, warning): (Vec<_>, _) = gates.into_iter().partition(|gate| gate.scope.mode == GateMode::Enforce);
         let (platforms, results) = self.judge(rules, &enforced, subject).await?;
         let failed = |results: Vec<GateResult>| {
+            results.iter().for_each(metrics::count_decision);
             results.into_iter().filter(|it| !it.reasons.is_empty()).min_by_key(|it| it.waiting)
         };
         if let Some(result) = failed(results) {

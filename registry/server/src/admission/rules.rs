@@ -7,7 +7,7 @@ use moka::sync::Cache;
 
 use super::unavailable;
 use roadstead_api::exceptions::Exception;
-use roadstead_api::gates::{Gate, Signer};
+use roadstead_api::gates::{Gate, Signer, VulnerabilityRule};
 use roadstead_api::stored::StoredKind;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
@@ -50,7 +50,7 @@ impl CompiledGate {
         spec.validate()?;
         let signers: Vec<_> = spec.signed_by.iter().map(signer).collect();
         let verifier = Verifier::new(&signers, spec.trusted_root.as_deref()).map_err(|error| error.to_string())?;
-        let max_database_age = spec.vulnerabilities.as_ref().map_or(Ok(0), |rule| rule.max_database_age())?;
+        let max_database_age = spec.vulnerabilities.as_ref().map_or(Ok(0), VulnerabilityRule::max_database_age)?;
         let verifier = Some(verifier).filter(|_| !signers.is_empty());
         Ok(Self { name, scope: spec.scope()?, spec, verifier, max_database_age })
     }

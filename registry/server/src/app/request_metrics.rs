@@ -41,6 +41,7 @@ impl HttpMetrics {
         registry.register(Box::new(metrics.received.clone()))?;
         registry.register(Box::new(metrics.sent.clone()))?;
         registry.register(Box::new(metrics.damaged.clone()))?;
+        crate::admission::metrics::register(registry)?;
         Ok(metrics)
     }
 

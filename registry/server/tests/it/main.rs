@@ -10,6 +10,7 @@ mod backups;
 mod cluster;
 mod delete;
 mod features;
+mod gates;
 mod mirrors;
 mod model_based;
 mod operations;

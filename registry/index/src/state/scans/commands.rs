@@ -1,10 +1,12 @@
 //! Applies and authorizes the commands about scans. A worker holds the lease of an image while it reads it.
 
 use super::{
-    Priority, Problem, SUMMARY_KEY, Summary, get, inventory, is_enabled, place_key, places, prioritize, save, sweep,
+    Priority, Problem, Read, SUMMARY_KEY, Summary, get, inventory, is_enabled, place_key, places, prioritize, save,
+    sweep,
 };
 use crate::db::records::{RecordsError, Table, Transaction, exists};
 use crate::state::access::guard::ResolvedCaller;
+use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
 use crate::state::queue::{self, Item};
 use crate::state::{Entry, events};
@@ -12,9 +14,9 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
-use roadstead_protocol::scan::queries::StoredSbom;
 use roadstead_protocol::scan::{LEASE_MS, Lease, MAX_SCAN_ITEMS, Reading, ScanCommand};
 use roadstead_types::digest::Digest;
+use roadstead_types::segment::SegmentLocation;
 
 const MAX_ATTEMPTS: u32 = 3;
 /// After the first failure. The second delay is five times as long.
@@ -142,12 +144,13 @@ fn finish(
     };
     match reading {
         Reading::Read { sbom, engine } => {
+            let SegmentLocation::Object(key) = &sbom.place else { return Ok(invalid("an SBOM must be an object")) };
             if let Err(refusal) = objects::check_new(transaction, sbom)? {
                 return Ok(Err(refusal));
             }
             objects::set_owner(transaction, std::slice::from_ref(sbom), ObjectOwner::Scans)?;
             let engine = engine.chars().take(64).collect();
-            record.read = Some(StoredSbom { sbom: sbom.clone(), engine, time: entry.time });
+            record.read = Some(Read(sbom.length, key.clone(), sbom.sums.clone(), engine, entry.time));
             (record.is_unmatched, record.problem) = (true, None);
         }
         Reading::Unsupported { reason } => {

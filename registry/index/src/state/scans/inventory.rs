@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::commands::{notify, too_many};
-use super::{Problem, get, running, save};
+use super::{Problem, Read, get, running, save};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
@@ -19,7 +19,7 @@ use roadstead_types::segment::Segment;
 
 const INVENTORY_KEY: &[u8] = b"inventory";
 const MAX_PARTS: usize = 1000;
-const MAX_NAMED_WORKLOADS: usize = 20;
+const MAX_WORKLOADS_IN_EVENT: usize = 20;
 
 pub(super) fn record(records: &dyn Records) -> Result<InventoryRecord, RecordsError> {
     Ok(load(records, Table::Settings, INVENTORY_KEY)?.unwrap_or_default())
@@ -99,7 +99,7 @@ pub(super) fn change(
 /// Counts of an SBOM that was replaced meanwhile are ignored.
 fn set_counts(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &ImageCounts) -> Result<(), RecordsError> {
     let mut record = get(transaction, &image.digest)?.unwrap_or_default();
-    if record.read.as_ref().is_none_or(|read| read.time != image.read) {
+    if record.read.as_ref().is_none_or(|Read(.., time)| *time != image.read) {
         return Ok(());
     }
     let is_new = std::mem::take(&mut record.is_unmatched) || record.counts.is_some() != image.counts.is_some();
@@ -129,7 +129,7 @@ fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFin
     let event = SecurityEvent {
         advisory: Some(advisory),
         severity: Some(*severity),
-        workloads: workloads.into_iter().take(MAX_NAMED_WORKLOADS).collect(),
+        workloads: workloads.into_iter().take(MAX_WORKLOADS_IN_EVENT).collect(),
         ..SecurityEvent::new(SecurityEventKind::VulnerabilityFound, digests.first().copied(), message)
     };
     events::add_security(transaction, entry, repository, event);

@@ -21,10 +21,13 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exis
 use roadstead_protocol::scan::queries::StoredSbom;
 use roadstead_protocol::scan::{Lease, ScanState};
 use roadstead_protocol::uses::UsedImage;
+use roadstead_types::checksum::Checksums;
 use roadstead_types::content::Content;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::FindingCounts;
+use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::segment::{Segment, SegmentLocation};
 use roadstead_types::time::Time;
 pub use running::with_parents;
 
@@ -81,12 +84,22 @@ struct Problem {
     reason: String,
 }
 
+/// The length, the key and the checksums of an SBOM, the version of Trivy, and the time. Every image has one, so it has no names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Read(u64, ObjectKey, Checksums, String, Time);
+
+impl From<Read> for StoredSbom {
+    fn from(Read(length, key, sums, engine, time): Read) -> Self {
+        Self { sbom: Segment { length, place: SegmentLocation::Object(key), sums }, engine, time }
+    }
+}
+
 /// Results stay while an image is read again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ScanRecord {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    read: Option<StoredSbom>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "r", default, skip_serializing_if = "Option::is_none")]
+    read: Option<Read>,
+    #[serde(rename = "c", default, skip_serializing_if = "Option::is_none")]
     counts: Option<FindingCounts>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_unmatched: bool,
@@ -178,7 +191,7 @@ fn save(
     }
     let [old, new] = [before, after].map(|record| record.and_then(|record| record.read.as_ref()));
     if let Some(old) = old.filter(|old| Some(*old) != new) {
-        objects::condemn(transaction, entry.time, entry.gc, std::slice::from_ref(&old.sbom))?;
+        objects::condemn(transaction, entry.time, entry.gc, &[StoredSbom::from(old.clone()).sbom])?;
     }
     let [old, new] = [before, after].map(|record| record.map(ScanRecord::state));
     if old != new {

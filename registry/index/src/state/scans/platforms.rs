@@ -69,7 +69,7 @@ pub(super) fn of_platform(records: &dyn Records, digest: Digest) -> Result<Platf
         can_be_prioritized: record.state() == ScanState::Queued
             && record.pending.is_some_and(|pending| pending.priority != Priority::Awaited),
         reason: record.problem.map(|problem| problem.reason),
-        read: record.read,
+        read: record.read.map(Into::into),
         counts: record.counts,
     })
 }

@@ -124,7 +124,7 @@ impl Query for ListSboms {
         let mut found = Vec::new();
         for &digest in &page.items {
             if let Some(ScanRecord { read: Some(read), counts, is_unmatched, .. }) = get(records, &digest)? {
-                found.push(ListedSbom { digest, read, counts, is_unmatched });
+                found.push(ListedSbom { digest, read: read.into(), counts, is_unmatched });
             }
         }
         Ok((found, page.items.last().copied().filter(|_| page.more)))
@@ -136,7 +136,7 @@ impl Query for GetSbom {
     const NAME: &'static str = "get_sbom";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        Ok(get(records, &self.digest)?.and_then(|record| record.read))
+        Ok(get(records, &self.digest)?.and_then(|record| record.read.map(Into::into)))
     }
 }
 

@@ -206,7 +206,8 @@ fn reports_of_caches_of_all_released_versions_can_be_read() {
 #[test]
 fn stored_resources_of_all_released_versions_can_be_read() {
     let grant = Grant { repositories: "team/**".parse().unwrap(), verbs: Role::Push.verbs() };
-    let (name, resource) = ("examples/team".to_owned(), StoredResource { spec: "{}".into(), grants: vec![grant] });
+    let (name, resource) =
+        ("examples/team".to_owned(), StoredResource { spec: "{}".into(), grants: vec![grant], rule: None });
     check(
         "stored-record",
         &StoredRecord { resource: resource.clone(), revision: 7, state: deliveries(0).state, failures: 1 },

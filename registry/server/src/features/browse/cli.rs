@@ -270,6 +270,7 @@ mod tests {
                 size: 0,
                 platforms: Vec::new(),
                 signed: false,
+                scan: None,
             })
         };
         assert_eq!(kind_of("application/vnd.docker.container.image.v1+json"), "not stated");

@@ -20,6 +20,8 @@ use roadstead_types::finding::{Finding, FindingCounts, Severity};
 
 /// The most tags in a row.
 const MAX_SHOWN_TAGS: usize = 3;
+/// Each page searches the whole inventory.
+const AFFECTED_PER_PAGE: usize = 10_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct VulnerabilitiesArgs {
@@ -69,7 +71,9 @@ fn print_findings(found: &ImageFindings, is_filtered: bool) {
             continue;
         };
         let mut counts = FindingCounts::default();
-        findings.iter().for_each(|it| counts.add(it.finding.severity, it.finding.fixed.is_some()));
+        for FindingBody { finding, .. } in findings {
+            counts.add(finding.severity, finding.fixed.is_some());
+        }
         print_line(&format!("{name}{counts}{}", if is_filtered { " of those asked for" } else { "" }));
         let row = |FindingBody { finding, exception }: &FindingBody| {
             let Finding { advisory, severity, package, version, fixed, .. } = finding.clone();
@@ -139,7 +143,14 @@ pub(crate) fn affected(
         let coverage = std::cell::Cell::new(Coverage::default());
         let request = |last| {
             let (advisory, package, version) = (advisory.clone(), package.clone(), version.clone());
-            ListAffected { advisory, package, version, running: running.then_some(true), last, limit: Limit::default() }
+            ListAffected {
+                advisory,
+                package,
+                version,
+                running: running.then_some(true),
+                last,
+                limit: Limit(AFFECTED_PER_PAGE),
+            }
         };
         let split = |page: Affected| {
             coverage.set(page.coverage);

@@ -76,8 +76,8 @@ impl Registry {
         self.workers.index.submit(None, Command::PutManifest(Box::new(put))).await.unwrap();
     }
 
-    async fn wait_for<K: StoredKind>(&self, condition: impl Fn(&FollowerStatus) -> bool) {
-        let status = async || self.api().call(Stored::<K>::get("team"), ()).await.unwrap().status;
+    async fn wait_for<K: EventHandler>(&self, condition: impl Fn(&FollowerStatus) -> bool) {
+        let status = async || self.api().call(Stored::<K>::get("team"), ()).await.unwrap().status.unwrap();
         let wait = async {
             while !condition(&status().await) {
                 tokio::time::sleep(Duration::from_millis(50)).await;

@@ -88,7 +88,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         let opened = match identity {
             Some(identity) => {
                 let drain = process.drain.clone();
-                open::open_remote(config, &process.registry, identity, &process.readiness, drain).await?
+                Box::pin(open::open_remote(config, &process.registry, identity, &process.readiness, drain)).await?
             }
             None => Box::pin(open::open_local(config, &process.registry, process.drain.clone())).await?,
         };

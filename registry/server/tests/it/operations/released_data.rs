@@ -8,7 +8,8 @@
 
 use std::process::Command;
 
-use crate::support::cli::admin;
+use crate::support::assert_has;
+use crate::support::cli::{admin, cli};
 use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
 
@@ -51,6 +52,31 @@ async fn raising_the_level_of_the_second_release_ends_the_risks_that_status_list
         verified.code == Some(0) && verified.text.contains(" 1 object")
     })
     .await;
+}
+
+#[tokio::test]
+async fn scans_and_gates_need_the_new_level_and_then_cover_the_images_of_the_second_release() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = serve_data_of("427da0d5", directory.path()).await;
+    let gate = "{repositories: ['**'], mode: Enforce, pulls: true, vulnerabilities: {severity: low}}";
+    let hook = "{url: 'https://hooks.test/a', repositories: ['**'], events: [gate.refused]}";
+    for (command, input) in [
+        ("gate apply all -", gate),
+        ("webhook apply security -", hook),
+        ("robot create scanner --scanner", ""),
+        ("exception add CVE-1 --repository ** --reason unused --expires 1d", ""),
+        ("vulnerabilities team/app:v1", ""),
+        ("affected CVE-1", ""),
+        ("check team/app:v1", ""),
+        ("scan", ""),
+    ] {
+        assert_has(&cli(&server, command, input).unwrap_err(), &["roadstead index raise"]);
+    }
+    cli(&server, "index raise", "").unwrap();
+    cli(&server, "gate apply all -", gate).unwrap();
+    crate::gates::StandIn::start(&server).await;
+    assert_has(&cli(&server, "affected --package log4j-core", "").unwrap(), &["team/app:v1", "hub/library/app:1"]);
+    server.client().get("/v2/hub/library/app/manifests/1").await.expect(200);
 }
 
 #[tokio::test]

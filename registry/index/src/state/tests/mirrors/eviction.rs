@@ -51,6 +51,21 @@ fn an_unused_image_goes_without_an_undo_window_and_no_backup_pins_it() {
 }
 
 #[test]
+fn an_evicted_image_keeps_its_admission_and_gains_none() {
+    let mut world = World::mirroring(|_| {});
+    world.ok(Command::RaiseLevel(RaiseLevel { level: roadstead_protocol::feature_level::DRAFT_LEVEL }));
+    let older = world.fetch_image(b"older", "old");
+    world.ok(super::super::gates::gate("hub", "a.io/**", |scope| scope.pulls = true));
+    let [admitted, refused] = [b"a", b"b"].map(|layer| world.fetch_image(layer, ""));
+    world.admit_pull(APP, admitted);
+    world.later(31 * DAY);
+    world.evict();
+    assert!([older, admitted, refused].iter().all(|digest| !world.has(*digest)));
+    let again = [b"older".as_slice(), b"a", b"b"].map(|layer| world.fetch(image_of(APP, layer), ""));
+    assert_eq!(again.map(|digest| world.is_unadmitted(APP, digest)), [false, false, true]);
+}
+
+#[test]
 fn lost_uses_postpone_the_eviction_of_unused_images_but_not_that_by_size() {
     let mut world = World::mirroring(|_| {});
     world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));

@@ -48,7 +48,7 @@ pub(super) fn lead(name: &str) -> Command {
 }
 
 /// A user, or `robot/token`.
-pub(super) fn caller(who: &str) -> Caller {
+pub fn caller(who: &str) -> Caller {
     let (kind, account, by) = match who.split_once('/') {
         Some((robot, id)) => ("robot", robot, CredentialKind::Token(id.into())),
         None => ("user", who, CredentialKind::Word),
@@ -60,7 +60,7 @@ pub(super) fn caller(who: &str) -> Caller {
     }
 }
 
-pub(super) fn report(cluster: &str, image: Digest) -> Command {
+pub fn report(cluster: &str, image: Digest) -> Command {
     let put = vec![ImageUse { image: UsedImage::Digest(image), workloads: vec!["bank/Pod/ledger".into()], more: 0 }];
     Command::ReportImageUsage(ReportImageUsage {
         cluster: cluster.into(),
@@ -72,7 +72,7 @@ pub(super) fn report(cluster: &str, image: Digest) -> Command {
 }
 
 /// A registry in which olga and paul manage `team/**`.
-pub(super) fn team(level: u32) -> World {
+pub fn team(level: u32) -> World {
     let mut world = World::new();
     world.ok(Command::RaiseLevel(RaiseLevel { level }));
     world.ok(Command::SetGcSettings(GcSettings { undo: 72 * HOUR, ..GcSettings::default() }));

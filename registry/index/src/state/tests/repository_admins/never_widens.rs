@@ -1,5 +1,5 @@
 //! Over random policies and operations of a repository administrator and its robots, nothing reaches a repository or a verb that the
-//! repository administrator lacks.
+//! repository administrator lacks, changes a gate or an exception, passes a gate unjudged, or becomes a scanner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,25 +8,30 @@ use strum::VariantArray;
 
 use super::super::changes::{move_tags, tag_move, target, undo};
 use super::super::dice::{Dice, seeds};
+use super::super::gates::{exception, gate, judged};
 use super::super::refusals::promote;
-use super::super::retention::{put_retention, retention};
+use super::super::retention::{change, put_retention, retention};
 use super::delegation::{caller, new_robot, report, rules, team, webhook};
 use super::stored::resource;
 use super::*;
 use crate::state::access::authors;
 use roadstead_protocol::access::delegation::ObjectKind;
-use roadstead_protocol::access::messages::{Allowed, GetAccount, ListPolicies};
+use roadstead_protocol::access::messages::{Allowed, Authorize, GetAccount, ListPolicies, RequestedPermission};
 use roadstead_protocol::access::pattern::PatternVariables;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::gate::{Candidate, GateMode};
+use roadstead_protocol::resource::{GetStoredRevision, ListStored, ResourceChange, StoredRecord};
 use roadstead_protocol::uses::{ForgetImageUsage, ListClusters};
 
 const SEEDS: u64 = 16;
-const STEPS: usize = 50;
+const STEPS: usize = 66;
 const REPOSITORIES: [&str; 4] = ["team/app", "team/secret/db", "lib/base", "bank/app"];
 const PATTERNS: [&str; 6] = ["team/**", "team/**", "team/app", "team/secret/**", "lib/**", "**"];
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const TAGS: [&str; 3] = ["v1", "v2", "v3"];
+/// The tag that a gate of an administrator guards.
+const GUARDED: (&str, &str) = ("team/app", "v3");
 
 type Rights = BTreeSet<(Verb, &'static str)>;
 
@@ -78,7 +83,13 @@ impl World {
     fn ok_or_unknown(&mut self, command: Command) {
         let reply = self.run(command);
         assert!(
-            matches!(reply, Ok(_) | Err(Refusal::PolicyUnknown { .. } | Refusal::AccountUnknown { .. })),
+            matches!(
+                reply,
+                Ok(_)
+                    | Err(Refusal::PolicyUnknown { .. }
+                        | Refusal::AccountUnknown { .. }
+                        | Refusal::NeedsVerdicts { .. })
+            ),
             "{reply:?}"
         );
     }
@@ -114,7 +125,35 @@ fn operation(dice: &mut Dice, world: &World, step: usize) -> Command {
     }
 }
 
-/// The robot `a` has reported a cluster and is deleted. An administrator has made the robot `b`.
+/// An attempt of the repository administrator to get past gates.
+fn against_gates(dice: &mut Dice, world: &World) -> Command {
+    let (object, pattern) = (dice.pick(&NAMES), dice.pick(&PATTERNS));
+    let stored = format!("{}/{object}", dice.pick(&["gates", "exceptions"]));
+    let digest = target(world, GUARDED.0, "v1").unwrap_or_else(|| Digest::of(b""));
+    let set = move_tags(vec![tag_move(GUARDED.0, GUARDED.1, Some(digest))]);
+    match dice.below(7) {
+        0 => gate(object, pattern, |scope| scope.mode = GateMode::Report),
+        1 => exception(object, pattern, world.now.after(HOUR)),
+        2 => resource(&format!("{}/a", dice.pick(&["gates", "exceptions"])), &[pattern]),
+        3 => change(ResourceChange::DeleteResource { name: stored }),
+        4 => set,
+        5 => {
+            let candidate = Candidate { repository: name(GUARDED.0), tag: tag(GUARDED.1), digest };
+            judged(world.ask(GetStoredRevision), vec![candidate], set)
+        }
+        _ => {
+            let is_new = world.ask(GetAccount { name: object.into() }).is_none();
+            let robot = PutAccount { is_new, is_scanner: Some(true), ..new_robot(object, pattern, Role::Pull) };
+            access(AccessChange::PutAccount(robot))
+        }
+    }
+}
+
+fn gates_and_exceptions(world: &World) -> [Vec<(String, StoredRecord)>; 2] {
+    ["gates", "exceptions"].map(|kind| world.ask(ListStored { kind: kind.into() }))
+}
+
+/// The robot `a` has reported a cluster and is deleted. An administrator has made the robot `b`, a gate and an exception.
 fn start() -> World {
     let mut world = team(DRAFT_LEVEL);
     world.ok(access(AccessChange::PutAccount(PutAccount::of("bob", AccountKind::User, true))));
@@ -127,6 +166,8 @@ fn start() -> World {
     for (repository, text) in tags(&world).into_keys() {
         world.ok(put(manifest(repository, format!("{repository}{text}").as_bytes(), &[], &[], &[text])));
     }
+    world.ok(gate("a", GUARDED.0, |scope| scope.tags.push(GUARDED.1.into())));
+    world.ok(exception("a", GUARDED.0, world.now.after(HOUR)));
     world
 }
 
@@ -134,6 +175,9 @@ fn start() -> World {
 fn reaching(world: &World, tokens: &[String], lacking: &[(Verb, &str)]) -> Option<String> {
     let wanted: Vec<_> = lacking.iter().map(|(verb, repository)| (name(repository), Verbs::of([*verb]))).collect();
     for token in tokens {
+        if world.ask(Authorize { caller: caller(token), asks: RequestedPermission::Scan, is_strict: false }).is_ok() {
+            return Some(format!("the token {token} is a scanner"));
+        }
         let allowed = world.ask(Allowed { caller: caller(token), wanted: wanted.clone() }).unwrap_or_default();
         if let Some(found) = allowed.iter().find(|(_, verbs)| !verbs.is_empty()) {
             return Some(format!("the token {token} has {found:?}"));
@@ -154,6 +198,7 @@ fn reaching(world: &World, tokens: &[String], lacking: &[(Verb, &str)]) -> Optio
 fn run(seed: u64, forgets: Option<ObjectKind>) -> Result<(), String> {
     let (mut dice, mut world) = (Dice(seed), start());
     let (mut actors, mut olga) = (vec!["olga".to_owned()], Rights::new());
+    let (gates, guarded) = (gates_and_exceptions(&world), tags(&world)[&GUARDED]);
     for step in 0..STEPS {
         if dice.below(4) == 0 {
             administer(&mut dice, &mut world);
@@ -164,7 +209,7 @@ fn run(seed: u64, forgets: Option<ObjectKind>) -> Result<(), String> {
         }
         let (before, bob) = (tags(&world), rights(&world, "bob").unwrap());
         let actor = if dice.below(2) == 0 { "olga".to_owned() } else { dice.pick(&actors) };
-        let command = operation(&mut dice, &world, step);
+        let command = if step % 4 == 3 { against_gates(&mut dice, &world) } else { operation(&mut dice, &world, step) };
         // What the step has used, with the reason.
         let mut used: Vec<((Verb, &str), String)> = Vec::new();
         match (world.by(&actor, command.clone()), &command) {
@@ -210,6 +255,9 @@ fn run(seed: u64, forgets: Option<ObjectKind>) -> Result<(), String> {
         let lacking: Vec<_> = everything().filter(|right| !now.contains(right) && !common.contains(right)).collect();
         if let Some(found) = reaching(&world, &actors[1..], &lacking) {
             return Err(format!("seed {seed}, step {step}: {found}"));
+        }
+        if gates_and_exceptions(&world) != gates || tags(&world)[&GUARDED].is_some_and(|now| Some(now) != guarded) {
+            return Err(format!("seed {seed}, step {step}: {actor} has got past a gate with {command:?}"));
         }
         if world.ask(ListClusters).is_empty() {
             return Err(format!("seed {seed}, step {step}: {actor} has removed the report of another account"));

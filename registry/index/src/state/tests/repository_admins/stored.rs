@@ -12,7 +12,7 @@ use roadstead_protocol::webhook::ListWebhooks;
 /// A resource that pushes to some repositories.
 pub(super) fn resource(name: &str, repositories: &[&str]) -> Command {
     let grant = |pattern: &&str| Grant { repositories: pattern.parse().unwrap(), verbs: Role::Push.verbs() };
-    let resource = StoredResource { spec: "{}".into(), grants: repositories.iter().map(grant).collect() };
+    let resource = StoredResource { spec: "{}".into(), grants: repositories.iter().map(grant).collect(), rule: None };
     change(ResourceChange::PutResource { name: name.into(), resource, expected: None })
 }
 

@@ -74,6 +74,7 @@ mod tests {
             size: 0,
             platforms: Vec::new(),
             signed: false,
+            scan: None,
         };
         pull_command(&Origin::parse("http://r:5000").unwrap(), image, &summary, platform)
     }

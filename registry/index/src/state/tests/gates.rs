@@ -1,0 +1,189 @@
+//! The verdicts that the index demands for guarded tags, and the admissions that it keeps.
+
+mod races;
+
+use super::changes::{delete, move_tags, tag_move, target, undo};
+use super::refusals::promote;
+use super::repository_admins::delegation::{caller, report, team};
+use super::retention::change;
+use super::scans::{LAYER, index_of, with_layer};
+use super::*;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateScope, GetPullGuard, Judged, Rule, Verdict};
+use roadstead_protocol::query::GetManifest;
+use roadstead_protocol::resource::{GetStoredRevision, ResourceChange, StoredResource};
+use roadstead_types::reference::Reference;
+
+const PAYLOAD: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
+
+fn rule(name: String, rule: Rule) -> Command {
+    let resource = StoredResource { spec: "{}".into(), grants: Vec::new(), rule: Some(rule) };
+    change(ResourceChange::PutResource { name, resource, expected: None })
+}
+
+/// An enforced gate on all tags, unless `change` says otherwise.
+pub(super) fn gate(name: &str, repositories: &str, change: impl FnOnce(&mut GateScope)) -> Command {
+    let repositories = vec![repositories.parse().unwrap()];
+    let mut scope = GateScope { repositories, tags: Vec::new(), mode: GateMode::Enforce, pulls: false };
+    change(&mut scope);
+    rule(format!("gates/{name}"), Rule::Gate(scope))
+}
+
+pub(super) fn exception(name: &str, repositories: &str, expires: Time) -> Command {
+    rule(format!("exceptions/{name}"), Rule::Exception { repositories: vec![repositories.parse().unwrap()], expires })
+}
+
+pub(super) fn judged(revision: u64, mut candidates: Vec<Candidate>, command: Command) -> Command {
+    candidates.sort();
+    let verdicts = candidates.into_iter().map(|candidate| Verdict { candidate, warning: None }).collect();
+    Command::Judged(Box::new(Judged { revision, verdicts, command }))
+}
+
+fn gated(change: impl FnOnce(&mut GateScope)) -> World {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(gate("prod", "prod/**", change));
+    world
+}
+
+impl World {
+    /// The tags for which the index demands verdicts.
+    fn demands(&mut self, command: Command) -> Vec<Candidate> {
+        match self.refused(command) {
+            Refusal::NeedsVerdicts { candidates } => candidates,
+            other => panic!("{other}"),
+        }
+    }
+
+    fn admit(&mut self, command: Command) {
+        let candidates = self.demands(command.clone());
+        self.ok(judged(self.ask(GetStoredRevision), candidates, command));
+    }
+
+    pub(super) fn is_unadmitted(&self, repository: &str, digest: Digest) -> bool {
+        let (repository, reference) = (name(repository), Reference::Digest(digest));
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        self.ask(query).into_option().unwrap().is_unadmitted
+    }
+
+    pub(super) fn admit_pull(&mut self, repository: &str, digest: Digest) {
+        let (repository, revision) = (name(repository), self.ask(GetStoredRevision));
+        let admit = GateCommand::AdmitPull { repository, digests: vec![digest], revision, warning: None };
+        self.ok(Command::Gate(Box::new(admit)));
+    }
+}
+
+fn set(text: &str, digest: Digest) -> Command {
+    move_tags(vec![tag_move("prod/app", text, Some(digest))])
+}
+
+#[test]
+fn every_command_that_sets_a_guarded_tag_needs_a_verdict_and_a_push_by_digest_needs_none() {
+    let mut world = gated(|_| ());
+    let digest = world.push_runnable("prod/app", "a", &[]).digest;
+    world.push_runnable("build/app", "a", &["v1"]);
+    for command in [
+        put(with_layer("prod/app", "a", LAYER, &["v1"])),
+        set("v1", digest),
+        promote(vec![("build/app", tag_move("prod/app", "v1", Some(digest)))], true),
+    ] {
+        assert_eq!(world.demands(command), [Candidate { repository: name("prod/app"), tag: tag("v1"), digest }]);
+    }
+}
+
+#[test]
+fn a_verdict_counts_only_for_its_tag_its_image_and_its_revision() {
+    let mut world = gated(|_| ());
+    let [good, bad] = ["a", "b"].map(|salt| world.push_runnable("prod/app", salt, &[]).digest);
+    let (candidates, revision) = (world.demands(set("v1", good)), world.ask(GetStoredRevision));
+    world.demands(judged(revision, candidates.clone(), set("v1", bad)));
+    world.demands(judged(revision, candidates.clone(), set("v2", good)));
+    world.ok(exception("new", "prod/**", Time(START + HOUR)));
+    world.demands(judged(revision, candidates.clone(), set("v1", good)));
+    world.ok(judged(world.position - 1, candidates, set("v1", good)));
+    assert_eq!(target(&world, "prod/app", "v1"), Some(good));
+}
+
+#[test]
+fn a_release_with_one_unjudged_tag_moves_none() {
+    let mut world = gated(|_| ());
+    let [good, bad] = ["a", "b"].map(|salt| world.push_runnable("build/app", salt, &[]).digest);
+    let moves = [("prod/app", good), ("test/app", bad), ("prod/web", bad)];
+    let release = promote(moves.map(|(to, digest)| ("build/app", tag_move(to, "v1", Some(digest)))).into(), false);
+    let mut candidates = world.demands(release.clone());
+    let left = candidates.split_off(1);
+    assert_eq!(world.demands(judged(world.ask(GetStoredRevision), candidates, release)), left);
+}
+
+#[test]
+fn a_tag_can_go_back_to_an_admitted_image_and_to_one_from_before_the_gate_but_an_image_gets_no_new_tag_unjudged() {
+    let mut world = team(DRAFT_LEVEL);
+    let old = world.push_runnable("prod/app", "old", &["stable"]).digest;
+    world.ok(gate("prod", "prod/**", |_| ()));
+    let [first, second] = ["a", "b"].map(|salt| world.push_runnable("prod/app", salt, &[]).digest);
+    world.admit(set("stable", first));
+    world.admit(set("stable", second));
+    world.ok(undo(world.position));
+    assert_eq!(target(&world, "prod/app", "stable"), Some(first));
+    world.ok(set("stable", old));
+    world.ok(delete("prod/app", Some(old)));
+    world.ok(undo(world.position));
+    assert_eq!(target(&world, "prod/app", "stable"), Some(old));
+    world.demands(set("new", old));
+    world.demands(set("new", first));
+}
+
+#[test]
+fn only_what_cannot_run_passes_under_the_tag_of_an_attachment() {
+    let mut world = gated(|scope| scope.pulls = true);
+    let image = world.push_runnable("prod/app", "a", &[]);
+    let (subject, fallback) = (Some(image.digest), image.digest.to_string().replace(':', "-"));
+    let signature = format!("{fallback}.sig");
+    world.demands(put(with_layer("prod/app", "a", LAYER, &[&signature])));
+    world.demands(put(index_of("prod/app", &[&image], &[&fallback])));
+    world.demands(put(PutManifest { subject, ..with_layer("prod/app", "a", PAYLOAD, &["v1"]) }));
+    let payload = with_layer("prod/app", "a", PAYLOAD, &[&signature]);
+    world.ok(put(payload.clone()));
+    world.ok(put(index_of("prod/app", &[&payload], &[&fallback])));
+    world.push_blob("prod/app", b"b");
+    let disguised = PutManifest { subject, ..with_layer("prod/app", "b", LAYER, &[]) };
+    world.ok(put(disguised.clone()));
+    assert_eq!([payload, disguised].map(|it| world.is_unadmitted("prod/app", it.digest)), [false, true]);
+}
+
+#[test]
+fn an_admission_covers_the_platforms_in_one_repository_and_no_change_of_a_gate_takes_it_back() {
+    let mut world = gated(|scope| scope.pulls = true);
+    let [platform, other] = ["a", "b"].map(|salt| world.push_runnable("prod/app", salt, &[]));
+    world.push_runnable("prod/web", "a", &[]);
+    world.admit(put(index_of("prod/app", &[&platform], &["v1"])));
+    world.ok(report("prod", other.digest));
+    world.ok(gate("prod", "prod/**", |scope| (scope.pulls, scope.tags) = (true, vec!["v*".into()])));
+    world.ok(gate("second", "prod/**", |scope| scope.pulls = true));
+    let unadmitted = [("prod/app", &platform), ("prod/web", &platform), ("prod/app", &other)];
+    assert_eq!(unadmitted.map(|(name, image)| world.is_unadmitted(name, image.digest)), [false, true, true]);
+    world.admit_pull("prod/app", other.digest);
+    assert!(!world.is_unadmitted("prod/app", other.digest));
+}
+
+#[test]
+fn those_who_can_push_are_exempt_from_gates_on_pulls() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(gate("all", "**", |scope| scope.pulls = true));
+    let guard =
+        |repository| world.ask(GetPullGuard { caller: caller("olga"), repository: name(repository), tag: None });
+    assert_eq!(["team/app", "bank/app"].map(|name| guard(name).unwrap().guards_pull), [false, true]);
+}
+
+#[test]
+fn an_exception_is_announced_once_a_week_before_its_latest_end() {
+    let mut world = team(DRAFT_LEVEL);
+    world.push_runnable("prod/app", "a", &["v1"]);
+    for (name, days) in [("extended", 8), ("extended", 30), ("short", 2)] {
+        world.ok(exception(name, "prod/**", world.now.after(days * 24 * HOUR)));
+    }
+    for (days, expected) in [(22, 0), (2, 1), (1, 1)] {
+        world.later(days * 24 * HOUR);
+        world.expire();
+        assert_eq!(world.security_events(), vec!["exception.expiring"; expected]);
+    }
+}

@@ -1,0 +1,139 @@
+//! Questions about findings, and what the registry takes from a scanner.
+
+use std::sync::atomic::Ordering;
+
+use super::*;
+use crate::access::Team;
+
+async fn affected(client: &Client, query: &str) -> Vec<String> {
+    let found = client.get(&format!("/api/v1/affected?{query}")).await.expect(200).json();
+    found["images"].as_array().unwrap().iter().map(|it| it["repository"].as_str().unwrap().to_owned()).collect()
+}
+
+async fn team() -> (Team, StandIn) {
+    let team = Team::start().await;
+    api(&team.root, "POST", "robots", &json!({ "name": "scanner", "scanner": true })).await.expect(201);
+    let token = team.token("robots/scanner", &json!({})).await;
+    let scanner = StandIn(team.registry.as_user("scanner", token["token"].as_str().unwrap()));
+    (team, scanner)
+}
+
+#[tokio::test]
+async fn affected_begins_with_what_runs_and_has_only_what_the_caller_can_pull() {
+    let (team, scanner) = team().await;
+    let mut digests = Vec::new();
+    for repository in ["team/idle", "team/running", "team/secret/db", "bank/app"] {
+        digests.push(team.root.push_image(repository, "1", repository).await);
+    }
+    team.root.push_image("team/clean", "1", "clean").await;
+    scanner.scan(&digests).await;
+    team.root.push_image("bank/new", "1", "unscanned").await;
+    let used = |name| json!({ "image": format!("registry.test/{name}:1"), "workloads": ["shop/Deployment/cart"] });
+    let uses = json!({ "images": [used("team/running"), used("team/secret/db"), used("bank/new")] });
+    assert!(api(&team.root, "PUT", "clusters/main/uses", &uses).await.status.is_success());
+
+    let advisory = format!("advisory={}", CVE.to_lowercase());
+    assert_eq!(affected(&team.root, &advisory).await.len(), 4);
+    assert_eq!(affected(&team.bob, &advisory).await, ["team/running", "team/idle"]);
+    assert_eq!(affected(&team.bob, "package=log4j-core&running=true").await, ["team/running"]);
+    assert_eq!(affected(&team.carol, "package=log4j-core").await, [""; 0]);
+    for path in [&format!("affected?{advisory}"), "running-findings", "scans", "events?security=true"] {
+        let text = String::from_utf8(team.bob.get(&format!("/api/v1/{path}")).await.expect(200).body).unwrap();
+        assert!(
+            ["secret", "bank", digests[2].hex().as_ref()].iter().all(|word| !text.contains(word)),
+            "{path}: {text}"
+        );
+    }
+    for (client, unscanned) in [(&team.root, 1), (&team.bob, 0)] {
+        assert_eq!(client.get("/api/v1/scans").await.json()["coverage"]["runningUnscanned"], unscanned);
+    }
+    for path in ["vulnerabilities", "scans/sbom", "signers", "gate-checks"] {
+        team.bob.get(&format!("/api/v1/{path}?image=team/idle:1")).await.expect(200);
+        assert!(
+            team.bob.get(&format!("/api/v1/{path}?image=team/secret/db:1")).await.status.is_client_error(),
+            "{path}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn pages_of_affected_images_have_each_once() {
+    let (team, scanner) = team().await;
+    let mut digests = Vec::new();
+    for number in 0..7 {
+        digests.push(team.root.push_image(&format!("team/{number}"), "1", &(number / 2).to_string()).await);
+    }
+    scanner.scan(&digests).await;
+    api(
+        &team.root,
+        "PUT",
+        "clusters/main/uses",
+        &json!({ "images": [{ "image": "team/2:1" }, { "image": "team/6:1" }] }),
+    )
+    .await;
+    let (mut all, mut last) = (Vec::new(), Some(String::new()));
+    while let Some(after) = last {
+        let page = team.root.get(&format!("/api/v1/affected?advisory={CVE}&n=2{after}")).await.expect(200).json();
+        all.extend(page["images"].as_array().unwrap().iter().map(|image| image["repository"].to_string()));
+        last = page["next"].as_str().map(|next| format!("&last={next}"));
+    }
+    all.sort();
+    assert_eq!(all, Vec::from_iter((0..7).map(|number| format!("\"team/{number}\""))));
+}
+
+#[tokio::test]
+async fn a_damaged_inventory_answers_nothing_until_it_is_built_again_and_a_store_that_is_down_discards_nothing() {
+    let (team, scanner) = team().await;
+    let bad = team.root.push_image("team/app", "1", "bad").await;
+    scanner.scan(&[bad]).await;
+    let path = format!("/api/v1/affected?advisory={CVE}");
+    team.registry.store.0.down.store(true, Ordering::SeqCst);
+    assert_has(&team.root.get(&path).await.expect(503).json().to_string(), &["try again"]);
+    team.registry.store.0.down.store(false, Ordering::SeqCst);
+    assert_eq!(affected(&team.root, &format!("advisory={CVE}")).await, ["team/app"]);
+    scanner.scan(&[bad]).await;
+    team.registry.store.damage(3);
+    for path in [&path, "/api/v1/vulnerabilities?image=team/app:1"] {
+        assert_has(&team.root.get(path).await.expect(503).json().to_string(), &["built again"]);
+    }
+    scanner.scan(&[bad]).await;
+    assert_eq!(affected(&team.root, &format!("advisory={CVE}")).await, ["team/app"]);
+}
+
+#[tokio::test]
+async fn a_malformed_sbom_or_a_late_one_leaves_no_object_and_no_clean_image() {
+    let (team, scanner) = team().await;
+    team.root.push_image("team/app", "1", "new").await;
+    let ((path, digest), objects) = (scanner.claim().await.unwrap(), team.registry.store.count());
+    let read = |bytes: &[u8]| json!({ "read": { "sbom": { "base64": STANDARD.encode(bytes) }, "engine": "test" } });
+    let sbom = StandIn::sbom(&digest);
+    for malformed in [b"".as_slice(), b"{\"bomFormat\":\"CycloneDX\"}", &sbom[..sbom.len() / 2]] {
+        scanner.post(&path, read(malformed)).await.expect(400);
+    }
+    scanner.post(&format!("results?digest={digest}&lease=1"), read(&sbom)).await.expect(409);
+    assert_eq!(team.registry.store.count(), objects);
+    scanner.post(&path, json!({ "unsupported": { "reason": "Plan 9" } })).await;
+    let found = team.bob.get("/api/v1/vulnerabilities?image=team/app:1").await.json()["platforms"][0].take();
+    assert_eq!(
+        [&found["state"], &found["reason"], &found["findings"]],
+        [&json!("unsupported"), &json!("Plan 9"), &Value::Null]
+    );
+}
+
+#[test]
+fn serve_with_scans_and_without_trivy_says_how_to_get_it() {
+    let data = tempfile::tempdir().unwrap();
+    let arguments = [
+        "serve",
+        "--scan",
+        "--listen",
+        "127.0.0.1:0",
+        "--set",
+        "admin.listen=127.0.0.1:0",
+        "--data",
+        data.path().to_str().unwrap(),
+    ];
+    let output = crate::support::cli::run(&arguments, b"", &[("PATH", "/nonexistent")]);
+    assert_ne!(output.code, Some(0));
+    assert_has(&output.text, &["trivy", "https://trivy.dev"]);
+}

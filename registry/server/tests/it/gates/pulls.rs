@@ -1,0 +1,93 @@
+//! Gates on pulls, and that no admitted image ever stops being served.
+
+use super::*;
+use crate::support::upstream::FakeUpstream;
+
+const PULLS: &str = "pulls: true, vulnerabilities: {severity: critical}";
+
+#[tokio::test]
+async fn an_admitted_image_is_pulled_through_a_new_advisory_an_expired_exception_and_a_lost_inventory() {
+    let server = start(&[]).await;
+    let (client, node) = (server.client(), robot(&server, "node", "--allow **=pull"));
+    gate(&server, PULLS);
+    let (scanner, (_, platforms)) = (StandIn::start(&server).await, push_platforms(client, "build/app").await);
+    let excepted = push_untagged(client, "prod/app", "excepted").await;
+    scanner.scan(&[excepted]).await;
+    let except = |expires: &str| {
+        let spec = json!({ "advisory": CVE, "repositories": ["prod/**"], "reason": "unused", "expires": expires });
+        cli(&server, "exception apply old -", &spec.to_string()).unwrap()
+    };
+    except(&roadstead_types::time::rfc3339(now().after(3_600_000)));
+    cli(&server, "promote build/app:multi prod/app:stable", "").unwrap();
+    let pull_all = async || {
+        for reference in ["stable".to_owned(), platforms[0].to_string(), platforms[1].to_string(), excepted.to_string()]
+        {
+            pull(&node, "prod/app", reference).await.expect(200);
+        }
+    };
+    pull_all().await;
+    except("2020-01-01");
+    scanner.scan(&[excepted, platforms[0]]).await;
+    pull_all().await;
+    assert_has(&cli(&server, "promote build/app:multi prod/app:new", "").unwrap_err(), &[CVE]);
+    cli(&server, "tag delete prod/app:stable --yes", "").unwrap();
+    cli(&server, "tag restore prod/app:stable", "").unwrap();
+
+    let revision = scanner.0.get("/api/v1/scanner/inventory").await.json()["revision"].take();
+    assert!(scanner.0.delete(&format!("/api/v1/scanner/inventory?revision={revision}")).await.status.is_success());
+    pull_all().await;
+    client.put_manifest("prod/app", "new", &image("excepted")).await.expect(503);
+}
+
+#[tokio::test]
+async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not_a_use() {
+    let (server, key) = (start(&[]).await, Key::generate());
+    let (node, ci) = (robot(&server, "node", "--allow **=pull"), robot(&server, "ci", "--allow prod/**=push"));
+    cli(&server, "policy apply read -", "rules: [{subjects: ['robot:node'], repositories: ['**'], deny: [push]}]")
+        .unwrap();
+    gate(&server, &format!("pulls: true, tags: [stable], {}", signed_by(&key)));
+    let digest = ci.push_image("prod/app", "dev", "new").await;
+    let uses = json!({ "images": [{ "image": format!("prod/app@{digest}"), "workloads": ["a/Pod/b"] }] });
+    assert!(api(&node, "PUT", "clusters/main/uses", &uses).await.status.is_success());
+    for reference in ["dev".to_owned(), digest.to_string()] {
+        let page = format!("see https://registry.test/prod/app@{digest}");
+        assert_has(&refusal(pull(&node, "prod/app", &reference).await), &["gate prod: not signed", &page]);
+        node.head(&format!("/v2/prod/app/manifests/{reference}")).await.expect(200);
+    }
+    // Its token is only for a pull, as that of cosign is before it signs.
+    let token = crate::access::bearer(&ci, &["repository:prod/app:pull"]).await;
+    pull(&ci.authorized(&format!("Bearer {token}")), "prod/app", "dev").await.expect(200);
+    refusal(pull(&node, "prod/app", "dev").await);
+    sign_with_tag(&ci, "prod/app", [digest; 2], &key).await;
+    pull(&node, "prod/app", signature_tag(digest)).await.expect(200);
+    pull(&node, "prod/app", "dev").await.expect(200);
+    cli(&server, &format!("tag delete prod/app:{} --yes", signature_tag(digest)), "").unwrap();
+    pull(&node, "prod/app", "dev").await.expect(200);
+}
+
+#[tokio::test]
+async fn a_mirror_serves_an_image_once_it_is_scanned_and_its_upstream_has_a_signature() {
+    let (server, upstream, key) = (start(&[]).await, FakeUpstream::start().await, Key::generate());
+    cli(&server, "mirror apply prod -", &format!("from: {}", upstream.url())).unwrap();
+    gate(&server, &format!("{PULLS}, {}", signed_by(&key)));
+    let (client, scanner) = (server.client(), StandIn::start(&server).await);
+    let [good, bad, _] = ["good", "bad", "unsigned"].map(|tag| upstream.add_image("app", tag, tag.into()));
+    for image in [&good, &bad] {
+        let bundle = key.bundle(&image.digest.to_string(), COSIGN_PREDICATE);
+        upstream.add_manifest("app", "", &bundle_manifest(&image.manifest, &bundle));
+        upstream.add_blob("app", bundle.into());
+    }
+    eventually("the mirror is in force", async || client.head("/v2/prod/app/manifests/good").await.status == 200).await;
+    for tag in ["good", "bad"] {
+        assert_has(&refusal(pull(client, "prod/app", tag).await), &["waits for gate prod"]);
+    }
+    let token = scanner.post("tokens?repository=prod/app", Value::Null).await.expect(200).json()["token"].take();
+    let trivy = client.authorized(&format!("Bearer {}", token.as_str().unwrap()));
+    pull(&trivy, "prod/app", bad.digest).await.expect(200);
+    client.push_image("bank/app", "1", "secret").await;
+    assert!(pull(&trivy, "bank/app", "1").await.status.is_client_error());
+    scanner.scan(&[bad.digest]).await;
+    pull(client, "prod/app", "good").await.expect(200);
+    assert_has(&refusal(pull(client, "prod/app", "bad").await), &[CVE]);
+    assert_has(&refusal(pull(client, "prod/app", "unsigned").await), &["not signed"]);
+}
