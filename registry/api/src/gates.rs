@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::retention::{duration, repository_patterns, tag_patterns};
+use crate::retention::{check_readers, duration, repository_patterns, tag_patterns};
 use crate::stored::{StoredKind, Title};
 use roadstead_config::input::document::{Definition, Kind};
 use roadstead_protocol::access::policy::Grant;
@@ -63,6 +63,10 @@ pub struct Gate {
     /// Also judges each image at its first pull, by any tag or by digest. In a mirror, a gate does nothing else.
     #[serde(default)]
     pub pulls: bool,
+    /// Accounts whose pulls it neither judges nor admits, such as `robot:second-site`. All gates on these pulls must name them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
+    pub readers: Vec<String>,
 }
 
 /// Either a key, or an issuer with an identity.
@@ -143,6 +147,7 @@ impl StoredKind for Gate {
 
     fn validate(&self) -> Result<Vec<Grant>, String> {
         self.scope()?;
+        check_readers(&self.readers)?;
         if self.signed_by.is_empty() && self.vulnerabilities.is_none() {
             return Err("a gate needs signedBy, vulnerabilities or both".into());
         }

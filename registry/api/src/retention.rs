@@ -153,6 +153,12 @@ pub struct RemoveBody {
     pub write_once: bool,
 }
 
+pub(crate) fn check_readers(readers: &[String]) -> Result<(), String> {
+    check_length("readers", readers, 0)?;
+    let wrong = readers.iter().find(|reader| !reader.contains(':') || reader.contains('*'));
+    wrong.map_or(Ok(()), |reader| Err(format!("readers: {reader:?} is not one subject; write it as robot:scanner")))
+}
+
 fn check_length<T>(field: &str, list: &[T], least: usize) -> Result<(), String> {
     if (least..=MAX_LIST_ITEMS).contains(&list.len()) {
         return Ok(());
@@ -225,12 +231,9 @@ impl RemoveBody {
 impl RetentionBody {
     pub fn parse(&self, is_in_kubernetes: bool) -> Result<Retention, String> {
         check_length("remove", &self.remove, 0)?;
-        check_length("readers", &self.readers, 0)?;
+        check_readers(&self.readers)?;
         if self.keep.is_empty() && self.remove.is_empty() && self.untagged_for.is_none() {
             return Err("a retention needs keep, remove or untaggedFor".into());
-        }
-        if let Some(reader) = self.readers.iter().find(|reader| !reader.contains(':') || reader.contains('*')) {
-            return Err(format!("readers: {reader:?} is not one subject; write it as robot:scanner"));
         }
         let rule =
             |(number, rule): (usize, &RemoveBody)| rule.parse().map_err(|why| format!("remove[{number}]: {why}"));

@@ -3,6 +3,7 @@
 //!
 //! The index uses it when it applies entries, so a change needs a new feature level.
 
+use crate::digest::Digest;
 use crate::image_document::{Descriptor, ImageDocument};
 
 /// The types of configurations that a runtime accepts. containerd knows the first two, and Docker all (`ImageTypes` in moby's
@@ -22,7 +23,7 @@ const DEFAULT_FILE_TYPE: &str = "application/vnd.oci.image.layer.v1.tar";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Index,
-    /// It has the configuration of an image, and a layer that may be a file system.
+    /// It has a layer that may be a file system, and a configuration with which a runtime may unpack it.
     Image,
     /// It has the configuration of an image, and only documents as layers. cosign and BuildKit store signatures and attestations so.
     Documents,
@@ -37,6 +38,11 @@ impl Content {
         let Some(config) = &document.config else { return Self::Index };
         if IMAGE_CONFIG_TYPES.contains(&config.media_type.as_str()) {
             if document.layers.iter().all(is_document) { Self::Documents } else { Self::Image }
+        } else if document.layers.iter().any(is_layer)
+            && ![b"{}".as_slice(), b""].map(Digest::of).contains(&config.digest)
+        {
+            // containerd unpacks these layers whatever the type of the configuration is, if that lists them.
+            Self::Image
         } else if document.layers.iter().any(is_package) {
             Self::Package
         } else {
@@ -50,12 +56,16 @@ impl Content {
     }
 }
 
+/// Runtimes unpack every type that begins like that of a layer.
+fn is_layer(layer: &Descriptor) -> bool {
+    ["application/vnd.oci.image.", "application/vnd.docker.image."]
+        .iter()
+        .any(|start| layer.media_type.starts_with(start))
+}
+
 fn is_document(layer: &Descriptor) -> bool {
     let kind = layer.media_type.as_str();
-    // Runtimes unpack every type that begins like that of a layer.
-    !kind.starts_with("application/vnd.oci.image.")
-        && !kind.starts_with("application/vnd.docker.image.")
-        && (kind.ends_with("json") || kind.ends_with("xml") || kind.starts_with("text/"))
+    !is_layer(layer) && (kind.ends_with("json") || kind.ends_with("xml") || kind.starts_with("text/"))
 }
 
 fn is_package(layer: &Descriptor) -> bool {
@@ -67,7 +77,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::digest::Digest;
 
     #[test]
     fn content_is_known_by_its_configuration_and_its_layers() {
@@ -79,6 +88,8 @@ mod tests {
             (image, vec!["application/x-unknown"], Content::Image),
             (image, vec!["application/vnd.oci.image.layer.v1.tar+json"], Content::Image),
             ("application/octet-stream", vec![layer], Content::Image),
+            ("application/x-unknown", vec![layer], Content::Image),
+            ("application/x-unknown", vec![DEFAULT_FILE_TYPE], Content::Image),
             (image, vec![payload], Content::Documents),
             (image, vec![], Content::Documents),
             (empty, vec![DEFAULT_FILE_TYPE, payload], Content::Files),
@@ -89,7 +100,7 @@ mod tests {
                 Content::Package,
             ),
         ] {
-            let part = |kind: &str| json!({ "mediaType": kind, "digest": Digest::of(b"") });
+            let part = |kind: &str| json!({ "mediaType": kind, "digest": Digest::of(if kind == empty { b"{}" } else { kind.as_bytes() }) });
             let manifest = json!({
                 "config": part(config), "layers": layers.iter().copied().map(part).collect::<Vec<_>>(),
                 "subject": part("a/b"), "artifactType": "application/vnd.dev.sigstore.bundle.v0.3+json",

@@ -120,8 +120,9 @@ pub struct ListRunning {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningPage {
     pub images: BTreeMap<Digest, RunningImage>,
-    /// The digests that run, and that this registry does not have.
-    pub foreign: u64,
+    /// The digests and the tags that are used, and that this registry does not have. A cluster reports most images by both.
+    pub foreign_digests: u64,
+    pub foreign_tags: u64,
     pub next: Option<bytes::Bytes>,
 }
 

@@ -77,7 +77,10 @@ impl Objections {
                 let why = scan.reason.as_ref().filter(|_| !scan.state.is_pending());
                 unscanned.push((
                     why.is_none(),
-                    format!("not scanned{on} ({})", why.map_or("its scan is under way; try again", |why| why)),
+                    format!(
+                        "not scanned{on} ({})",
+                        why.map_or("its scan is under way; try again, or see `roadstead scan`", |why| why)
+                    ),
                 ));
                 continue;
             };

@@ -150,7 +150,11 @@ impl Admission<'_> {
         let subject = Subject { bytes, is_pull: true, ..Subject::new(repository.clone(), digest) };
         for _ in 0..MAX_ROUNDS {
             let rules = Rules::current(self.index).await?;
-            let gates = rules.active().filter(|gate| gate.scope.pulls && gate.scope.covers(repository)).collect();
+            let gates: Vec<_> =
+                rules.active().filter(|gate| gate.scope.pulls && gate.scope.covers(repository)).collect();
+            if gates.iter().all(|gate| gate.spec.readers.iter().any(|reader| Some(reader.as_str()) == who)) {
+                return Ok(None);
+            }
             let (platforms, warning) = self.decide(who, (&rules, gates), &subject, None).await?;
             let admit = GateCommand::AdmitPull {
                 repository: repository.clone(),

@@ -4,6 +4,7 @@ use http::StatusCode;
 
 use super::HandlerContext;
 use crate::api_error::{ApiError, Code};
+use crate::upstream::REPLICATION_HEADER;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::gate::{GetPullGuard, PullGuard};
@@ -47,6 +48,9 @@ pub async fn admit(
     match app.admission().pull(call.context.subject(), (repository, digest), manifest.bytes.clone()).await {
         Err(IndexError::Refused { refusal: Refusal::Gate(refusal), .. }) => {
             let details = match app.config.server.public_url.first() {
+                _ if call.headers.contains_key(REPLICATION_HEADER) => {
+                    "; to copy all images, name the account of this replication in `readers` of the gate".to_owned()
+                }
                 _ if refusal.is_waiting => String::new(),
                 Some(url) => format!("; see {}/{repository}@{digest}", url.trim_end_matches('/')),
                 None => format!("; see `roadstead check {repository}@{digest}`"),

@@ -20,6 +20,8 @@ use roadstead_types::time::{Time, rfc3339};
 const GATES_KEY: &str = "gates";
 /// Those of them that guard pulls. Without any, a pull costs one lookup.
 const PULL_GATES_KEY: &str = "pull_gates";
+/// What is older than so many changes of the repositories of a gate counts as admitted.
+const MAX_REMEMBERED_SCOPES: usize = 32;
 /// How long before its end an exception causes an event.
 const EXPIRY_NOTICE_MS: u64 = 7 * 24 * 3_600_000;
 
@@ -30,17 +32,18 @@ struct ActiveGate {
     scope: GateScope,
     /// The last change of the scope.
     tags_since: u64,
-    /// For each pattern of repositories. Adding one admits nothing in the others.
-    pulls_since: Vec<u64>,
+    /// The repositories whose pulls it has guarded without a pause in this mode, and since when. The present ones come first.
+    pulls: Vec<(Vec<Pattern>, u64)>,
 }
 
 impl ActiveGate {
     /// `None` if it does not guard the pulls of this repository.
     fn pulls_since(&self, name: &RepositoryName) -> Option<u64> {
-        let all = self.scope.repositories.iter().zip(&self.pulls_since).filter(|_| self.scope.pulls);
-        all.filter(|(pattern, _)| matches_any(std::slice::from_ref(pattern), name.as_str()))
+        self.pulls
+            .iter()
+            .take_while(|(patterns, _)| matches_any(patterns, name.as_str()))
+            .last()
             .map(|(_, since)| *since)
-            .min()
     }
 }
 
@@ -89,13 +92,13 @@ fn replace_gate(
     let mut all = active(transaction, GATES_KEY)?.map(Arc::unwrap_or_clone).unwrap_or_default();
     let before = all.iter().position(|gate| gate.name == name).map(|at| all.remove(at));
     if let Some(scope) = scope.filter(|scope| scope.mode != GateMode::Report) {
-        let before = before.filter(|before| before.scope.pulls && before.scope.mode == scope.mode);
-        let since = |pattern| {
-            let before = before.as_ref()?;
-            before.pulls_since.get(before.scope.repositories.iter().position(|old| old == pattern)?).copied()
-        };
-        let pulls_since = scope.repositories.iter().map(|pattern| since(pattern).unwrap_or(entry.position)).collect();
-        all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), tags_since: entry.position, pulls_since });
+        let before = before.filter(|before| before.scope.mode == scope.mode);
+        let mut pulls = before.map(|before| before.pulls).unwrap_or_default();
+        if pulls.first().is_none_or(|(patterns, _)| *patterns != scope.repositories) {
+            pulls.insert(0, (scope.repositories.clone(), entry.position));
+        }
+        pulls.truncate(if scope.pulls { MAX_REMEMBERED_SCOPES } else { 0 });
+        all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), tags_since: entry.position, pulls });
     }
     let on_pulls: Vec<_> = all.iter().filter(|gate| gate.scope.pulls).cloned().collect();
     for (key, gates) in [(GATES_KEY, all), (PULL_GATES_KEY, on_pulls)] {

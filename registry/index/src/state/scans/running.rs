@@ -178,10 +178,12 @@ impl Query for ListRunning {
         })?;
         let resolver = Resolver::new(records)?;
         for image in &images {
-            if let UsedImage::Digest(digest) = image {
-                page.foreign += u64::from(!manifests::is_stored(records, digest)?);
+            let platforms = resolver.platforms(image)?;
+            match image {
+                UsedImage::Digest(digest) => page.foreign_digests += u64::from(!manifests::is_stored(records, digest)?),
+                UsedImage::Tag { .. } => page.foreign_tags += u64::from(platforms.is_empty()),
             }
-            for (digest, mut image) in resolver.platforms(image)? {
+            for (digest, mut image) in platforms {
                 image.repositories.retain(|name| visible.has(name));
                 if !image.repositories.is_empty() {
                     page.add(

@@ -166,6 +166,18 @@ fn an_admission_covers_the_platforms_in_one_repository_and_no_change_of_a_gate_t
 }
 
 #[test]
+fn other_patterns_for_the_same_repository_admit_nothing_and_a_pause_of_the_gate_admits_what_came_before() {
+    let mut world = gated(|scope| scope.pulls = true);
+    let digest = world.push_runnable("prod/app", "a", &[]).digest;
+    for (pattern, is_refused) in
+        [("prod/*", true), ("**", true), ("prod/app", true), ("prod/web", false), ("**", false)]
+    {
+        world.ok(gate("prod", pattern, |scope| scope.pulls = true));
+        assert_eq!(world.is_unadmitted("prod/app", digest), is_refused, "{pattern}");
+    }
+}
+
+#[test]
 fn those_who_can_push_are_exempt_from_gates_on_pulls() {
     let mut world = team(DRAFT_LEVEL);
     world.ok(gate("all", "**", |scope| scope.pulls = true));

@@ -50,7 +50,8 @@ impl ApiContext<'_> {
                 .await?
                 .map_err(denied)?;
             page.images.into_iter().for_each(|(digest, image)| all.add(digest, image));
-            (all.foreign, all.next) = (all.foreign + page.foreign, page.next);
+            all.foreign_digests += page.foreign_digests;
+            (all.foreign_tags, all.next) = (all.foreign_tags + page.foreign_tags, page.next);
             if all.next.is_none() {
                 return Ok(all);
             }
@@ -72,7 +73,7 @@ impl ApiContext<'_> {
             partial: !status.is_enabled || status.is_sweeping || unscanned.is_partial,
             running: running.images.len() as u64,
             running_unscanned: running.images.values().filter(|image| image.counts.is_none()).count() as u64,
-            running_elsewhere: if self.hides_names() { 0 } else { running.foreign },
+            running_elsewhere: if self.hides_names() { 0 } else { running.foreign_digests.max(running.foreign_tags) },
         };
         Ok(Overall { status, unscanned, running, coverage })
     }

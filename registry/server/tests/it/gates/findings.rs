@@ -29,7 +29,7 @@ async fn affected_begins_with_what_runs_and_has_only_what_the_caller_can_pull() 
     scanner.scan(&digests).await;
     team.root.push_image("bank/new", "1", "unscanned").await;
     let used = |name| json!({ "image": format!("registry.test/{name}:1"), "workloads": ["shop/Deployment/cart"] });
-    let uses = json!({ "images": [used("team/running"), used("team/secret/db"), used("bank/new")] });
+    let uses = json!({ "images": [used("team/running"), used("team/secret/db"), used("bank/new"), used("not/here")] });
     assert!(api(&team.root, "PUT", "clusters/main/uses", &uses).await.status.is_success());
 
     let advisory = format!("advisory={}", CVE.to_lowercase());
@@ -47,6 +47,7 @@ async fn affected_begins_with_what_runs_and_has_only_what_the_caller_can_pull() 
     for (client, unscanned) in [(&team.root, 1), (&team.bob, 0)] {
         assert_eq!(client.get("/api/v1/scans").await.json()["coverage"]["runningUnscanned"], unscanned);
     }
+    assert_eq!(team.root.get("/api/v1/scans").await.json()["coverage"]["runningElsewhere"], 1);
     for path in ["vulnerabilities", "scans/sbom", "signers", "gate-checks"] {
         team.bob.get(&format!("/api/v1/{path}?image=team/idle:1")).await.expect(200);
         assert!(

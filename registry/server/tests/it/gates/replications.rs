@@ -9,6 +9,11 @@ async fn shows(server: &Server, words: &[&str]) {
     eventually(words.join(", "), async || has_all(cli(server, "replication list", "").unwrap())).await;
 }
 
+fn follow(second: &Server, primary: &Server) {
+    cli(second, "replication apply main -", &format!("{{from: {{url: '{}'}}, deletions: follow}}", primary.url()))
+        .unwrap();
+}
+
 async fn arrives(server: &Server, tag: &str) {
     eventually(tag, async || pull(server.client(), "prod/app", tag).await.status == 200).await;
 }
@@ -20,8 +25,7 @@ async fn a_gated_follower_waits_for_its_scan_is_blocked_by_a_refusal_and_goes_on
     let (source, scanner) = (primary.client(), StandIn::start(&second).await);
     let first = source.push_image("prod/app", "1", "one").await;
     sign_with_tag(source, "prod/app", [first; 2], &key).await;
-    cli(&second, "replication apply main -", &format!("{{from: {{url: '{}'}}, deletions: follow}}", primary.url()))
-        .unwrap();
+    follow(&second, &primary);
     shows(&second, &["Waiting", "prod/app:1"]).await;
     pull(second.client(), "prod/app", "1").await.expect(404);
     scanner.scan(&[]).await;
@@ -35,6 +39,25 @@ async fn a_gated_follower_waits_for_its_scan_is_blocked_by_a_refusal_and_goes_on
     sign(source, "prod/app", &image("two"), &key).await;
     arrives(&second, "2").await;
     shows(&second, &["Following"]).await;
+}
+
+#[tokio::test]
+async fn a_second_site_that_is_a_reader_copies_what_the_primary_refuses_to_others_and_admits_nothing() {
+    let (primary, key, file) =
+        (start(&["access.anonymous=nothing"]).await, Key::generate(), tempfile::NamedTempFile::new().unwrap());
+    let on_pulls = format!("pulls: true, tags: [stable], {}", signed_by(&key));
+    gate(&primary, &on_pulls);
+    robot(&primary, "ci", "--allow **=push").push_image("prod/app", "dev", "unsigned").await;
+    let made: Value =
+        serde_json::from_str(&cli(&primary, "robot create site --allow **=pull --json", "").unwrap()).unwrap();
+    let logins = json!({ "auths": { primary.address(): { "username": "site", "password": made["token"] } } });
+    std::fs::write(&file, logins.to_string()).unwrap();
+    let second = start(&[&format!("mirrors.credentials={}", file.path().display())]).await;
+    follow(&second, &primary);
+    shows(&second, &["Blocked", "`readers` of the gate"]).await;
+    gate(&primary, &format!("{on_pulls}, readers: ['robot:site']"));
+    arrives(&second, "dev").await;
+    refusal(pull(&robot(&primary, "node", "--allow **=pull"), "prod/app", "dev").await);
 }
 
 #[tokio::test]

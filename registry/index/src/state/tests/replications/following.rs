@@ -87,7 +87,8 @@ fn a_checkpoint_from_another_past_has_diverged_and_an_old_one_has_expired() {
 fn a_commit_needs_the_lease_and_the_last_checkpoint_and_sets_all_its_tags_or_none() {
     let mut world = world("deletions: follow");
     let staged = world.push_image("a", b"1", &[]);
-    let after = Some(Following { checkpoint: inventory(&world).0, phase: Phase::Following, problem: None });
+    let after =
+        Some(Following { checkpoint: inventory(&world).0, phase: Phase::Following, problem: None, is_waiting: false });
     let commit = |id, before: &Option<Following>, digests: &[Digest]| {
         let items = digests
             .iter()

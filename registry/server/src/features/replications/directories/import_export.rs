@@ -130,7 +130,16 @@ impl Import<'_> {
                     ImportExport {},
                     &ExportedTags { checkpoint, tags, repositories, dry_run, force: self.arguments.force },
                 )
-                .await?;
+                .await
+                .map_err(|error| {
+                    if dry_run {
+                        error
+                    } else {
+                        error.context(
+                            "the content is stored, but the tags are not set; import it again when this is fixed",
+                        )
+                    }
+                })?;
         }
         Ok(())
     }
