@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::artifacts::Package;
 use crate::browse::{ConfigBody, LayerBody, SelectedImage};
 use crate::endpoint::endpoints;
+use roadstead_types::finding::Finding;
 
 endpoints! {
-    /// Compares the layers, the configuration and the packages of two images.
+    /// Compares the layers, the configuration, the packages and the findings of two images.
     CompareImages {
         /// The older image, such as `team/app:1.3` or `team/app@sha256:…`
         from: String,
@@ -35,6 +36,27 @@ pub struct Comparison {
     pub configuration: Option<Vec<ChangedSetting>>,
     /// The packages whose versions differ. Null unless both images have SBOMs, and all of those could be read.
     pub packages: Option<Vec<ChangedSetting>>,
+    /// Null unless both images are scanned, and while the inventory is being built again.
+    pub findings: Option<ChangedFindings>,
+}
+
+/// The worst first. An advisory that applies to another version of the same package is in neither list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ChangedFindings {
+    /// Only the older image has these.
+    pub fixed: Vec<Finding>,
+    /// Only the newer image has these.
+    pub new: Vec<Finding>,
+}
+
+impl ChangedFindings {
+    pub fn of(from: &[Finding], to: &[Finding]) -> Self {
+        let only = |these: &[Finding], others: &[Finding]| {
+            let others: BTreeSet<_> = others.iter().map(|it| (&it.advisory, &it.package)).collect();
+            these.iter().filter(|it| !others.contains(&(&it.advisory, &it.package))).cloned().collect()
+        };
+        Self { fixed: only(from, to), new: only(to, from) }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -103,7 +125,12 @@ fn differences(from: &BTreeMap<String, String>, to: &BTreeMap<String, String>) -
 }
 
 impl Comparison {
-    pub fn of(from: &SelectedImage, to: &SelectedImage, packages: [Option<&BTreeSet<Package>>; 2]) -> Self {
+    pub fn of(
+        from: &SelectedImage,
+        to: &SelectedImage,
+        packages: [Option<&BTreeSet<Package>>; 2],
+        findings: Option<ChangedFindings>,
+    ) -> Self {
         let [mut known, kept] =
             [from, to].map(|image| image.layers.iter().map(|layer| &layer.digest).collect::<BTreeSet<_>>());
         let (mut layers, mut download_bytes) = (Vec::new(), 0_u64);
@@ -118,6 +145,6 @@ impl Comparison {
         let configuration = settings(from).zip(settings(to)).map(|(from, to)| differences(&from, &to));
         let [old, new] = packages.map(|packages| packages.map(versions));
         let packages = old.zip(new).map(|(old, new)| differences(&old, &new));
-        Self { platform: to.platform.clone(), download_bytes, layers, configuration, packages }
+        Self { platform: to.platform.clone(), download_bytes, layers, configuration, packages, findings }
     }
 }

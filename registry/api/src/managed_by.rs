@@ -41,6 +41,6 @@ impl Value for ManagedKind {
     fn choices() -> Vec<&'static str> {
         let own =
             ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases", "replications"];
-        own.into_iter().chain(StoredKinds::titles().into_iter().map(|(plural, _)| plural)).collect()
+        own.into_iter().chain(StoredKinds::titles().into_iter().map(|(plural, ..)| plural)).collect()
     }
 }

@@ -36,6 +36,7 @@ pub enum FindingKind {
     FailingWebhook,
     FailingMirror,
     IncompleteReplication,
+    Scanning,
     FullQuota,
     WaitingRetention,
     ExpiringRobot,

@@ -162,14 +162,14 @@ impl std::fmt::Display for FollowerStatus {
 pub trait KindList {
     type Endpoints;
 
-    /// The plural and the title of each.
-    fn titles() -> Vec<(&'static str, Title)>;
+    /// The plural and the title of each, and whether it is a rule.
+    fn titles() -> Vec<(&'static str, Title, bool)>;
 }
 
 impl KindList for () {
     type Endpoints = ();
 
-    fn titles() -> Vec<(&'static str, Title)> {
+    fn titles() -> Vec<(&'static str, Title, bool)> {
         Vec::new()
     }
 }
@@ -177,7 +177,7 @@ impl KindList for () {
 impl<K: StoredKind, Rest: KindList> KindList for (K, Rest) {
     type Endpoints = (resource::Endpoints<Stored<K>>, Rest::Endpoints);
 
-    fn titles() -> Vec<(&'static str, Title)> {
-        [vec![(K::PLURAL, K::TITLE)], Rest::titles()].concat()
+    fn titles() -> Vec<(&'static str, Title, bool)> {
+        [vec![(K::PLURAL, K::TITLE, K::IS_RULE)], Rest::titles()].concat()
     }
 }

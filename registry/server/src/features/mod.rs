@@ -58,6 +58,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
         quotas::web::routes(),
         replications::web::routes(),
         retention::web::routes(),
+        scans::web::routes(),
         selection::web::routes(),
         statistics::web::routes(),
         status::web::routes(),

@@ -8,12 +8,12 @@ use axum::extract::Path;
 use axum::routing::get;
 use axum::{Extension, Form, Router};
 use http::StatusCode;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::forms::{Fields, go_to, invalid_field};
-use super::frame::{Done, Frame};
+use super::frame::{Done, Frame, query};
 use super::texts::{Language, Texts};
-use super::{PageContext, PageError, PageExtension, PageResult, not_found, page, render};
+use super::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, not_found, page, render};
 use crate::api::{ResourceHandler, changed_meanwhile};
 use crate::api_error::{ApiError, Code, internal_error};
 use fields::{Field, Preset};
@@ -51,14 +51,25 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
         t.delete_rules_hint
     }
 
+    /// The HTML above the editor of an object.
+    fn details(_: &PageContext, _: &Self::Object) -> impl Future<Output = Result<String, PageError>> + Send {
+        async { Ok(String::new()) }
+    }
+
     fn list_page(context: &PageContext, objects: Vec<Self::Object>) -> PageResult {
         let frame = Frame::new(context);
         let t = frame.language.texts();
-        let rows = objects
+        let ListParameters { q, from } = context.parameters()?;
+        let (is_long, wanted) = (objects.len() > PAGE_ROWS, q.trim().to_lowercase());
+        let mut rest = objects
             .into_iter()
             .map(|object| (Self::name(&object).to_owned(), Self::problem(&object), Self::summary(object)))
-            .collect();
+            .filter(|(name, _, summary)| name.contains(&wanted) || summary.to_lowercase().contains(&wanted))
+            .skip(from);
+        let rows = rest.by_ref().take(PAGE_ROWS).collect();
         page(&DocumentsPage {
+            next: rest.next().map(|_| query([("q", &q), ("from", &(from + PAGE_ROWS).to_string())])),
+            filter: (is_long || !q.is_empty()).then_some(q),
             title: Self::title(frame.language),
             path: Self::PLURAL,
             rows,
@@ -70,12 +81,14 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
 
     fn object_page(context: &PageContext, object: Self::Object) -> impl Future<Output = PageResult> + Send {
         async move {
+            let details = Self::details(context, &object).await?;
             let (frame, name, spec) = (Frame::new(context), Self::name(&object).to_owned(), Self::spec(object));
             let (t, path) = (frame.language.texts(), Self::PLURAL);
             let (delete_address, delete_hint) = (format!("/-/{path}/delete"), Self::delete_hint(t));
             page(&DocumentPage {
                 delete_address,
                 delete_hint,
+                details,
                 editor: editor::of_spec::<Self>(&frame, &name, &spec)?,
                 name,
                 t,
@@ -174,6 +187,13 @@ async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(values
     go_to(&format!("/-/{}", R::PLURAL), Done::Gone.cookie(&form.name, None))
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ListParameters {
+    q: String,
+    from: usize,
+}
+
 #[derive(Template)]
 #[template(path = "documents.html")]
 struct DocumentsPage {
@@ -183,6 +203,9 @@ struct DocumentsPage {
     path: &'static str,
     /// Each name with its problem and its description.
     rows: Vec<(String, Option<String>, String)>,
+    /// Only a list of several pages has one.
+    filter: Option<String>,
+    next: Option<String>,
     editor: String,
 }
 
@@ -194,6 +217,7 @@ struct DocumentPage {
     delete_address: String,
     delete_hint: &'static str,
     name: String,
+    details: String,
     editor: String,
 }
 

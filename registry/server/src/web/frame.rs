@@ -67,6 +67,8 @@ pub struct Notice {
     pub image: String,
     /// The position with which it can be undone.
     pub undo: Option<u64>,
+    /// What gates have to say about it.
+    pub warning: String,
 }
 
 /// What a notice says. It is passed on in a cookie, which no other site can set.
@@ -81,34 +83,52 @@ pub enum Done {
     Gone,
     /// A rule that denies was removed.
     Lifted,
+    /// An image waits for its scan.
+    Queued,
 }
 
 impl Done {
     /// The cookie that makes the next page say this.
     pub fn cookie(self, image: &str, undo: Option<u64>) -> Option<HeaderValue> {
-        let word = self.into_str();
-        let undo = undo.map(|position| position.to_string()).unwrap_or_default();
-        let image = utf8_percent_encode(image, NON_ALPHANUMERIC);
-        set_cookie(NOTICE_COOKIE, &format!("{word}/{undo}/{image}"), 60)
+        self.cookie_of_change(image, undo, &[])
     }
 
-    /// The same with warnings, as far as a cookie has room for them.
+    /// The same with the warnings of gates.
+    pub fn cookie_of_change(self, image: &str, undo: Option<u64>, warnings: &[String]) -> Option<HeaderValue> {
+        let word = self.into_str();
+        let undo = undo.map(|position| position.to_string()).unwrap_or_default();
+        let [image, warning] =
+            [image, &shortened(warnings)].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string());
+        set_cookie(NOTICE_COOKIE, &format!("{word}/{undo}/{image}/{warning}"), 60)
+    }
+
+    /// The same with warnings behind the name.
     pub fn cookie_with(self, name: &str, warnings: &[String]) -> Option<HeaderValue> {
         if warnings.is_empty() {
             return self.cookie(name, None);
         }
-        let warnings = warnings.join("; ");
-        self.cookie(&format!("{name} ({})", &warnings[..warnings.floor_char_boundary(MAX_WARNING_BYTES)]), None)
+        self.cookie(&format!("{name} ({})", shortened(warnings)), None)
+    }
+}
+
+/// Warnings, as far as a cookie has room for them.
+fn shortened(warnings: &[String]) -> String {
+    let all = warnings.join("; ");
+    if all.len() <= MAX_WARNING_BYTES {
+        all
+    } else {
+        format!("{}…", &all[..all.floor_char_boundary(MAX_WARNING_BYTES)])
     }
 }
 
 impl Notice {
     fn parse(value: &str, language: Language) -> Option<Self> {
-        let mut parts = value.splitn(3, '/');
+        let mut parts = value.splitn(4, '/');
         let done: Done = parts.next()?.parse().ok()?;
         let undo = parts.next()?.parse().ok();
         let image = percent_decode_str(parts.next()?).decode_utf8_lossy();
         let t = language.texts();
+        let warning = t.message(&percent_decode_str(parts.next().unwrap_or_default()).decode_utf8_lossy());
         let text = match done {
             Done::Moved => t.done_moved,
             Done::Deleted => t.done_deleted,
@@ -117,16 +137,17 @@ impl Notice {
             Done::Saved => t.done_saved,
             Done::Gone => t.done_gone,
             Done::Lifted => t.done_lifted,
+            Done::Queued => t.security.done_queued,
         };
-        Some(Self { text: fill(text, &image), image: image.into_owned(), undo })
+        Some(Self { text: fill(text, &image), image: image.into_owned(), undo, warning })
     }
 }
 
 impl Frame {
-    /// The address and the title of the editor of each stored kind.
+    /// The address and the title of the editor of each stored kind that the reader can define.
     pub fn stored_kinds(&self) -> Vec<(String, &'static str)> {
-        let link = |(plural, title)| (format!("/-/{plural}"), self.language.choose(title));
-        StoredKinds::titles().into_iter().map(link).collect()
+        let link = |(plural, title, _)| (format!("/-/{plural}"), self.language.choose(title));
+        StoredKinds::titles().into_iter().filter(|(.., is_rule)| self.is_administrator || !is_rule).map(link).collect()
     }
 
     pub fn new(context: &PageContext) -> Self {
@@ -283,7 +304,12 @@ mod tests {
         let notice = Notice::parse(value, Language::English).unwrap();
         assert_eq!(
             notice,
-            Notice { text: "team/app:1.4 was deleted.".into(), image: "team/app:1.4".into(), undo: Some(8123) }
+            Notice {
+                text: "team/app:1.4 was deleted.".into(),
+                image: "team/app:1.4".into(),
+                undo: Some(8123),
+                warning: String::new()
+            }
         );
         assert_eq!(Notice::parse("bought/1/x", Language::English), None);
     }

@@ -19,7 +19,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 use askama::Template;
-use axum::extract::DefaultBodyLimit;
+use axum::extract::{DefaultBodyLimit, Query};
 use axum::response::{Html, IntoResponse, Redirect};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
@@ -32,6 +32,7 @@ use http::header::{
 };
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
+use serde::de::DeserializeOwned;
 use tower::ServiceExt;
 
 use crate::api::{ApiContext, Handler};
@@ -103,6 +104,11 @@ pub(crate) struct PageContext {
 impl PageContext {
     pub(crate) fn api(&self) -> ApiContext<'_> {
         ApiContext::of(&self.request)
+    }
+
+    /// The query of the page, for a part of it that has no handler of its own.
+    pub(crate) fn parameters<T: DeserializeOwned>(&self) -> Result<T, PageError> {
+        Ok(Query::try_from_uri(&self.page.uri).map_err(|error| forms::invalid_field(error.body_text()))?.0)
     }
 
     /// Calls an endpoint that takes no body.

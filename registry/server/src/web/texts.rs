@@ -4,6 +4,7 @@
 mod english;
 mod language;
 mod messages;
+mod security;
 mod traditional_chinese;
 
 pub use language::Language;
@@ -13,6 +14,7 @@ pub use language::Language;
 pub struct Texts {
     /// The catalog for [`Self::message`].
     messages: &'static str,
+    pub security: &'static security::SecurityTexts,
     pub other_language: &'static str,
     pub other_language_name: &'static str,
     pub light: &'static str,

@@ -93,6 +93,11 @@ fn kind(image: &SummaryBody) -> String {
     }
 }
 
+/// Empty for an artifact, and until a scanner has run.
+fn findings(image: &SummaryBody) -> String {
+    image.scan.as_ref().map(ToString::to_string).unwrap_or_default()
+}
+
 pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
     match verb {
         RepositoryCommand::List { list, api } => {
@@ -180,6 +185,7 @@ fn print_image(image: &ImageBody) -> anyhow::Result<()> {
     print_field("type", summary.artifact_type.as_ref().unwrap_or(&summary.media_type));
     print_field("subject", subject.as_deref().unwrap_or_default());
     print_field("signed", if summary.signed { "yes, not verified" } else { "" });
+    print_field("findings", &findings(summary));
     for (name, value) in annotations {
         print_field("annotation", &format!("{name}={value}"));
     }
@@ -270,6 +276,7 @@ mod tests {
                 size: 0,
                 platforms: Vec::new(),
                 signed: false,
+                scan: None,
             })
         };
         assert_eq!(kind_of("application/vnd.docker.container.image.v1+json"), "not stated");

@@ -17,8 +17,9 @@ use serde::Deserialize;
 use super::image_kind::{Kind, is_container_image};
 use crate::api_error::ApiError;
 use crate::features::artifacts::web::TabQuery;
+use crate::features::scans::web::{is_advisory, search_address};
 use crate::web::frame::{Frame, address, query as query_of};
-use crate::web::texts::Texts;
+use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
 use roadstead_api::browse::{ListQuery, SearchHitBody, SummaryBody};
 use roadstead_api::parameters::Limit;
@@ -171,15 +172,20 @@ fn images_of(hit: &SearchHitBody) -> Vec<String> {
 pub async fn search(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
     let found = context.api().search(query.list()).await?;
     let images = found.items.iter().flat_map(images_of).filter_map(|text| text.parse::<ImageName>().ok());
-    let rows: Vec<_> = images.map(|image| SearchRow { address: address(&image), image: image.to_string() }).collect();
-    // A pasted image leads to its page.
+    let (mut frame, text) = (Frame::new(&context), query.q.trim());
+    let advisory = (is_advisory(text) && query.last.is_none()).then(|| SearchRow {
+        address: search_address(text),
+        image: fill(frame.language.texts().security.images_with, text),
+    });
+    let rows = images.map(|image| SearchRow { address: address(&image), image: image.to_string() });
+    let rows: Vec<_> = advisory.into_iter().chain(rows).collect();
+    // A pasted image or advisory leads to its page.
     if let [only] = rows.as_slice()
         && query.last.is_none()
         && found.next.is_none()
     {
         return Ok(Redirect::to(&only.address).into_response());
     }
-    let mut frame = Frame::new(&context);
     frame.search.clone_from(&query.q);
     page(&SearchPage { t: frame.language.texts(), next: query.next(found.next), rows, frame })
 }

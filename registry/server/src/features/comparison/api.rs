@@ -4,11 +4,27 @@ use crate::api::{ApiContext, ApiResult, Handler, missing};
 use crate::api_error::bad_request;
 use crate::features::artifacts::api::{Attested, Wanted};
 use roadstead_api::browse::SelectedImage;
-use roadstead_api::comparison::{CompareImages, Comparison};
+use roadstead_api::comparison::{ChangedFindings, CompareImages, Comparison};
+use roadstead_api::scans::GetVulnerabilities;
+use roadstead_types::finding::Finding;
 use roadstead_types::image_name::ImageName;
 
+/// `None` if the platform is not scanned. The rest is also compared below the feature level of scans, and without the inventory.
+async fn findings(context: ApiContext<'_>, image: ImageName) -> ApiResult<Option<Vec<Finding>>> {
+    let platforms = match context.call(GetVulnerabilities { image }, ()).await {
+        Err(error) if matches!(error.status.as_u16(), 501 | 503) => return Ok(None),
+        found => found?.platforms,
+    };
+    let found = platforms.into_iter().next().and_then(|platform| platform.findings);
+    Ok(found.map(|all| all.into_iter().map(|it| it.finding).collect()))
+}
+
 /// The platform chooses among the images of an image index. Another image is compared as it is.
-async fn read(context: ApiContext<'_>, text: &str, platform: Option<String>) -> ApiResult<(SelectedImage, Attested)> {
+async fn read(
+    context: ApiContext<'_>,
+    text: &str,
+    platform: Option<String>,
+) -> ApiResult<(SelectedImage, Attested, Option<Vec<Finding>>)> {
     let name: ImageName =
         context.without_own_host(text).parse().map_err(|error| bad_request(format!("{text:?}: {error}")))?;
     let mut image = context.image(&name, None).await?;
@@ -24,13 +40,15 @@ async fn read(context: ApiContext<'_>, text: &str, platform: Option<String>) -> 
     let platform =
         image.images.into_iter().find(|listed| listed.digest == selected.digest).map(|listed| listed.platform);
     let pinned = ImageName { tag: None, digest: image.summary.digest.parse().ok(), ..name };
-    Ok((selected, Attested::read(context, &pinned, platform, Wanted::Sboms).await?))
+    let findings = findings(context, ImageName { digest: selected.digest.parse().ok(), ..pinned.clone() }).await?;
+    Ok((selected, Attested::read(context, &pinned, platform, Wanted::Sboms).await?, findings))
 }
 
 impl Handler for CompareImages {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Comparison> {
-        let (from, old) = read(context, &self.from, self.platform.clone()).await?;
-        let (to, new) = read(context, &self.to, self.platform.or_else(|| from.platform.clone())).await?;
-        Ok(Comparison::of(&from, &to, [old.all_packages(), new.all_packages()]))
+        let (from, old, before) = read(context, &self.from, self.platform.clone()).await?;
+        let (to, new, after) = read(context, &self.to, self.platform.or_else(|| from.platform.clone())).await?;
+        let findings = before.zip(after).map(|(before, after)| ChangedFindings::of(&before, &after));
+        Ok(Comparison::of(&from, &to, [old.all_packages(), new.all_packages()], findings))
     }
 }

@@ -10,7 +10,8 @@ use crate::cli::terminal::print_line;
 use crate::display_size::display_size;
 use crate::features::browse::cli::image_argument::ImageArgument;
 use crate::features::browse::cli::short;
-use roadstead_api::comparison::{ChangedSetting, CompareImages, ComparedLayer, Comparison};
+use roadstead_api::comparison::{ChangedFindings, ChangedSetting, CompareImages, ComparedLayer, Comparison};
+use roadstead_types::finding::Finding;
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffArgs {
@@ -49,6 +50,21 @@ fn print(from: &str, found: &Comparison) {
         "user, directory, command, ports, environment and labels",
     );
     print_changes("PACKAGE", found.packages.as_deref(), "SBOM", "the packages");
+    println!();
+    match &found.findings {
+        None => println!("the findings were not compared: an image has no scan result"),
+        Some(ChangedFindings { fixed, new }) if fixed.is_empty() && new.is_empty() => {
+            println!("the findings are the same");
+        }
+        Some(ChangedFindings { fixed, new }) => print_rows(
+            ["FINDING", "ADVISORY", "SEVERITY", "PACKAGE", "VERSION"],
+            new.iter().map(|it| finding_row("new", it)).chain(fixed.iter().map(|it| finding_row("fixed", it))),
+        ),
+    }
+}
+
+fn finding_row(change: &str, Finding { advisory, severity, package, version, .. }: &Finding) -> [String; 5] {
+    [change, advisory, severity.as_str(), package, version].map(str::to_owned)
 }
 
 fn print_changes(heading: &'static str, changes: Option<&[ChangedSetting]>, source: &str, compared: &str) {

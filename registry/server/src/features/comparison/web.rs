@@ -7,11 +7,13 @@ use axum::{Extension, Form, Router};
 use serde::Deserialize;
 
 use crate::display_size::display_size;
+use crate::features::scans::web::findings_table;
 use crate::web::forms::{Fields, given, go_to, typed_image};
 use crate::web::frame::{Frame, query, short};
 use crate::web::texts::Texts;
-use crate::web::{PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageError, PageExtension, PageResult, not_found, page};
 use roadstead_api::comparison::{CompareImages, ComparedLayer, Comparison, LayerChange};
+use roadstead_api::scans::FindingBody;
 use roadstead_protocol::retention::version_key;
 use roadstead_types::image_name::ImageName;
 
@@ -35,6 +37,8 @@ struct ComparisonPage {
     images: Images,
     problem: Option<String>,
     found: Option<Comparison>,
+    /// The title, the table and the caption of the new findings, and of the fixed ones.
+    findings: Vec<(&'static str, String, String)>,
 }
 
 impl ComparisonPage {
@@ -57,6 +61,19 @@ impl ComparisonPage {
     }
 }
 
+fn findings(frame: &Frame, found: Option<&Comparison>) -> Result<Vec<(&'static str, String, String)>, PageError> {
+    let (t, changed) = (frame.language.texts(), found.and_then(|found| found.findings.as_ref()));
+    let lists =
+        changed.into_iter().flat_map(|it| [(t.security.new_findings, &it.new), (t.security.fixed_findings, &it.fixed)]);
+    let mut parts = Vec::new();
+    for (title, all) in lists.filter(|(_, all)| !all.is_empty()) {
+        let rows: Vec<_> =
+            all.iter().take(PAGE_ROWS).map(|it| FindingBody { finding: it.clone(), exception: None }).collect();
+        parts.push((title, findings_table(frame, None, &rows)?, t.shown_of(rows.len(), all.len() as u64)));
+    }
+    Ok(parts)
+}
+
 async fn compare(Extension(context): PageExtension, Query(images): Query<Images>) -> PageResult {
     let [from, to] = [&images.from, &images.to].map(|text| typed_image(&context, text).to_owned());
     let frame = match to.parse::<ImageName>() {
@@ -70,7 +87,8 @@ async fn compare(Extension(context): PageExtension, Query(images): Query<Images>
             result => found = Some(result?),
         }
     }
-    page(&ComparisonPage { t: frame.language.texts(), frame, images, problem, found })
+    let findings = findings(&frame, found.as_ref())?;
+    page(&ComparisonPage { t: frame.language.texts(), frame, images, problem, found, findings })
 }
 
 /// Compares the last selected row of a table with the first, which is the newer one. Images are named by their highest versions.

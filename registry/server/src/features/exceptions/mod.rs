@@ -1,6 +1,7 @@
 //! Exceptions for users: `roadstead exception add` and `import`. `super::stored` has what all stored kinds have.
 
 mod vex;
+mod web;
 
 use std::path::PathBuf;
 

@@ -2,6 +2,7 @@
 
 mod api;
 pub(crate) mod cli;
+pub(crate) mod web;
 
 use super::stored::StoredFeature;
 use crate::admission::rules::CompiledGate;

@@ -5,6 +5,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::api::open_registry::{CLOSING_SETTING, has_administrator};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use crate::features::scans;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
 use roadstead_api::quotas::Quotas;
@@ -16,6 +17,7 @@ use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::messages::{AccountKind, AccountView, ListAccounts, ListTokens};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::retention::DAY_MS;
+use roadstead_protocol::scan::queries::GetScanStatus;
 use roadstead_types::time::{self, rfc3339};
 
 /// How long before and after its end a robot is named.
@@ -77,6 +79,8 @@ impl Handler for GetOverview {
                     replication.problem().map(|why| finding(Kind::IncompleteReplication, &replication.name, &why)),
                 );
             }
+            let warnings = scans::api::warnings(&context.index.query(GetScanStatus).await?, context.index.time());
+            findings.extend(warnings.iter().map(|warning| finding(Kind::Scanning, "", warning)));
         }
         let mirrors = status.mirrors.into_iter().filter(|mirror| !mirror.deleted && !partial);
         let checks: Vec<_> = mirrors.map(|mirror| failing_upstreams(context, mirror)).collect();

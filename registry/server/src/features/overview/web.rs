@@ -32,6 +32,7 @@ pub fn describe(Finding { kind, name, .. }: &Finding) -> (Title, String) {
         Kind::FailingWebhook => ("A webhook fails", "Webhook 傳送失敗", "/-/webhooks/{}"),
         Kind::FailingMirror => ("The upstream of a mirror fails", "鏡像站的上游無法使用", "/-/mirrors/{}"),
         Kind::IncompleteReplication => ("A replication is incomplete", "複寫尚未完整", "/-/replications/{}"),
+        Kind::Scanning => ("Scans need attention", "掃描需要處理", "/-/security#coverage"),
         Kind::FullQuota => ("A quota is nearly or fully used", "配額即將或已經用完", "/-/quotas"),
         Kind::WaitingRetention => ("A retention policy waits", "保留規則正在等待", "/-/retentions/{}"),
         Kind::ExpiringRobot => ("A robot or its last token expires", "機器人帳號或其最後的權杖到期", "/-/robots/{}"),

@@ -6,3 +6,4 @@
 pub(crate) mod api;
 pub(crate) mod cli;
 pub mod scanner;
+pub(crate) mod web;

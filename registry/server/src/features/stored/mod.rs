@@ -5,7 +5,7 @@ mod api;
 mod cli;
 #[cfg(test)]
 mod tests;
-mod web;
+pub(crate) mod web;
 mod worker;
 
 use axum::Router;
@@ -22,7 +22,7 @@ use roadstead_types::time::Time;
 pub(crate) use worker::EventHandler;
 
 /// What the server adds to a kind.
-pub(crate) trait StoredFeature: StoredKind {
+pub(crate) trait StoredFeature: StoredKind + web::StoredPages {
     /// Those besides `list`, `show`, `apply` and `delete`.
     type Commands: MoreCommands;
 

@@ -1,18 +1,54 @@
 //! The editor of stored resources.
 
-use super::StoredFeature;
+use askama::Template;
+
 use super::api::put;
+use super::{EventHandler, StoredFeature};
 use crate::cli::times::now;
-use crate::web::documents::fields::Preset;
+use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{DocumentForm, ResourcePages};
+use crate::web::frame::Frame;
 use crate::web::texts::{Language, Texts};
-use crate::web::{PageContext, PageResult};
+use crate::web::{PageContext, PageError, PageResult, not_found, render};
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::Resource;
-use roadstead_api::stored::{Named, Stored};
+use roadstead_api::stored::{Named, Stored, StoredKind, Title};
+
+/// What is particular to the editor of a stored kind: see [`ResourcePages`]. A kind that gets events needs nothing here.
+pub(crate) trait StoredPages: StoredKind {
+    const PRESETS: &[Preset] = &[Preset { title: Self::TITLE, name: "", yaml: Self::EXAMPLE }];
+    const FORM: &[Field] = &[];
+    const TRIAL: Option<Title> = None;
+
+    fn delete_hint(t: &Texts) -> &'static str {
+        t.delete_webhook_hint
+    }
+
+    fn try_out(_: &PageContext, _: &DocumentForm) -> impl Future<Output = Result<String, PageError>> + Send {
+        async { Err(not_found()) }
+    }
+
+    fn details(_: &PageContext, _: &Named<Self>) -> impl Future<Output = Result<String, PageError>> + Send {
+        async { Ok(String::new()) }
+    }
+}
+
+impl<K: EventHandler> StoredPages for K {}
+
+#[derive(Template)]
+#[template(path = "stored/details.html")]
+struct Details {
+    t: &'static Texts,
+    summary: String,
+    author: Option<String>,
+    /// In HTML.
+    more: String,
+}
 
 impl<K: StoredFeature> ResourcePages for Stored<K> {
-    const PRESETS: &'static [Preset] = &[Preset { title: K::TITLE, name: "", yaml: K::EXAMPLE }];
+    const PRESETS: &'static [Preset] = K::PRESETS;
+    const FORM: &'static [Field] = K::FORM;
+    const TRIAL: Option<Title> = K::TRIAL;
 
     fn title(language: Language) -> &'static str {
         language.choose(K::TITLE)
@@ -23,7 +59,16 @@ impl<K: StoredFeature> ResourcePages for Stored<K> {
     }
 
     fn delete_hint(t: &Texts) -> &'static str {
-        t.delete_webhook_hint
+        K::delete_hint(t)
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        K::try_out(context, form).await
+    }
+
+    async fn details(context: &PageContext, named: &Named<K>) -> Result<String, PageError> {
+        let (t, more) = (Frame::new(context).language.texts(), K::details(context, named).await?);
+        render(&Details { t, summary: named.summary(now()), author: named.authored.text(), more })
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<Named<K>>) -> PageResult {

@@ -4,11 +4,17 @@ use askama::Template;
 
 use super::fields::{Field, Input, ROOT, rows, to_document, to_values};
 use super::{DocumentForm, ResourcePages, fingerprint, yaml};
-use crate::web::forms::{Fields, invalid_field};
+use crate::api_error::internal_error;
+use crate::web::forms::{Fields, given, invalid_field};
 use crate::web::frame::{Frame, query};
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageError, render};
 use roadstead_config::input::document;
+use roadstead_protocol::retention::DAY_MS;
+use roadstead_types::time::rfc3339;
+
+/// The fields that a link from a finding fills in. Addresses are not among them, since anybody can send such a link.
+const PREFILLED: [&str; 2] = ["advisory", "package"];
 
 /// The values of the form of a document, if that can hold all of it.
 pub fn values_of<R: ResourcePages>(spec: &R::Spec) -> Option<Fields> {
@@ -114,15 +120,23 @@ struct NewDocument {
     editor: String,
 }
 
-/// The HTML of the editor of a new document. The query of the page can choose its `preset` and its `repositories`.
+/// The HTML of the editor of a new document. The query of the page can choose its `preset` and its `repositories`, and fill
+/// in [`PREFILLED`].
 pub fn of_preset<R: ResourcePages>(context: &PageContext, frame: &Frame) -> Result<String, PageError> {
-    let wanted =
-        Fields(form_urlencoded::parse(context.page.uri.query().unwrap_or_default().as_bytes()).into_owned().collect());
+    let (wanted, now) = (context.parameters::<Fields>()?, context.request.app.index.time());
     let (chosen, repositories) = (wanted.one("preset").parse().unwrap_or(0), wanted.one("repositories"));
     let preset = R::PRESETS.get(chosen).ok_or_else(|| invalid_field("there is no such preset"))?;
     let text = preset.yaml.replace("$ORIGIN", &context.page.origin.to_string()).replace("$HOST", &frame.host);
+    let text = text.replace("$TOMORROW", &rfc3339(now.after(DAY_MS)));
+    let text = text.replace("$NEXT_MONTH", &rfc3339(now.after(30 * DAY_MS))[.."2027-01-31".len()]);
     let spec = document::read(&text).map_err(|error| invalid_field(error.to_string()))?;
-    let mut form = form_of::<R>(preset.name, &spec, String::new())?;
+    let mut form = form_of::<R>(given(wanted.one("name")).unwrap_or(preset.name), &spec, String::new())?;
+    // It is no valid document until the reader fills in that field.
+    if !R::FORM.is_empty() && preset.yaml.contains("''") {
+        let document = serde_json::to_value(&spec).map_err(|error| internal_error().cause(error))?;
+        (form.values, form.is_form) = (Fields(to_values(R::FORM, ROOT, &document)), true);
+    }
+    form.values.0.extend(PREFILLED.map(|key| (format!("{ROOT}.{key}"), wanted.one(key).to_owned())));
     for (name, value) in &mut form.values.0 {
         if name.ends_with(".repositories") && !repositories.is_empty() {
             repositories.clone_into(value);

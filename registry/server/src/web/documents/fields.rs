@@ -56,7 +56,8 @@ pub const CA: Field = rare("ca", "CA certificates, in PEM", "CA 憑證（PEM）"
 pub struct Preset {
     pub title: Title,
     pub name: &'static str,
-    /// `$ORIGIN` and `$HOST` stand for those of this registry.
+    /// `$ORIGIN` and `$HOST` stand for those of this registry, and `$TOMORROW` and `$NEXT_MONTH` for times. `''` leaves
+    /// a required field empty.
     pub yaml: &'static str,
 }
 

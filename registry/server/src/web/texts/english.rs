@@ -1,9 +1,10 @@
 //! English.
 
-use super::Texts;
+use super::{Texts, security};
 
 pub static TEXTS: Texts = Texts {
     messages: "",
+    security: &security::ENGLISH,
     other_language: "zh-Hant",
     other_language_name: "正體中文",
     light: "Light",
@@ -14,7 +15,7 @@ pub static TEXTS: Texts = Texts {
     actions: "Actions",
 
     search: "Search",
-    search_hint: "Name, tag, digest or image",
+    search_hint: "Name, tag, digest, image or CVE",
     search_help: "Search for a part of a name, or the beginning of a tag or digest.",
     filter: "Filter",
     filter_tags: "Filter tags",
@@ -50,9 +51,9 @@ pub static TEXTS: Texts = Texts {
     platforms: "Platforms",
     no_platform: "There is no image for this platform.",
     unknown_platform: "not stated",
-    signed: "has signature",
+    signed: "signature not verified",
     signature: "Signature",
-    signed_hint: "A signature is attached. The registry does not verify it.",
+    signed_hint: "A signature is attached. Open the image to see whether it is by a known signer.",
     used_by: "Used by",
     uses_incomplete: "The registry could not examine everything, so this counts as in use.",
     kind: "Type",

@@ -1,9 +1,10 @@
 //! Traditional Chinese, with the words that are usual in Taiwan.
 
-use super::Texts;
+use super::{Texts, security};
 
 pub static TEXTS: Texts = Texts {
     messages: include_str!("traditional_chinese.txt"),
+    security: &security::TRADITIONAL_CHINESE,
     other_language: "en",
     other_language_name: "English",
     light: "淺色",
@@ -14,7 +15,7 @@ pub static TEXTS: Texts = Texts {
     actions: "操作",
 
     search: "搜尋",
-    search_hint: "名稱、標籤、摘要或映像檔",
+    search_hint: "名稱、標籤、摘要、映像檔或 CVE",
     search_help: "請輸入名稱的一部分，或標籤、摘要的開頭。",
     filter: "篩選",
     filter_tags: "篩選標籤",
@@ -50,9 +51,9 @@ pub static TEXTS: Texts = Texts {
     platforms: "平台",
     no_platform: "沒有適用於這個平台的映像檔。",
     unknown_platform: "未註明",
-    signed: "附有簽章",
+    signed: "簽章未驗證",
     signature: "簽章",
-    signed_hint: "已附加簽章。登錄伺服器不會驗證簽章。",
+    signed_hint: "已附加簽章。請開啟映像檔，查看是否來自已知的簽署者。",
     used_by: "使用中的工作負載",
     uses_incomplete: "無法檢查所有項目，因此視為使用中。",
     kind: "類型",

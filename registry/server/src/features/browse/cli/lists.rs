@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use super::{kind, short};
+use super::{findings, kind, short};
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, print_json, print_warnings};
 use crate::cli::names::Hosted;
@@ -19,6 +19,8 @@ use roadstead_protocol::browse::ListOrder;
 use roadstead_protocol::image_list::{ImageFilter, ImageOrder};
 use roadstead_protocol::retention::version_key;
 use roadstead_types::repository_name::RepositoryName;
+
+const FINDINGS: &str = "FINDINGS";
 
 #[derive(Debug, Args)]
 pub(crate) struct TagListArgs {
@@ -43,6 +45,21 @@ pub(crate) struct ImageListArgs {
     sort: Option<ImageOrder>,
     #[command(flatten)]
     api: ApiArgs,
+}
+
+/// Leaves out the column of findings if no row has any.
+fn print_with_findings<const N: usize>(mut columns: [(&str, Align); N], rows: &[[String; N]]) {
+    let Some(place) = columns.iter().position(|(heading, _)| *heading == FINDINGS) else { return };
+    let mut rows = rows.to_vec();
+    if rows.iter().all(|row| row[place].is_empty()) {
+        // An empty last column prints nothing.
+        columns[place].0 = "";
+        columns[place..].rotate_left(1);
+        for row in &mut rows {
+            row[place..].rotate_left(1);
+        }
+    }
+    print_table(columns, &rows);
 }
 
 /// Lists the tags of a repository with their images.
@@ -73,7 +90,7 @@ pub(crate) async fn list_tags(
         let TagBody { tag, pushed, who, image } = tag;
         let signed = if image.signed { "yes" } else { "" };
         let who = who.unwrap_or_default();
-        [tag, short(&image.digest), size(image.size), pushed, who, signed.to_owned(), kind(&image)]
+        [tag, short(&image.digest), size(image.size), pushed, who, signed.to_owned(), findings(&image), kind(&image)]
     };
     let columns = [
         ("TAG", Align::Left),
@@ -82,9 +99,10 @@ pub(crate) async fn list_tags(
         ("PUSHED", Align::Left),
         ("BY", Align::Left),
         ("SIGNED", Align::Left),
+        (FINDINGS, Align::Left),
         ("PLATFORMS", Align::Left),
     ];
-    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    print_with_findings(columns, &all.into_iter().map(row).collect::<Vec<_>>());
     Ok(())
 }
 
@@ -110,13 +128,13 @@ pub(crate) fn list_images(
         print_warnings(
             &is_partial.get().then(|| "the registry could not examine all images, so some may be missing".to_owned()),
         );
-        let columns = ["DIGEST", "SIZE", "PUSHED", "PULLED", "STATUS", "TAGS"]
+        let columns = ["DIGEST", "SIZE", "PUSHED", "PULLED", "STATUS", FINDINGS, "TAGS"]
             .map(|heading| (heading, if heading == "SIZE" { Align::Right } else { Align::Left }));
-        api.print(&all, |all| print_table(columns, &all.iter().map(image_row).collect::<Vec<_>>()))
+        api.print(&all, |all| print_with_findings(columns, &all.iter().map(image_row).collect::<Vec<_>>()))
     })
 }
 
-fn image_row(image: &ListedImageBody) -> [String; 6] {
+fn image_row(image: &ListedImageBody) -> [String; 7] {
     let status = marks([
         (image.running, "running"),
         (image.tags.iter().any(|tag| tag.write_once), "write-once"),
@@ -130,6 +148,7 @@ fn image_row(image: &ListedImageBody) -> [String; 6] {
         image.pushed.clone(),
         image.pulled.clone().unwrap_or_default(),
         status,
+        findings(&image.summary),
         tags.join(" "),
     ]
 }

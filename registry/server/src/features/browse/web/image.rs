@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
+use http::StatusCode;
 
 use super::pull_command::{install_command, pull_command};
 use super::{artifact_name, kind, may_delete, use_lines};
@@ -10,13 +11,16 @@ use crate::display_size::display_size;
 use crate::features::artifacts::api::CHART_LAYERS;
 use crate::features::artifacts::web::{self as artifacts, TabQuery};
 use crate::features::browse::image_kind::{Kind, is_container_image};
+use crate::features::gates::web::{GateResults, last_refusal};
 use crate::features::notes::web::ShownNotes;
+use crate::features::scans::web::{self as scans, Badge};
 use crate::web::forms::given;
 use crate::web::frame::{Frame, Moment, query, repository_address, short};
-use crate::web::texts::Texts;
+use crate::web::texts::{Texts, fill};
 use crate::web::{PageContext, PageError, PageResult, page};
 use roadstead_api::artifacts::Contents;
 use roadstead_api::browse::{AttachmentBody, ImageBody, LayerBody, PlatformBody, SelectedImage};
+use roadstead_api::gates::GetSigners;
 use roadstead_api::image_list::ListImages;
 use roadstead_api::parameters::Limit;
 use roadstead_protocol::access::policy::Verb;
@@ -36,6 +40,10 @@ struct ImagePage<'p> {
     tab: Option<String>,
     repository_address: String,
     uses: Vec<String>,
+    /// The HTML of the gates that refuse it or warn about it.
+    objections: String,
+    /// Who has signed it, or that its signature is not verified.
+    signatures: Vec<String>,
     notes: ShownNotes,
     contents: Contents,
     /// In HTML.
@@ -79,6 +87,10 @@ impl ImagePage<'_> {
         )
     }
 
+    fn scan(&self) -> Vec<Badge> {
+        self.image.summary.scan.iter().flat_map(|scan| Badge::of_scan(self.t, scan)).collect()
+    }
+
     fn commands(&self) -> Vec<String> {
         let (origin, repository) = (&self.frame.origin, &self.name.repository);
         let by_tag = self.name.tag.iter().map(|tag| format!("{repository}:{tag}"));
@@ -99,6 +111,7 @@ impl ImagePage<'_> {
         let all = [
             ("", t.overview),
             ("values", t.values),
+            ("security", t.security.title),
             ("packages", t.packages),
             ("provenance", t.provenance),
             ("manifest", t.manifest),
@@ -165,12 +178,35 @@ async fn versions(context: &PageContext, name: &ImageName) -> Result<Vec<String>
     Ok(found.images.into_iter().filter_map(|image| Some(image.tags.into_iter().next()?.name)).collect())
 }
 
+/// Without an answer, a signature counts as not verified.
+async fn signatures(context: &PageContext, t: &Texts, pinned: &ImageName, image: &ImageBody) -> Vec<String> {
+    let signers = context.call(GetSigners { image: pinned.clone() }).await.unwrap_or_default();
+    if signers.verified.is_empty() && (image.summary.signed || signers.signatures > 0) {
+        return vec![t.security.not_verified.to_owned()];
+    }
+    signers.verified.iter().map(|signer| fill(t.security.signed_by, signer)).collect()
+}
+
 pub async fn show(context: &PageContext, name: &ImageName, wanted: &TabQuery) -> PageResult {
     let (api, frame) = (context.api(), Frame::new(context));
-    let (t, image) = (frame.language.texts(), api.image(name, given(&wanted.platform).map(str::to_owned)).await?);
+    let image = match api.image(name, given(&wanted.platform).map(str::to_owned)).await {
+        // The refusal of a pull names this page.
+        Err(error) if error.status == StatusCode::NOT_FOUND => {
+            return Err(last_refusal(context, name).await.unwrap_or(error).into());
+        }
+        image => image?,
+    };
+    let (t, may_push) = (frame.language.texts(), api.rights(&name.repository).await?.has(Verb::Push));
     // The tag may move meanwhile.
     let pinned = ImageName { tag: None, digest: image.summary.digest.parse().ok(), ..name.clone() };
-    let tab = artifacts::tab(context, t, pinned.clone(), wanted).await?;
+    let mut tab = artifacts::tab(context, t, pinned.clone(), wanted).await?;
+    let is_attachment = image.subject.is_some() && kind_of(&image) != Kind::Image;
+    let gates =
+        if tab.is_some() || is_attachment { GateResults::default() } else { GateResults::of(context, &pinned).await };
+    if wanted.tab == "security" {
+        tab = Some(scans::image::tab(context, &frame, &pinned, &gates, may_push).await?);
+    }
+    let signatures = if tab.is_none() { signatures(context, t, &pinned, &image).await } else { Vec::new() };
     let has_contents = tab.is_none() && kind_of(&image) != Kind::Image;
     let (contents, readme) = if has_contents { artifacts::overview(context, pinned).await } else { Default::default() };
     // Below their feature level there are none.
@@ -185,7 +221,9 @@ pub async fn show(context: &PageContext, name: &ImageName, wanted: &TabQuery) ->
         },
         uses: use_lines(t, &usage),
         notes: ShownNotes::of(context, name).await,
-        may_push: api.rights(&name.repository).await?.has(Verb::Push),
+        objections: gates.objections(t)?,
+        signatures,
+        may_push,
         may_delete: may_delete(context, name).await?,
         repository_address: repository_address(&name.repository),
         pushed: image.pushed.clone().into(),

@@ -9,6 +9,7 @@ use super::{ListParameters, kind, may_delete, repositories};
 use crate::display_size::display_size;
 use crate::features::images::web::deleted;
 use crate::features::notes::web::ShownNotes;
+use crate::features::scans::web::Badge;
 use crate::web::frame::{Frame, Moment, query, repository_address, short};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
@@ -42,6 +43,10 @@ struct RepositoryPage<'p> {
 }
 
 impl RepositoryPage<'_> {
+    fn has_scans(&self) -> bool {
+        self.rows.iter().any(|row| !row.scan.is_empty())
+    }
+
     /// The address of this list in an order, after a position.
     fn link(&self, sort: &str, last: &str) -> String {
         query([
@@ -61,6 +66,7 @@ struct Row<'p> {
     copy_command: String,
     short: String,
     kind: String,
+    scan: Vec<Badge>,
     size: String,
     pushed: Moment,
     pulled: Option<Moment>,
@@ -98,6 +104,7 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
             command: command(image, tag),
             copy_command: fill(t.copy_command_of, &title),
             kind: kind(t, &image.summary),
+            scan: image.summary.scan.iter().flat_map(|scan| Badge::of_scan(t, scan)).collect(),
             size: display_size(image.summary.size),
             pushed: image.pushed.clone().into(),
             pulled: image.pulled.clone().map(Moment::from),

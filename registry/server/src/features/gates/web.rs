@@ -1,0 +1,205 @@
+//! Gates in the web UI: their form, their report, and what they say on the page of an image.
+
+use askama::Template;
+use http::StatusCode;
+
+use crate::api_error::{ApiError, Code};
+use crate::features::scans::web::{Badge, if_available};
+use crate::features::stored::web::StoredPages;
+use crate::web::documents::DocumentForm;
+use crate::web::documents::fields::Input::{Flag, Lines, OneOf, Rows, Text, Words};
+use crate::web::documents::fields::{Field, Preset, field, rare, title};
+use crate::web::forms::{Fields, given};
+use crate::web::frame::{Frame, address, query};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PAGE_ROWS, PageContext, PageError, render};
+use roadstead_api::events::EventQuery;
+use roadstead_api::gates::{CheckImage, Gate, GateReport, GateResult, ReportGate, ReportedTag};
+use roadstead_api::stored::{Named, Title};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::changes::EventOrder;
+use roadstead_protocol::gate::{GateMode, SecurityEventKind};
+use roadstead_types::image_name::ImageName;
+
+/// The reasons of a gate that are seen at once.
+const SHOWN_REASONS: usize = 5;
+/// The pages of the API that one page of a report has at most.
+const REPORT_STEPS: usize = 5;
+const SEARCHED_EVENTS: usize = 1000;
+
+const SEVERITIES: &[&str] = &["critical", "high", "medium", "low", "unknown"];
+
+const SIGNER: &[Field] = &[
+    field("name", "Name", "名稱", Text("release")),
+    field("key", "Public key, in PEM", "公開金鑰（PEM）", Lines),
+    rare(
+        "issuer",
+        "Without a key: the issuer",
+        "無金鑰簽署：發行者",
+        Text("https://token.actions.githubusercontent.com"),
+    ),
+    rare("identity", "Without a key: the identity", "無金鑰簽署：身分", Text("")),
+    rare("predicate", "Type of attestation", "證明的類型", Text("https://slsa.dev/provenance/v1")),
+];
+
+impl StoredPages for Gate {
+    const FORM: &[Field] = &[
+        field("repositories", "Repositories", "儲存庫", Words("prod/**")),
+        field("tags", "Only these tags", "僅限這些標籤", Words("v*")),
+        field("mode", "Report, warn or refuse", "僅報告、警告或拒絕", OneOf(&["Report", "Warn", "Enforce"])),
+        field("vulnerabilities.severity", "Refuse findings from", "拒絕的最低嚴重性", OneOf(SEVERITIES)),
+        rare("vulnerabilities.fixable", "Only those with a fix", "僅計入可修正的弱點", OneOf(&["true", "false"])),
+        rare("vulnerabilities.unscanned", "Unscanned images", "未掃描的映像檔", OneOf(&["Refuse", "Allow"])),
+        rare("vulnerabilities.databaseAge", "Oldest database", "資料庫最久可用", Text("7d")),
+        field("signedBy", "One of these must have signed", "須由其中之一簽署", Rows(SIGNER)),
+        rare("trustedRoot", "Trusted root of a private Sigstore", "私有 Sigstore 的信任根", Lines),
+        field("pulls", "Also judge the first pull", "首次拉取時也判定", Flag),
+    ];
+    const PRESETS: &[Preset] = &[
+        Preset {
+            title: title("No critical findings", "沒有嚴重弱點"),
+            name: "",
+            yaml: "{repositories: prod/**, vulnerabilities: {severity: critical}}",
+        },
+        Preset {
+            title: title("Signed with a key", "以金鑰簽署"),
+            name: "",
+            yaml: "{repositories: prod/**, signedBy: [{name: release}]}",
+        },
+        Preset {
+            title: title("Signed by GitHub Actions", "由 GitHub Actions 簽署"),
+            name: "",
+            yaml: "{repositories: prod/**, signedBy: [{issuer: 'https://token.actions.githubusercontent.com', \
+                   identity: 'https://github.com/OWNER/REPOSITORY/.github/workflows/release.yml@refs/tags/*'}]}",
+        },
+        Preset {
+            title: title("Pulls from a mirror", "從鏡像站拉取"),
+            name: "",
+            yaml: "{repositories: docker.io/**, pulls: true, vulnerabilities: {severity: critical}}",
+        },
+    ];
+    const TRIAL: Option<Title> = Some(title("Try without saving", "模擬執行"));
+
+    fn delete_hint(t: &Texts) -> &'static str {
+        t.security.delete_gate_hint
+    }
+
+    async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+        let found = report(context, given(&form.name), &form.read()?, None).await?;
+        render(&Report { t: Frame::new(context).language.texts(), found: Ok(found), is_trial: true })
+    }
+
+    async fn details(context: &PageContext, gate: &Named<Self>) -> Result<String, PageError> {
+        let last = given(context.parameters::<Fields>()?.one("last")).map(str::to_owned);
+        let found = if_available(report(context, Some(&gate.name), &gate.spec, last).await)?;
+        render(&Report { t: Frame::new(context).language.texts(), found, is_trial: false })
+    }
+}
+
+#[derive(Template)]
+#[template(path = "gates/report.html")]
+struct Report {
+    t: &'static Texts,
+    found: Result<GateReport, String>,
+    is_trial: bool,
+}
+
+fn tag_address(ReportedTag { repository, tag, .. }: &ReportedTag) -> String {
+    format!("{repository}:{tag}").parse().as_ref().map(address).unwrap_or_default()
+}
+
+fn next_address(last: &str) -> String {
+    query([("last", last)])
+}
+
+async fn report(
+    context: &PageContext,
+    name: Option<&str>,
+    gate: &Gate,
+    last: Option<String>,
+) -> Result<GateReport, PageError> {
+    let mut all = GateReport { next: last, ..GateReport::default() };
+    for _ in 0..REPORT_STEPS {
+        let part = context.send(ReportGate { name: name.map(str::to_owned), last: all.next }, gate.clone()).await?;
+        all.failed.extend(part.failed);
+        (all.passed, all.next) = (all.passed + part.passed, part.next);
+        if all.next.is_none() || all.failed.len() >= PAGE_ROWS {
+            break;
+        }
+    }
+    Ok(all)
+}
+
+/// What the gates of its repository say about an image.
+#[derive(Default)]
+pub struct GateResults {
+    gates: Vec<GateResult>,
+    /// Why they could not be asked.
+    problem: Option<String>,
+}
+
+#[derive(Template)]
+#[template(path = "gates/results.html")]
+struct ResultsPart<'r> {
+    t: &'static Texts,
+    gates: Vec<&'r GateResult>,
+    problem: Option<&'r str>,
+}
+
+impl ResultsPart<'_> {
+    fn verdict(&self, result: &GateResult) -> Badge {
+        let t = self.t.security;
+        let (text, class) = match result.mode {
+            _ if result.reasons.is_empty() => (t.passes.to_owned(), "good"),
+            _ if result.waiting => (t.waits.to_owned(), "unscanned"),
+            GateMode::Enforce => (t.refuses.to_owned(), "critical"),
+            mode => (fill(t.would_refuse, &mode.to_string()), "medium"),
+        };
+        Badge { text, class }
+    }
+
+    /// The lines that are seen at once, and the folded ones.
+    fn lines(&self, result: &GateResult) -> (Vec<String>, Vec<String>) {
+        let t = self.t;
+        let mut first: Vec<_> = result.reasons.iter().map(|reason| t.message(reason)).collect();
+        let mut rest = first.split_off(first.len().min(SHOWN_REASONS));
+        rest.extend((result.more > 0).then(|| fill(t.and_more, &result.more.to_string())));
+        first.extend(result.exceptions.iter().take(SHOWN_REASONS).map(|name| fill(t.security.exception, name)));
+        rest.extend(result.exceptions.iter().skip(SHOWN_REASONS).map(|name| fill(t.security.exception, name)));
+        (first, rest)
+    }
+}
+
+impl GateResults {
+    /// It never fails, so that the page of the image opens.
+    pub async fn of(context: &PageContext, image: &ImageName) -> Self {
+        match context.call(CheckImage { image: image.clone(), target: None }).await {
+            Ok(check) => Self { gates: check.gates, problem: None },
+            // Below their feature level there are none.
+            Err(PageError(error)) if error.status == StatusCode::NOT_IMPLEMENTED => Self::default(),
+            Err(PageError(error)) => Self { gates: Vec::new(), problem: Some(error.message.clone()) },
+        }
+    }
+
+    /// The HTML of all results.
+    pub fn all(&self, t: &'static Texts) -> Result<String, PageError> {
+        render(&ResultsPart { t, gates: self.gates.iter().collect(), problem: self.problem.as_deref() })
+    }
+
+    /// The HTML of the gates that refuse the image or warn about it.
+    pub fn objections(&self, t: &'static Texts) -> Result<String, PageError> {
+        let gates = self.gates.iter().filter(|it| !it.reasons.is_empty() && it.mode != GateMode::Report).collect();
+        render(&ResultsPart { t, gates, problem: self.problem.as_deref() })
+    }
+}
+
+/// The last refusal of an image that the registry does not have. A gate also judges what a mirror or a replication only passes through.
+pub async fn last_refusal(context: &PageContext, image: &ImageName) -> Option<ApiError> {
+    let (digest, repositories) = (image.digest?.to_string(), vec![Pattern::exactly(&image.repository)]);
+    let query =
+        EventQuery { with_security: true, ..EventQuery::new(EventOrder::Before(None), repositories, SEARCHED_EVENTS) };
+    let events = context.api().events(&query).await.ok()?.items;
+    let last = events.into_iter().find(|event| event.digest.as_ref() == Some(&digest))?;
+    let refusal = last.security.filter(|_| last.kind == SecurityEventKind::GateRefused.into_str())?;
+    Some(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{image} {}", refusal.message)))
+}

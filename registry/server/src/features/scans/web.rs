@@ -1,0 +1,158 @@
+//! What the web UI shows of scans: marks and tables of findings for other pages, and the buttons. `image` is the tab of an image, and
+//! `security` the page about all images.
+
+pub(crate) mod image;
+mod security;
+
+use askama::Template;
+use axum::extract::Path;
+use axum::response::IntoResponse;
+use axum::routing::{get, post};
+use axum::{Extension, Form, Router};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+
+use crate::web::forms::{Fields, go_to};
+use crate::web::frame::{Done, Frame, query};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PageError, PageExtension, PageResult, not_found, render};
+use roadstead_api::scans::{ConfirmDatabase, FindingBody, GetScannedSbom, RequestScan, ScanSummaryBody};
+use roadstead_protocol::scan::ScanState;
+use roadstead_types::finding::{Finding, Severity};
+use roadstead_types::image_name::ImageName;
+
+pub fn routes() -> Router {
+    Router::new()
+        .route("/-/security", get(security::show))
+        .route("/-/security/confirm", post(confirm_database))
+        .route("/-/scan", post(scan_again))
+        .route("/-/sbom/{*image}", get(download_sbom))
+}
+
+/// A mark. Its text says all that its color does.
+pub struct Badge {
+    pub text: String,
+    pub class: &'static str,
+}
+
+impl Badge {
+    fn of_severity(t: &Texts, severity: Severity) -> Self {
+        Self { text: t.security.of_severity(severity).to_owned(), class: severity.as_str() }
+    }
+
+    fn of_state(t: &Texts, state: ScanState) -> Self {
+        Self { text: t.security.of_state(state).to_owned(), class: "unscanned" }
+    }
+
+    /// The counts, the worst first. Only an image whose platforms are all scanned can have "no findings".
+    pub fn of_scan(t: &Texts, scan: &ScanSummaryBody) -> Vec<Self> {
+        let count = |(severity, count): (&Severity, &u32)| {
+            let badge = Self::of_severity(t, *severity);
+            Self { text: fill(&fill(t.security.count, &count.to_string()), &badge.text), ..badge }
+        };
+        let mut all: Vec<_> = scan.findings.iter().rev().map(count).collect();
+        let state = Self::of_state(t, scan.state);
+        match (scan.state, all.is_empty()) {
+            (ScanState::Scanned, true) => all.push(Self { text: t.security.no_findings.to_owned(), class: "good" }),
+            (ScanState::Scanned, false) => {}
+            (_, true) => all.push(state),
+            (_, false) => all.push(Self { text: fill(t.security.partly, &state.text), ..state }),
+        }
+        all
+    }
+}
+
+/// Whether a text is the ID of a CVE, or of an advisory of GitHub.
+pub fn is_advisory(text: &str) -> bool {
+    let is_word = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    match text.to_ascii_uppercase().split('-').collect::<Vec<_>>()[..] {
+        ["CVE", year, number] => year.parse::<u16>().is_ok() && number.parse::<u64>().is_ok(),
+        ["GHSA", first, second, third] => [first, second, third].into_iter().all(is_word),
+        _ => false,
+    }
+}
+
+/// The address of the images with an advisory or a package.
+pub fn search_address(text: &str) -> String {
+    format!("/-/security{}", query([("q", text)]))
+}
+
+/// An answer, or why the registry cannot give it now. The rest of the page is shown without it.
+pub fn if_available<T>(answer: Result<T, PageError>) -> Result<Result<T, String>, PageError> {
+    match answer {
+        Err(PageError(error)) if matches!(error.status.as_u16(), 501 | 503) => Ok(Err(error.message.clone())),
+        answer => answer.map(Ok),
+    }
+}
+
+#[derive(Template)]
+#[template(path = "scans/findings.html")]
+struct FindingsTable<'f> {
+    t: &'static Texts,
+    is_administrator: bool,
+    /// Where a new exception would apply. `None` offers none.
+    repository: Option<&'f str>,
+    rows: &'f [FindingBody],
+}
+
+impl FindingsTable<'_> {
+    fn new_exception(&self, Finding { advisory, package, .. }: &Finding) -> Option<String> {
+        let repository = self.repository.filter(|_| self.is_administrator)?;
+        let name = advisory.to_lowercase();
+        let fields =
+            [("name", name.as_str()), ("advisory", advisory), ("package", package), ("repositories", repository)];
+        Some(format!("/-/exceptions{}#new", query(fields)))
+    }
+}
+
+/// The HTML of a table of findings.
+pub fn findings_table(frame: &Frame, repository: Option<&str>, rows: &[FindingBody]) -> Result<String, PageError> {
+    render(&FindingsTable { t: frame.language.texts(), is_administrator: frame.is_administrator, repository, rows })
+}
+
+async fn confirm_database(Extension(context): PageExtension) -> PageResult {
+    context.call(ConfirmDatabase {}).await?;
+    go_to("/-/security", None)
+}
+
+async fn scan_again(Extension(context): PageExtension, Form(form): Form<Fields>) -> PageResult {
+    let image: ImageName = form.one("image").parse().map_err(|_| not_found())?;
+    context.call(RequestScan { image: image.clone() }).await?;
+    go_to(form.one("next"), Done::Queued.cookie(&image.to_string(), None))
+}
+
+async fn download_sbom(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
+    let image: ImageName = text.parse().map_err(|_| not_found())?;
+    let file = format!("attachment; filename=\"{}.cdx.json\"", image.repository.as_str().replace('/', "-"));
+    let sbom: Box<str> = context.call(GetScannedSbom { image, platform: None }).await?.0.into();
+    let headers = [(CONTENT_TYPE, "application/vnd.cyclonedx+json".to_owned()), (CONTENT_DISPOSITION, file)];
+    Ok((headers, sbom).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::web::texts::Language;
+
+    #[test]
+    fn only_a_completely_scanned_image_has_no_findings() {
+        let texts = |state, findings: &[(Severity, u32)]| {
+            let scan =
+                ScanSummaryBody { state, findings: findings.iter().copied().collect(), fixable: BTreeMap::new() };
+            Badge::of_scan(Language::English.texts(), &scan).into_iter().map(|badge| badge.text).collect::<Vec<_>>()
+        };
+        assert_eq!(texts(ScanState::Scanned, &[]), ["no findings"]);
+        assert_eq!(texts(ScanState::Unsupported, &[]), ["cannot be scanned"]);
+        assert_eq!(
+            texts(ScanState::Failed, &[(Severity::Low, 1), (Severity::Critical, 2)]),
+            ["2 critical", "1 low", "a platform: scan failed"]
+        );
+    }
+
+    #[test]
+    fn only_whole_ids_are_advisories() {
+        assert!(["CVE-2021-44228", "cve-2021-44228", "GHSA-jfh8-c2jp-5v3q"].into_iter().all(is_advisory));
+        assert!(!["cve", "cve-tools", "CVE-2021-", "ghsa-a-b", "team/cve-2021-1"].into_iter().any(is_advisory));
+    }
+}

@@ -1,0 +1,150 @@
+//! The page about all images: what is wrong with those that run, which have an advisory or a package, and how far scans have come.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use axum::Extension;
+use axum::extract::Query;
+use serde::Deserialize;
+
+use super::{Badge, if_available, is_advisory};
+use crate::web::forms::given;
+use crate::web::frame::{Frame, Moment, address, query, short};
+use crate::web::texts::{Texts, fill};
+use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
+use roadstead_api::parameters::Limit;
+use roadstead_api::preview::first_names;
+use roadstead_api::scans::{
+    Affected, AffectedImage, AffectedPackage, GetScanStatus, ListAffected, ListRunningFindings, RunningFindings,
+    ScanStatus,
+};
+use roadstead_api::uses::ImageUseBody;
+use roadstead_protocol::scan::ScanState;
+
+/// The most tags and packages in a row.
+const MAX_SHOWN_ITEMS: usize = 10;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Search {
+    /// An advisory or a package.
+    q: String,
+    version: String,
+    running: bool,
+    last: Option<String>,
+}
+
+enum Found {
+    Running(RunningFindings),
+    Affected(Affected),
+}
+
+#[derive(Template)]
+#[template(path = "scans/security.html")]
+struct SecurityPage {
+    frame: Frame,
+    t: &'static Texts,
+    search: Search,
+    /// `None` below the feature level of scans.
+    status: Option<ScanStatus>,
+    problem: Option<String>,
+    found: Option<Found>,
+}
+
+/// The address and the short name of an image.
+fn image_link(repository: &str, digest: &str) -> (String, String) {
+    let address = format!("{repository}@{digest}").parse().as_ref().map(address).unwrap_or_default();
+    (format!("{address}?tab=security"), format!("{repository}@{}", short(digest)))
+}
+
+fn running_address(advisory: &str) -> String {
+    query([("q", advisory), ("running", "true")])
+}
+
+fn tags(image: &AffectedImage) -> String {
+    first_names(&image.tags[..image.tags.len().min(MAX_SHOWN_ITEMS)], image.tags.len())
+}
+
+/// The first packages, and the number of the others.
+fn packages(image: &AffectedImage) -> (&[AffectedPackage], usize) {
+    let (first, rest) = image.packages.split_at(image.packages.len().min(MAX_SHOWN_ITEMS));
+    (first, rest.len())
+}
+
+/// A cluster reports the same workload by its tag and by its digest.
+fn workloads(image: &AffectedImage) -> BTreeSet<String> {
+    let line = |used: &ImageUseBody| {
+        format!("{}: {}", used.cluster, first_names(&used.workloads, used.workloads.len() + used.more as usize))
+    };
+    image.uses.iter().map(line).collect()
+}
+
+impl SecurityPage {
+    fn next(&self, found: &Affected) -> Option<String> {
+        let Search { q, version, running, .. } = &self.search;
+        let running = if *running { "true" } else { "" };
+        Some(query([("q", q), ("version", version), ("running", running), ("last", found.next.as_ref()?)]))
+    }
+
+    /// Whether images without a result could belong in the list.
+    fn is_incomplete(&self) -> bool {
+        let only_running = self.search.running || matches!(self.found, Some(Found::Running(_)));
+        self.found.is_some()
+            && self.status.as_ref().is_some_and(|ScanStatus { coverage, .. }| {
+                if only_running {
+                    coverage.running_unscanned + coverage.running_elsewhere > 0
+                } else {
+                    coverage.unscanned > 0 || coverage.partial
+                }
+            })
+    }
+
+    /// The title of each, its value, and its parts.
+    fn figures(&self, ScanStatus { images, coverage, .. }: &ScanStatus) -> Vec<(&'static str, String, String)> {
+        let t = self.t.security;
+        let states = images.iter().filter(|(state, count)| **state != ScanState::Scanned && **count > 0);
+        let states: Vec<_> = states.map(|(state, count)| format!("{}: {count}", t.of_state(*state))).collect();
+        let unscanned = format!("{}{}", coverage.unscanned, if coverage.partial { "+" } else { "" });
+        let figure = |title, count: &u64| (title, count.to_string(), String::new());
+        let all = [
+            images.get(&ScanState::Scanned).map(|count| figure(t.scanned_images, count)),
+            Some((t.unscanned_images, unscanned, states.join(", "))),
+            Some(figure(t.running_unscanned, &coverage.running_unscanned)),
+            Some(figure(t.running_elsewhere, &coverage.running_elsewhere)),
+        ];
+        all.into_iter().flatten().collect()
+    }
+
+    fn database(&self) -> Option<Moment> {
+        self.status.as_ref()?.coverage.database.clone().map(Moment::from)
+    }
+}
+
+/// Distributions have their own IDs of advisories, so only a search tells them from the names of packages.
+async fn find(context: &PageContext, search: &Search) -> Result<Found, PageError> {
+    let limit = Limit(PAGE_ROWS);
+    let Some(text) = given(&search.q) else {
+        return Ok(Found::Running(context.call(ListRunningFindings { limit }).await?));
+    };
+    let (running, last, version) = (Some(search.running), search.last.clone(), given(&search.version));
+    let request = ListAffected { advisory: None, package: None, version: None, running, last, limit };
+    if is_advisory(text) || version.is_none() {
+        let found = context.call(ListAffected { advisory: Some(text.to_owned()), ..request.clone() }).await?;
+        if is_advisory(text) || !found.images.is_empty() || found.next.is_some() {
+            return Ok(Found::Affected(found));
+        }
+    }
+    let request = ListAffected { package: Some(text.to_owned()), version: version.map(str::to_owned), ..request };
+    Ok(Found::Affected(context.call(request).await?))
+}
+
+pub async fn show(Extension(context): PageExtension, Query(search): Query<Search>) -> PageResult {
+    let (frame, status) = (Frame::new(&context), if_available(context.call(GetScanStatus {}).await)?);
+    let found = match &status {
+        Ok(status) if status.enabled => if_available(find(&context, &search).await)?.map(Some),
+        Ok(_) => Ok(None),
+        Err(problem) => Err(problem.clone()),
+    };
+    let (t, problem) = (frame.language.texts(), found.as_ref().err().cloned());
+    page(&SecurityPage { frame, t, search, status: status.ok(), problem, found: found.ok().flatten() })
+}
