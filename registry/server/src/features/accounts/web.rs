@@ -101,7 +101,11 @@ async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }:
     let frame = Frame::new(context);
     let t = frame.language.texts();
     let row = |account: Account| {
-        let badges = [(account.administrator, t.administrator), (account.disabled, t.disabled)];
+        let badges = [
+            (account.administrator, t.administrator),
+            (account.scanner, t.security.scanner),
+            (account.disabled, t.disabled),
+        ];
         AccountRow {
             details: match kind {
                 AccountKind::User => account.groups.iter().cloned().collect::<Vec<_>>().join(", "),
@@ -224,6 +228,11 @@ struct AccountForm {
     administrator: Option<String>,
     #[serde(default)]
     disabled: Option<String>,
+    #[serde(default)]
+    scanner: Option<String>,
+    /// What the page showed. Only a change is sent, since the field needs a feature level.
+    #[serde(default)]
+    was_scanner: bool,
     /// A day, or empty. Forms without this field keep it.
     #[serde(default)]
     expires: Option<String>,
@@ -246,7 +255,7 @@ impl AccountForm {
             }),
             groups: groups.map(names),
             grants: self.grants.as_deref().filter(|_| !is_user).map(read_grants).transpose()?,
-            scanner: None,
+            scanner: Some(self.scanner.is_some()).filter(|is_scanner| *is_scanner != self.was_scanner),
         })
     }
 }

@@ -33,6 +33,8 @@ pub fn routes() -> Router {
 pub struct ChangeParameters {
     repository: Option<String>,
     before: Option<String>,
+    /// Whether the events of scans, gates and exceptions are listed, too.
+    security: bool,
 }
 
 #[derive(Template)]
@@ -41,6 +43,8 @@ struct ChangesPage {
     frame: Frame,
     t: &'static Texts,
     repository: Option<String>,
+    /// The address and the title of the list without and with events about security, and whether it is shown.
+    choices: [(String, &'static str, bool); 2],
     rows: Vec<ChangeRow>,
     next: Option<String>,
 }
@@ -50,7 +54,9 @@ struct ChangeRow {
     address: String,
     image: String,
     repository: String,
-    change: &'static str,
+    change: String,
+    /// Only events about security have one.
+    message: Option<String>,
     before: Option<ImageLink>,
     after: Option<ImageLink>,
     who: String,
@@ -68,7 +74,10 @@ pub async fn list(Extension(context): PageExtension, Query(query): Query<ChangeP
     let before = query.before.as_deref().map(str::parse).transpose().map_err(|_| not_found())?;
     let name = query.repository.as_deref().filter(|name| !name.is_empty());
     let repositories = name.map(str::parse).transpose().map_err(|_| not_found())?.into_iter().collect();
-    let events = EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS);
+    let events = EventQuery {
+        with_security: query.security,
+        ..EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS)
+    };
     let found = context.api().events(&events).await?;
     let frame = Frame::for_pattern(&context, query.repository.as_deref().unwrap_or_default()).await?;
     let t = frame.language.texts();
@@ -85,12 +94,21 @@ pub async fn list(Extension(context): PageExtension, Query(query): Query<ChangeP
             _ => may_change(&context, &event.repository).await?,
         };
         known = Some((event.repository.clone(), may_change));
-        let can_undo = may_change && !reverted.contains(&event.position);
+        let can_undo = may_change && event.security.is_none() && !reverted.contains(&event.position);
         rows.extend(change_row(&context, &names, event, can_undo));
     }
     let next = found.next.filter(|_| found.more);
-    let next = next.map(|next| query_of([("repository", name.unwrap_or_default()), ("before", &next.to_string())]));
-    page(&ChangesPage { t, repository: name.map(str::to_owned), rows, next, frame })
+    let link = |security: bool, before: &str| {
+        query_of([
+            ("repository", name.unwrap_or_default()),
+            ("security", if security { "true" } else { "" }),
+            ("before", before),
+        ])
+    };
+    let next = next.map(|next| link(query.security, &next.to_string()));
+    let choices = [(false, t.security.only_tags), (true, t.security.with_events)]
+        .map(|(security, title)| (link(security, ""), title, security == query.security));
+    page(&ChangesPage { t, repository: name.map(str::to_owned), choices, rows, next, frame })
 }
 
 /// Whether the reader can revert changes in a repository. The index decides again.
@@ -144,8 +162,9 @@ fn change_row(
     can_undo: bool,
 ) -> Option<ChangeRow> {
     let t = Frame::new(context).language.texts();
-    let EventBody { position, time, kind, repository, tag, digest, before, who, cause, .. } = event;
+    let EventBody { position, time, kind, repository, tag, digest, before, who, cause, security, .. } = event;
     let change = match (kind.as_str(), &before) {
+        _ if security.is_some() => kind.as_str(),
         ("tag.set", Some(_)) => t.change_moved,
         ("tag.set", None) => t.change_set,
         _ => t.change_deleted,
@@ -166,15 +185,23 @@ fn change_row(
     if kind == "manifest.pushed" {
         return None;
     }
+    let shown = match (&tag, &digest) {
+        (None, Some(digest)) => format!("{repository}@{}", short(digest)),
+        _ => image.clone(),
+    };
+    // A tag that was refused does not lead to the image.
+    let target =
+        digest.as_ref().filter(|_| security.is_some()).map_or(image, |digest| format!("{repository}@{digest}"));
     Some(ChangeRow {
         time: time.into(),
-        address: image.parse::<ImageName>().as_ref().map(address).ok()?,
-        image: if tag.is_some() { image } else { format!("{repository}@{}", digest.as_deref().map(short)?) },
-        change,
-        after: digest.as_deref().and_then(link).filter(|_| tag.is_some()),
+        address: target.parse::<ImageName>().as_ref().map(address).ok()?,
+        image: shown,
+        change: change.to_owned(),
+        message: security.as_ref().map(|security| t.message(&security.to_string())),
+        after: digest.as_deref().and_then(link).filter(|_| tag.is_some() && security.is_none()),
         before: before.as_deref().and_then(link),
         cause: cause_text(t, cause, who.as_deref()),
-        who: person(context, t, who),
+        who: if security.is_some() { who.unwrap_or_else(|| "–".to_owned()) } else { person(context, t, who) },
         position,
         can_undo,
         repository,

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::extract::Path;
 use axum::routing::{get, post};
 use axum::{Extension, Form};
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::api::{ApiResult, Handler};
@@ -51,6 +51,12 @@ pub fn changes(result: ApiResult<Changes>) -> Result<Option<u64>, PageError> {
         [position] => Some(*position),
         _ => None,
     })
+}
+
+/// The cookie for the notice of a change that has set tags, with the warnings of gates.
+fn notice(done: Done, image: &str, result: ApiResult<Changes>) -> Result<Option<HeaderValue>, PageError> {
+    let warnings = result.as_ref().map(|changes| changes.warnings.clone()).unwrap_or_default();
+    Ok(done.cookie_of_change(image, changes(result)?, &warnings))
 }
 
 #[derive(Template)]
@@ -158,8 +164,7 @@ pub async fn move_tag(Extension(context): PageExtension, Form(form): Form<MoveFo
         return page;
     }
     let moves = TagMoves { moves, ..TagMoves::default() };
-    let undo = changes(MoveTags {}.handle(context.api(), moves).await)?;
-    go_to(&format!("/-/history/{name}"), Done::Moved.cookie(name, undo))
+    go_to(&format!("/-/history/{name}"), notice(Done::Moved, name, MoveTags {}.handle(context.api(), moves).await)?)
 }
 
 #[derive(Debug, Deserialize)]
@@ -190,6 +195,5 @@ pub async fn undo(Extension(context): PageExtension, Form(form): Form<UndoForm>)
     if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
-    let undo = changes(Undo {}.handle(context.api(), body).await)?;
-    go_to(&form.next, Done::Undone.cookie(&form.image, undo))
+    go_to(&form.next, notice(Done::Undone, &form.image, Undo {}.handle(context.api(), body).await)?)
 }

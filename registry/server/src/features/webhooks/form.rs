@@ -3,7 +3,19 @@
 use crate::web::documents::fields::Input::{OneOf, SomeOf, Text, Words};
 use crate::web::documents::fields::{CA, Field, Preset, REPOSITORIES, field, rare, title};
 
-const EVENTS: &[&str] = &["tag.set", "tag.deleted", "tag.restored", "manifest.pushed", "manifest.deleted"];
+const EVENTS: &[&str] = &[
+    "tag.set",
+    "tag.deleted",
+    "tag.restored",
+    "manifest.pushed",
+    "manifest.deleted",
+    "scan.finished",
+    "scan.failed",
+    "vulnerability.found",
+    "gate.refused",
+    "gate.warned",
+    "exception.expiring",
+];
 
 pub const FORM: &[Field] = &[
     field("url", "URL of the receiver", "接收端網址", Text("https://example.com")),
@@ -33,5 +45,10 @@ pub const PRESETS: &[Preset] = &[
         title: title("A receiver made for Harbor", "為 Harbor 設計的接收端"),
         name: "",
         yaml: "{registryUrl: '$ORIGIN', repositories: team/**, events: tag.set, format: harbor}",
+    },
+    Preset {
+        title: title("Security alerts in Slack", "在 Slack 接收安全性警示"),
+        name: "",
+        yaml: "{registryUrl: '$ORIGIN', repositories: team/**, events: [vulnerability.found, gate.refused, exception.expiring], format: slack}",
     },
 ];

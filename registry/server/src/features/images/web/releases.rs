@@ -6,7 +6,7 @@ use axum::routing::get;
 use axum::{Extension, Form, Router};
 use serde::Deserialize;
 
-use super::changes;
+use super::notice;
 use crate::api::Handler;
 use crate::web::forms::{go_to, invalid_field, time_field, typed_image};
 use crate::web::frame::{Done, Frame, query, repository_address, short};
@@ -64,8 +64,8 @@ async fn promote(Extension(context): PageExtension, Form(form): Form<PromoteForm
     }
     let release = Some(form.release.trim().to_owned()).filter(|name| !name.is_empty());
     let name = release.clone().or_else(|| moves.first().map(|first| first.tag.clone())).unwrap_or_default();
-    let undo = changes(MoveTags {}.handle(context.api(), TagMoves { moves, partial: false, release }).await)?;
-    go_to("/-/changes", Done::Moved.cookie(&name, undo))
+    let result = MoveTags {}.handle(context.api(), TagMoves { moves, partial: false, release }).await;
+    go_to("/-/changes", notice(Done::Moved, &name, result)?)
 }
 
 #[derive(Template)]
