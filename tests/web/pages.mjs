@@ -294,9 +294,9 @@ const pages = [
   "/-/login",
 ];
 if (process.env.IS_LOCAL) {
-  for (const file of ["./artifacts.mjs", "./editors.mjs"]) pages.push(...(await import(file)).pages);
+  for (const file of ["./artifacts.mjs", "./editors.mjs", "./security.mjs"]) pages.push(...(await import(file)).pages);
 } else {
-  console.log("skipped: artifacts and editors need a registry on this machine");
+  console.log("skipped: artifacts, editors and scans need a registry on this machine");
 }
 const looks = [
   { width: 1280, colorScheme: "light", locale: "en-US" },
