@@ -24,10 +24,10 @@ texts! {
     fixed_in: "Fixed in", "修正版本";
     no_fix: "no fix", "尚無修正";
     critical: "critical", "嚴重";
-    high: "high", "高";
-    medium: "medium", "中";
-    low: "low", "低";
-    unknown: "unknown", "不明";
+    high: "high", "高風險";
+    medium: "medium", "中風險";
+    low: "low", "低風險";
+    unknown: "unknown", "風險不明";
     count: "{} {}", "{} 個{}";
 
     scanned: "scanned", "已掃描";
@@ -66,7 +66,7 @@ texts! {
     add_exception: "Add an exception", "新增例外";
     would_pass: "Tags that pass", "通過的標籤";
     would_be_refused: "Tags that would be refused", "會被拒絕的標籤";
-    report_hint: "These tags stay, and their images can be pulled.", "這些標籤會保留，其映像檔仍可拉取。";
+    report_hint: "These tags stay. Images that were admitted can still be pulled.", "這些標籤會保留。已放行的映像檔仍可拉取。";
     delete_gate_hint: "The gate stops at once, so images that it refuses can be tagged and pulled. This cannot be undone.", "關卡會立即失效，原本被拒絕的映像檔將可加上標籤和拉取。這項操作無法復原。";
     delete_exception_hint: "Gates count the finding again. Images that were admitted stay admitted.", "關卡會再次計入這項弱點。已放行的映像檔不受影響。";
 
