@@ -92,9 +92,7 @@ await test("findings come worst first, can be limited to fixable ones, and have 
 
 await test("a CVE in the search leads to a workload, and so does a package", async () => {
   const data = { images: [{ image: `${host}/build/cart:1`, workloads: ["shop/Deployment/cart"] }] };
-  const headers = { authorization: `Basic ${btoa(`root:${process.env.PASSWORD}`)}`, "content-type": "application/json" };
-  const answer = await fetch(`${url}/api/v1/clusters/main/uses`, { method: "PUT", headers, body: JSON.stringify(data) });
-  check(answer.ok, await answer.text());
+  run("curl", "-fsS", "-u", `root:${process.env.PASSWORD}`, "-X", "PUT", "--json", JSON.stringify(data), `${url}/api/v1/clusters/main/uses`);
   await type("#search", "CVE-2099-0001");
   await press("form[role=search] button");
   check(await page.isVisible("tr:has-text('build/cart') >> text=main: shop/Deployment/cart"), await text());

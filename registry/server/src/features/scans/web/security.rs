@@ -122,12 +122,11 @@ impl SecurityPage {
 
 /// Distributions have their own IDs of advisories, so only a search tells them from the names of packages.
 async fn find(context: &PageContext, search: &Search) -> Result<Found, PageError> {
-    let limit = Limit(PAGE_ROWS);
     let Some(text) = given(&search.q) else {
-        return Ok(Found::Running(context.call(ListRunningFindings { limit }).await?));
+        return Ok(Found::Running(context.call(ListRunningFindings { limit: Limit(PAGE_ROWS) }).await?));
     };
     let (running, last, version) = (Some(search.running), search.last.clone(), given(&search.version));
-    let request = ListAffected { advisory: None, package: None, version: None, running, last, limit };
+    let request = ListAffected { advisory: None, package: None, version: None, running, last, limit: Limit(PAGE_ROWS) };
     if is_advisory(text) || version.is_none() {
         let found = context.call(ListAffected { advisory: Some(text.to_owned()), ..request.clone() }).await?;
         if is_advisory(text) || !found.images.is_empty() || found.next.is_some() {
