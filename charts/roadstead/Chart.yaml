@@ -12,7 +12,7 @@ annotations:
   artifacthub.io/operator: "true"
   artifacthub.io/changes: |
     - kind: added
-      description: Mirrors, reports of used images, and custom resources for quotas, issuers, retention, webhooks and releases
+      description: Mirrors, scanners, reports of used images, and custom resources for quotas, issuers, retention, webhooks, releases, gates and exceptions
   artifacthub.io/crds: |
     - kind: Registry
       version: v1alpha1
@@ -58,7 +58,7 @@ annotations:
       version: v1alpha1
       name: registrywebhooks.roadstead.dev
       displayName: Registry webhook
-      description: Sends pushes and deletions to a receiver
+      description: Sends the events of a registry to a receiver
     - kind: RegistryReplication
       version: v1alpha1
       name: registryreplications.roadstead.dev
@@ -69,6 +69,16 @@ annotations:
       name: registryreleases.roadstead.dev
       displayName: Registry release
       description: Points tags at images in one step
+    - kind: RegistryGate
+      version: v1alpha1
+      name: registrygates.roadstead.dev
+      displayName: Registry gate
+      description: Admits only images that are signed or have no serious vulnerabilities
+    - kind: RegistryException
+      version: v1alpha1
+      name: registryexceptions.roadstead.dev
+      displayName: Registry exception
+      description: Lets gates ignore an advisory until it expires
   artifacthub.io/crdsExamples: |
     - apiVersion: roadstead.dev/v1alpha1
       kind: Registry

@@ -191,6 +191,25 @@ var permissionRules = []rule{
 			}
 		}
 	}},
+	{"each role has the same permissions for gates and exceptions as for policies", func(c *chart, r *report) {
+		for set, objects := range c.rendered {
+			for _, role := range ofKind(objects, "Role", "ClusterRole") {
+				of := func(plural string) (found []string) {
+					for _, permission := range permissions(role) {
+						if rest, ok := strings.CutPrefix(permission, "roadstead.dev/"+plural); ok {
+							found = append(found, rest)
+						}
+					}
+					return found
+				}
+				for _, plural := range []string{"registrygates", "registryexceptions"} {
+					if !slices.Equal(of(plural), of("registrypolicies")) {
+						r.errorf("%s: %s: %s: %v", set, role, plural, of(plural))
+					}
+				}
+			}
+		}
+	}},
 	{"without rbac.create no roles and bindings are rendered", func(c *chart, r *report) {
 		objects, err := c.render("rbac: {create: false, aggregate: false}\nserviceAccount: {create: false, name: mine}")
 		if err != nil {

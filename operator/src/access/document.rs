@@ -8,11 +8,11 @@ use roadstead_config::input::document;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, Ownership, ReconcileError, Reconciled};
 use crate::crd::access::{Applied, DocumentStatus};
 use crate::crd::document::{Document, DocumentKind};
+use crate::registry::admin_client::AdminClient;
 
 /// A new value makes the registry attempt failed events again.
 pub const RESEND_ANNOTATION: &str = "roadstead.dev/resend";

@@ -7,10 +7,10 @@ use roadstead_config::input::pem;
 use roadstead_protocol::access::issuer::Issuer;
 
 use super::document::{Found, ReconciledKind, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryIssuer;
+use crate::registry::admin_client::AdminClient;
 
 impl ReconciledKind for Issuers {
     async fn apply(

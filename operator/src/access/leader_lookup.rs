@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use roadstead_protocol::feature_level::ACCESS_LEVEL;
-use roadstead_protocol::rpc::client::Peer;
 
 use super::ReconcileError;
-use super::index_client::AdminClient;
 use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::Names;
+use crate::registry::admin_client::AdminClient;
 use crate::registry::certificates::rotation;
 use crate::registry::observe;
 use crate::registry::observe::index_nodes;
@@ -23,8 +22,6 @@ use crate::runtime::operator::Operator;
 
 /// How long a leader is cached.
 const LEADER_CACHE_TTL: Duration = Duration::from_secs(20);
-/// The maximum size of a response. All policies together have at most 1 MiB.
-const MAX_ADMIN_RESPONSE_BYTES: usize = 4 << 20;
 
 /// The cached connections by the UID of the Registry. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -135,8 +132,7 @@ pub async fn connect(
         );
         return Err(Unavailable::Unsupported(ReconcileError::new("NotSupported", message)));
     }
-    let peer = Peer::with_answer_limit(&leader.name, dialer, MAX_ADMIN_RESPONSE_BYTES);
-    let admin_client = AdminClient::to_leader(peer, hostname, leader.level_in_force);
+    let admin_client = AdminClient::to_leader(&leader.name, dialer, hostname, leader.level_in_force);
     admin_clients.insert(&uid, &admin_client, Instant::now());
     Ok(admin_client.with_changing(is_changing))
 }

@@ -7,9 +7,9 @@ use kube::ResourceExt;
 use roadstead_protocol::access::managed_by::ManagedBy;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, ReconcileError};
+use crate::registry::admin_client::AdminClient;
 use roadstead_api::managed_by::{DeleteManagedBy, GetManagedBy, ManagedKind, PutManagedBy};
 
 impl<K: AccessResource> Reconciliation<'_, K> {

@@ -4,7 +4,6 @@
 //! [`AccessResource`].
 
 mod document;
-pub mod index_client;
 mod issuer;
 pub mod leader_lookup;
 mod managed_by;
@@ -48,13 +47,13 @@ use crate::crd::{
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::{ACCESS_FINALIZER, ROBOT_LABEL};
 use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
+use crate::registry::admin_client::AdminClient;
 use crate::runtime::clock::now;
 use crate::runtime::operator::{BLOCKED_RETRY, ControllerError, NAMESPACE_BUSY_RETRY, Operator, RESYNC_INTERVAL};
 use crate::runtime::problem;
-use crate::runtime::progress::{self, Unfinished};
+use crate::runtime::reconcile_error::ReconcileError;
 use crate::runtime::shutdown;
 use crate::runtime::watch_errors::WatchErrors;
-use index_client::AdminClient;
 use leader_lookup::AdminClientCache;
 use reconcile::Reconciliation;
 
@@ -149,36 +148,6 @@ pub struct Reconciled {
 impl Reconciled {
     fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), requeue_after: RESYNC_INTERVAL }
-    }
-}
-
-/// Why a reconciliation failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReconcileError {
-    /// The reason of the condition and the event.
-    pub reason: &'static str,
-    pub message: String,
-    /// The object is `Stalled` when the error has lasted this long.
-    stalls_after: Duration,
-}
-
-impl ReconcileError {
-    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into(), stalls_after: progress::stalls_after(reason) }
-    }
-
-    /// Gives a change of another object this much time to end the error.
-    fn with_time(self, time: Duration) -> Self {
-        Self { stalls_after: self.stalls_after.max(time), ..self }
-    }
-
-    fn unfinished(&self) -> Unfinished {
-        Unfinished { reason: self.reason.into(), message: self.message.clone(), stalls_after: self.stalls_after }
-    }
-
-    /// A request to the Kubernetes API server failed.
-    fn api(what: &str, error: &kube::Error) -> Self {
-        Self::new("ApiRefused", format!("could not {what}: {}", error_text(error)))
     }
 }
 

@@ -10,12 +10,12 @@ use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
 
 use super::document::{ReconciledKind, read_spec};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessStatus, Ownership, ReconcileError, Reconciled};
 use crate::crd::RegistryPolicy;
 use crate::crd::access::Applied;
 use crate::crd::document::DocumentSpec;
+use crate::registry::admin_client::AdminClient;
 use crate::runtime::progress::SETTLE_TIME;
 
 impl ReconciledKind for Policies {

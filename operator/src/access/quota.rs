@@ -5,11 +5,11 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::document::{Found, ReconciledKind, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryQuota;
 use crate::crd::quantity;
+use crate::registry::admin_client::AdminClient;
 use roadstead_api::quotas::{QuotaBody, Quotas};
 use roadstead_api::resource::Resource;
 

@@ -11,12 +11,12 @@ use roadstead_types::digest::sha256_hex;
 use serde::Serialize;
 use serde_json::json;
 
-use super::index_client::AdminClient;
 use super::leader_lookup::Unavailable;
 use super::{ADOPT_ANNOTATION, AccessResource, AccessStatus, Ownership, ReconcileError, Reconciled, ownership};
 use crate::crd::access::Applied;
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::ACCESS_FINALIZER;
+use crate::registry::admin_client::AdminClient;
 use crate::runtime::operator::{ControllerError, Operator};
 use crate::runtime::progress::{self, NEVER};
 

@@ -5,11 +5,11 @@ use roadstead_api::releases::{Release, ReleaseBody};
 use serde_json::json;
 
 use super::document::read_spec;
-use super::index_client::AdminClient;
 use super::reconcile::{Reconciliation, applied};
 use super::{AccessResource, ReconcileError, Reconciled};
 use crate::crd::RegistryRelease;
 use crate::crd::access::DocumentStatus;
+use crate::registry::admin_client::AdminClient;
 
 impl AccessResource for RegistryRelease {
     type Status = DocumentStatus;

@@ -11,10 +11,10 @@ use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::Task;
 
 use super::document::{Found, ReconciledKind, check_level, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryReplication;
+use crate::registry::admin_client::AdminClient;
 
 const FINISH_ANNOTATION: &str = "roadstead.dev/finish";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);

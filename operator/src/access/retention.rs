@@ -6,10 +6,10 @@ use roadstead_api::retention::{ConfirmRetention, NamedRetention, OnlyRepository,
 use roadstead_protocol::retention::Mode;
 
 use super::document::{Found, ReconciledKind, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryRetention;
+use crate::registry::admin_client::AdminClient;
 
 const CONFIRM_ANNOTATION: &str = "roadstead.dev/confirm";
 

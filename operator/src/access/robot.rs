@@ -11,13 +11,13 @@ use roadstead_api::grants::GrantBody;
 use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken, Token};
 use roadstead_protocol::access::messages::AccountKind::Robot;
 
-use super::index_client::AdminClient;
 use super::pull_secret::{self, DesiredPullSecret};
 use super::reconcile::Reconciliation;
 use super::token_rotation::{self, ROTATE_ANNOTATION, TokenAction, TokenState};
 use super::{AccessResource, ReconcileError, Reconciled, shared_token, user};
 use crate::crd::robot::{Grant, PullSecret, RobotToken, SecretLocation};
 use crate::crd::{RegistryRobot, RegistryRobotStatus};
+use crate::registry::admin_client::AdminClient;
 use crate::runtime::operator::RESYNC_INTERVAL;
 
 impl AccessResource for RegistryRobot {
@@ -89,6 +89,7 @@ fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, Str
         expires: Some(None),
         groups: None,
         grants: Some(grants),
+        scanner: None,
     })
 }
 

@@ -1,15 +1,17 @@
-//! Reconciles the custom resources of all stored kinds. The condition tells when their events fail.
+//! Reconciles the custom resources of all stored kinds. The condition tells when their events fail, or what a rule does.
 
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Stored, StoredKind};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_types::time::Time;
 
 use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, check_level, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{Context, ReconcileError, Reconciled, run_controller};
 use crate::crd::document::Document;
+use crate::registry::admin_client::AdminClient;
 
 impl<K: StoredKind> ReconciledKind for Stored<K> {
     async fn apply(
@@ -22,6 +24,10 @@ impl<K: StoredKind> ReconciledKind for Stored<K> {
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.spec), &wanted);
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
+        if K::IS_RULE {
+            let summary = wanted.summary(Time(Timestamp::now().as_millisecond().unsigned_abs()));
+            return Ok(Reconciled::new(format!("the {} {name} is applied: {summary}", K::NOUN)));
+        }
         if reconciliation.take_request(RESEND_ANNOTATION).await? {
             admin_client.send(Self::put(&name), &wanted).await?;
         } else if let Some(status) = before.filter(|_| found == Found::Same).and_then(|before| before.status) {

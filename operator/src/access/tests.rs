@@ -4,6 +4,7 @@
 
 mod applied_again;
 mod documents;
+mod scanners;
 mod world;
 
 use serde_json::{Value, json};

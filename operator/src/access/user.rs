@@ -10,13 +10,13 @@ use roadstead_api::grants::grants;
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_protocol::access::messages::AccountKind;
 
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{AccessResource, Ownership, ReconcileError, Reconciled};
 use crate::crd::access::Applied;
 use crate::crd::user::PasswordSecret;
 use crate::crd::{RegistryUser, RegistryUserStatus};
 use crate::kubernetes::names::{REGISTRY_LABEL, ROBOT_LABEL};
+use crate::registry::admin_client::AdminClient;
 use crate::registry::validate::{FORBIDDEN_SECRET_TYPES, TLS_SECRET_TYPE};
 
 impl AccessResource for RegistryUser {
@@ -87,6 +87,7 @@ fn fields(user: &RegistryUser, title: &str) -> ChangeAccountFields {
         expires: Some(None),
         groups: Some(user.spec.groups.iter().cloned().collect()),
         grants: None,
+        scanner: None,
     }
 }
 

@@ -7,10 +7,10 @@ use roadstead_config::input::secret::strip_line_end;
 use roadstead_protocol::webhook::StoredSecrets;
 
 use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, read_spec, refused};
-use super::index_client::AdminClient;
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryWebhook;
+use crate::registry::admin_client::AdminClient;
 
 /// Without it, the author of an object could send any Secret of the namespace to a receiver of their choice.
 const WEBHOOK_SECRET_LABEL: &str = "roadstead.dev/webhook";

@@ -1,5 +1,6 @@
 //! The command line of the operator.
 
+mod copy_program;
 mod smoke_test;
 mod support_bundle;
 
@@ -59,6 +60,11 @@ enum Command {
     ReportUses(ReportUsesArgs),
     /// Run the agent that configures the container runtime of a node for a registry.
     NodeTrust(AgentArgs),
+    /// Copy the program roadstead with its libraries into a directory, so that it runs in the image of a scanner.
+    CopyProgram {
+        /// The directory, which must exist.
+        directory: std::path::PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -137,6 +143,7 @@ pub fn run(commit: &str) -> ExitCode {
         Command::Probe(args) => run_single_threaded(smoke_test::run(args)),
         Command::ReportUses(args) => run_reporter(args),
         Command::NodeTrust(args) => run_agent(args),
+        Command::CopyProgram { directory } => copy_program::run(&directory),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

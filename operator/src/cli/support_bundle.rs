@@ -20,7 +20,7 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 use crate::crd::{self, Registry};
-use crate::kubernetes::names::{REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
+use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
 use crate::kubernetes::object::KINDS;
 use crate::kubernetes::redact::Redact;
 
@@ -158,6 +158,8 @@ async fn collect_all<W: Write + Seek>(
         report.put_or_note(&format!("objects/{}.json", kind.plural), list.map(|list| to_json_lines(&list.items)))?;
     }
     collect_pods(report, client, namespace, &labeled, Some(5002)).await?;
+    let scanners = Names { name: args.name.clone(), namespace: namespace.into() }.selector_text(Component::Scanner);
+    collect_pods(report, client, namespace, &ListParams::default().labels(&scanners), None).await?;
     let operator = ListParams::default().labels(OPERATOR_SELECTOR);
     collect_pods(report, client, &args.operator_namespace, &operator, Some(8080)).await?;
     collect_agents(report, client, args).await

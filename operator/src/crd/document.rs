@@ -8,6 +8,7 @@ use kube::core::schema::{OptionalEnum, StructuralSchemaRewriter};
 use kube::core::{ObjectMeta, TypeMeta};
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Stored, StoredKind};
+use roadstead_protocol::gate::{EXCEPTIONS, GATES};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{AddNullable, RecursiveTransform};
@@ -44,6 +45,15 @@ pub trait DocumentKind: Resource {
 
 impl<K: StoredKind> DocumentKind for Stored<K> {
     const KIND: &str = K::KIND.of_object();
+
+    fn columns() -> [Vec<Value>; 2] {
+        let before = match K::PLURAL {
+            GATES => vec![column("Mode", ".spec.mode")],
+            EXCEPTIONS => vec![column("Advisory", ".spec.advisory"), column("Expires", ".spec.expires")],
+            _ => Vec::new(),
+        };
+        [before, Vec::new()]
+    }
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

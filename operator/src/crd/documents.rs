@@ -112,7 +112,7 @@ impl DocumentKind for Webhooks {
             "has(self.url) || has(self.secretName)",
             "a webhook needs url, or secretName of a Secret with the key url",
         );
-        spec["description"] = "Sends pushes and deletions of a registry to a receiver. A new value of the annotation \
+        spec["description"] = "Sends the events of a registry to a receiver. A new value of the annotation \
                                `roadstead.dev/resend` sends failures again."
             .into();
         json!({
@@ -130,7 +130,7 @@ impl DocumentKind for Webhooks {
                 "minLength": 1, "maxLength": 2048,
             },
             "registryUrl": { "description": "The URL of the registry in the messages. The default is `https://` and its host name." },
-            "events": { "maxItems": 5 },
+            "events": { "maxItems": 50 },
             "successCodes": { "maxItems": 50 },
         })
     }

@@ -32,6 +32,7 @@ pub mod reference;
 pub mod registry;
 pub mod release;
 pub mod robot;
+pub mod scanning;
 pub mod schema;
 #[cfg(test)]
 mod spellings_test;

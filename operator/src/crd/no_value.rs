@@ -35,6 +35,7 @@ pub fn conditions(kind: &str) -> &'static [&'static str] {
         "RegistryWebhook" => &["tags"],
         "RegistryReplication" => &["repositories", "tags", "into"],
         "RegistryBackup" => &["retention.count", "retention.days"],
+        "RegistryGate" => &[ALL_FIELDS, "signedBy.*.predicate", "vulnerabilities.databaseAge"],
         "RegistryUser" | "RegistryRobot" | "RegistryPolicy" => &[],
         _ => &[ALL_FIELDS],
     }

@@ -12,6 +12,7 @@ use super::index::{Index, Volume};
 use super::mirrors::Mirror;
 use super::nodes::Nodes;
 use super::pods::Pods;
+use super::scanning::Scanning;
 use super::status::RegistryStatus;
 use super::storage::Storage;
 use super::tls::Tls;
@@ -54,6 +55,7 @@ use super::tls::Tls;
     validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use storage.s3").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use storage.s3"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("only a registry on storage.s3 has a cache: remove cache"),
+    validation = Rule::new("!has(self.storage.claim) || !has(self.scanning)").message("the operator cannot create the robot of a scanner on storage.claim: remove scanning, or use storage.s3"),
     validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim)").message("a registry on storage.claim cannot be restored from a backup: use storage.s3"),
     validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),
@@ -116,6 +118,9 @@ pub struct RegistrySpec {
     /// Configures the container runtimes of the Kubernetes nodes to pull from this registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,
+    /// Runs Pods that scan the images for vulnerabilities with Trivy. The condition `Scanning` reports on them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scanning: Option<Box<Scanning>>,
     /// Scheduling, resources and metadata of the Pods that serve clients.
     #[serde(default)]
     pub pods: Pods,

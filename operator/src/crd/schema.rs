@@ -7,8 +7,21 @@ use serde_json::{Value, json};
 const MAX_DESCRIPTION_DEPTH: usize = 3;
 
 /// Fields whose words are accepted with a capital and with a small first letter, since the kinds differ in that. Their types have aliases.
-const WORD_FIELDS: [&str; 11] =
-    ["allow", "anonymous", "count", "deny", "featureLevel", "format", "mode", "orderBy", "role", "vanished", "verbs"];
+const WORD_FIELDS: [&str; 13] = [
+    "allow",
+    "anonymous",
+    "count",
+    "deny",
+    "featureLevel",
+    "format",
+    "mode",
+    "orderBy",
+    "role",
+    "severity",
+    "unscanned",
+    "vanished",
+    "verbs",
+];
 
 /// The name and content of the file for each custom resource definition.
 pub fn files() -> Result<Vec<(String, String)>, serde_json::Error> {

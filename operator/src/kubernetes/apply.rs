@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DynamicObject, Patch, PatchParams, ValidationDirective};
+use kube::api::{DynamicObject, ObjectMeta, Patch, PatchParams, ValidationDirective};
 use kube::core::Status;
 use kube::{Api, Client, ResourceExt};
 use roadstead_types::digest::sha256_hex;
@@ -99,7 +99,7 @@ impl Applier {
         observed: &Live<'_>,
         installed_apis: &InstalledApis,
     ) -> Result<Vec<Change>, ApplyError> {
-        let (names, uid) = (&Names::of(registry), registry.metadata.uid.as_deref().unwrap_or_default());
+        let names = &Names::of(registry);
         let mut changes = Vec::new();
         for kind in KINDS.into_iter().filter(|kind| installed_apis.has(*kind)) {
             for object in wanted.iter().filter(|object| object.kind == kind) {
@@ -108,19 +108,32 @@ impl Applier {
         }
         for ((kind, name), live) in observed.objects {
             let is_wanted = wanted.iter().any(|object| object.kind == *kind && object.name == *name);
-            // Other controllers copy labels to their objects: cert-manager does so from an Ingress.
-            let is_ours = owner(live) == Some(uid);
-            if is_wanted || !is_ours || !kind.prunable || live.metadata.deletion_timestamp.is_some() {
-                continue;
-            }
-            let api = self.api(&names.namespace, *kind);
-            match api.delete(name, &with_uid(&live.uid().unwrap_or_default())).await {
-                Ok(_) => changes.push(Change { reason: "Deleted", kind: kind.kind, name: name.clone() }),
-                Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => {}
-                Err(source) => return Err(ApplyError::Delete { kind: kind.kind, name: name.clone(), source }),
+            if !is_wanted && kind.prunable {
+                changes.extend(self.delete(registry, *kind, &live.metadata).await?);
             }
         }
         Ok(changes)
+    }
+
+    /// Deletes an object if the Registry owns it. Other controllers copy labels to their objects: cert-manager does so from an Ingress.
+    pub async fn delete(
+        &self,
+        registry: &Registry,
+        kind: Kind,
+        live: &ObjectMeta,
+    ) -> Result<Option<Change>, ApplyError> {
+        let mut owners = live.owner_references.iter().flatten();
+        let is_ours =
+            owners.any(|owner| owner.controller == Some(true) && Some(&owner.uid) == registry.metadata.uid.as_ref());
+        if !is_ours || live.deletion_timestamp.is_some() {
+            return Ok(None);
+        }
+        let (api, name) = (self.api(&Names::of(registry).namespace, kind), live.name.clone().unwrap_or_default());
+        match api.delete(&name, &with_uid(live.uid.as_deref().unwrap_or_default())).await {
+            Ok(_) => Ok(Some(Change { reason: "Deleted", kind: kind.kind, name })),
+            Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(None),
+            Err(source) => Err(ApplyError::Delete { kind: kind.kind, name, source }),
+        }
     }
 
     async fn apply_object(

@@ -43,6 +43,8 @@ pub enum Component {
     Index,
     /// Both in one pod with a volume.
     All,
+    /// Scans images, as a client of the registry.
+    Scanner,
 }
 
 impl Component {
@@ -51,6 +53,7 @@ impl Component {
             Self::Registry => "registry",
             Self::Index => "index",
             Self::All => "all",
+            Self::Scanner => "scanner",
         }
     }
 }
@@ -82,10 +85,16 @@ impl Names {
         format!("{}-metrics", self.name)
     }
 
+    /// The name of all objects of the scanners.
+    pub fn scanner(&self) -> String {
+        format!("{}-scanner", self.name)
+    }
+
     /// The name of the workload of a component.
     pub fn workload(&self, component: Component) -> String {
         match component {
             Component::Index => self.index(),
+            Component::Scanner => self.scanner(),
             Component::Registry | Component::All => self.registry(),
         }
     }
@@ -182,6 +191,12 @@ impl Names {
             ("app.kubernetes.io/instance".into(), self.name.clone()),
             ("app.kubernetes.io/component".into(), component.name().into()),
         ])
+    }
+
+    /// The same as a label selector of the API server.
+    pub fn selector_text(&self, component: Component) -> String {
+        let labels: Vec<_> = self.selector(component).iter().map(|(name, value)| format!("{name}={value}")).collect();
+        labels.join(",")
     }
 
     /// The labels of every object.

@@ -125,8 +125,11 @@ fn out_of_memory(pod: &Pod, container: &str) -> String {
 
 /// The field of a Registry that describes a pod.
 pub fn pods_field(pod: &Pod) -> &'static str {
-    let is_index = pod.labels().get("app.kubernetes.io/component").is_some_and(|name| name == Component::Index.name());
-    if is_index { "spec.index.pods" } else { "spec.pods" }
+    match pod.labels().get("app.kubernetes.io/component") {
+        Some(name) if name == Component::Index.name() => "spec.index.pods",
+        Some(name) if name == Component::Scanner.name() => "spec.scanning",
+        _ => "spec.pods",
+    }
 }
 
 /// The last line of a log, which has the cause of a failure. From a JSON line, it takes the message and the error.

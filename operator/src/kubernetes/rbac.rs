@@ -87,7 +87,7 @@ pub const ROLES: [Role; 7] = [
                 CORE_GROUP,
                 &["secrets"],
                 APPLY_DELETE_AND_WATCH_VERBS,
-                "Store the keys of CAs. Only the pull secrets of RegistryRobots are deleted, when they are no longer needed.",
+                "Store the keys of CAs. Only the pull secrets of RegistryRobots and the token of the scanners are deleted, when they are no longer needed.",
             ),
             rule(
                 CORE_GROUP,
@@ -125,7 +125,12 @@ pub const ROLES: [Role; 7] = [
                 APPLY_DELETE_AND_WATCH_VERBS,
                 "The index. Its volume claim templates are immutable, so it is deleted without its pods and created again to change them.",
             ),
-            rule(APPS_GROUP, &["deployments"], APPLY_AND_WATCH_VERBS, "The pods that serve clients."),
+            rule(
+                APPS_GROUP,
+                &["deployments"],
+                APPLY_DELETE_AND_WATCH_VERBS,
+                "The pods that serve clients, and the scanners. Only the scanners are deleted, when the Registry no longer has them.",
+            ),
             rule(
                 &["autoscaling"],
                 &["horizontalpodautoscalers"],

@@ -27,9 +27,9 @@ pub enum ReadError {
         source: kube::Error,
     },
     #[error(
-        "the {kind} with the label {REGISTRY_LABEL}={name} take more than {max} bytes: remove the label from objects that are not Roadstead's"
+        "the {kind} with the label {selector} take more than {max} bytes: remove the label from objects that are not Roadstead's"
     )]
-    TooLarge { kind: String, name: String, max: usize },
+    TooLarge { kind: String, selector: String, max: usize },
     #[error("could not read {kind} {name}")]
     Get {
         kind: &'static str,
@@ -64,9 +64,22 @@ pub async fn list<K>(client: &Client, names: &Names, kind: &ApiResource) -> Resu
 where
     K: Clone + for<'de> serde::Deserialize<'de>,
 {
+    list_selected(client, names, kind, &format!("{REGISTRY_LABEL}={}", names.name)).await
+}
+
+/// The objects of a kind in the namespace of a registry that a label selector matches.
+pub async fn list_selected<K>(
+    client: &Client,
+    names: &Names,
+    kind: &ApiResource,
+    selector: &str,
+) -> Result<Vec<K>, ReadError>
+where
+    K: Clone + for<'de> serde::Deserialize<'de>,
+{
     let plural = kind.plural.clone();
     let failed = |source| ReadError::List { kind: plural.clone(), source };
-    let labeled = ListParams::default().labels(&format!("{REGISTRY_LABEL}={}", names.name));
+    let labeled = ListParams::default().labels(selector);
     let path = DynamicObject::url_path(kind, Some(&names.namespace));
     let request = kube::core::Request::new(path).list(&labeled).map_err(kube::Error::BuildRequest).map_err(&failed)?;
     let response = client.send(request.map(Body::from)).await.map_err(&failed)?;
@@ -76,7 +89,7 @@ where
     let body = body.map_err(|error| match error.downcast::<kube::Error>() {
         Ok(error) => failed(*error),
         Err(error) if error.is::<LengthLimitError>() => {
-            ReadError::TooLarge { kind: plural.clone(), name: names.name.clone(), max }
+            ReadError::TooLarge { kind: plural.clone(), selector: selector.to_owned(), max }
         }
         Err(error) => failed(kube::Error::Service(error)),
     })?;

@@ -17,6 +17,7 @@ struct RegistryHistory {
     problems_since: Option<BTreeMap<String, Instant>>,
     last: Option<LastReconciliation>,
     has_administrator: bool,
+    lacks_scanner_robot: bool,
 }
 
 impl History {
@@ -57,6 +58,15 @@ impl History {
     /// Whether the registry is known to have an administrator, which stays true.
     pub fn has_administrator(&self, uid: &str, now: Instant) -> bool {
         self.0.with(uid, now, |history| history.has_administrator)
+    }
+
+    /// Whether the registry is known to have no robot for scanners.
+    pub fn lacks_scanner_robot(&self, uid: &str, now: Instant) -> bool {
+        self.0.with(uid, now, |history| history.lacks_scanner_robot)
+    }
+
+    pub fn note_scanner_robot(&self, uid: &str, may_exist: bool, now: Instant) {
+        self.0.with(uid, now, |history| history.lacks_scanner_robot = !may_exist);
     }
 
     pub fn note_administrator(&self, uid: &str, now: Instant) {

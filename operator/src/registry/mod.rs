@@ -1,5 +1,6 @@
 //! The controller of the custom resource `Registry`.
 
+pub mod admin_client;
 pub mod build;
 pub mod certificates;
 pub mod controller;
@@ -13,6 +14,7 @@ pub mod quick_check;
 pub mod reconcile;
 pub mod requeue;
 pub mod rollout_queue;
+pub mod scanning;
 pub mod secret_refs;
 pub mod status;
 pub mod validate;

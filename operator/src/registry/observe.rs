@@ -25,7 +25,7 @@ use crate::kubernetes::apply::Live;
 use crate::kubernetes::names::{ADMIN_PORT, Component, Names};
 use crate::kubernetes::object::{KINDS, Kind, to_json};
 use crate::kubernetes::pod_state::unschedulable;
-use crate::kubernetes::requests::{ReadError, list, secret};
+use crate::kubernetes::requests::{ReadError, list, list_selected, secret};
 use crate::nodes::objects::ReportResult;
 
 /// The limits for requests to pods: how many run in parallel, and the time for one and for all. The state of the other
@@ -39,9 +39,10 @@ const MAX_STORAGE_CLASSES: usize = 8;
 /// The current state of a registry. It is read once in each reconciliation, and does not change afterwards.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The operator's objects except Secrets, by kind and name.
+    /// The operator's objects except Secrets and those of the scanners, by kind and name.
     pub objects: BTreeMap<(Kind, String), DynamicObject>,
     pub pods: Vec<Pod>,
+    pub scanners: ObservedScanners,
     pub claims: Vec<PersistentVolumeClaim>,
     /// The Secrets of the operator, and those that the Registry refers to.
     pub secrets: BTreeMap<String, Secret>,
@@ -65,6 +66,13 @@ pub struct Observed {
     pub events: BTreeMap<(String, String), String>,
     /// The ingress classes of the cluster; `None` means that they were not read.
     pub ingress_classes: Option<Vec<warning_events::IngressClassInfo>>,
+}
+
+/// The objects and pods of the scanners. They are applied separately, so that their failures do not hold up the registry.
+#[derive(Clone, Debug, Default)]
+pub struct ObservedScanners {
+    pub objects: BTreeMap<(Kind, String), DynamicObject>,
+    pub pods: Vec<Pod>,
 }
 
 /// Whether a storage class exists, and whether its volumes can grow.
@@ -150,13 +158,19 @@ pub async fn registry(
         let (kind, list) = kind_and_list?;
         objects.extend(list.into_iter().map(|object| ((kind, object.name_any()), object)));
     }
-    let pods: Vec<Pod> = list(client, &names, &ApiResource::erase::<Pod>(&())).await?;
+    let (of_scanners, objects) = objects.into_iter().partition(|((_, name), _)| *name == names.scanner());
+    let mut scanners = ObservedScanners { objects: of_scanners, pods: Vec::new() };
+    let pod_kind = ApiResource::erase::<Pod>(&());
+    if registry.spec.scanning.is_some() {
+        scanners.pods = list_selected(client, &names, &pod_kind, &names.selector_text(Component::Scanner)).await?;
+    }
+    let pods: Vec<Pod> = list(client, &names, &pod_kind).await?;
     let claims: Vec<PersistentVolumeClaim> =
         list(client, &names, &ApiResource::erase::<PersistentVolumeClaim>(&())).await?;
     let secrets = secrets(client, registry, &names).await?;
     let lost = lost_volumes(client, &pods, &claims).await;
     let classes = storage_classes(client, &claims).await;
-    let mut observed = Observed { objects, pods, claims, secrets, lost, classes, at, ..Observed::default() };
+    let mut observed = Observed { objects, pods, scanners, claims, secrets, lost, classes, at, ..Observed::default() };
     warning_events::read_causes(client, registry, &mut observed).await;
     Ok(observed.with_pod_reports().await)
 }

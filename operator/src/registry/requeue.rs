@@ -24,11 +24,14 @@ pub struct Delay {
 }
 
 impl Delay {
-    /// Shortens the delay of a Registry that only waits for its agents, whose pods are not watched.
+    /// Shortens the delay of a Registry that only waits for its agents or its scanners, whose pods are not watched.
     #[must_use]
-    pub fn with_nodes(self, conditions: &[Condition]) -> Self {
-        let is_pending =
-            |found: &&Condition| found.type_ == "NodesTrust" && found.status != "True" && found.reason != "NotAllowed";
+    pub fn with_unwatched_pods(self, conditions: &[Condition]) -> Self {
+        let is_pending = |found: &&Condition| match found.type_.as_str() {
+            "NodesTrust" => found.status != "True" && found.reason != "NotAllowed",
+            "Scanning" => found.status != "True",
+            _ => false,
+        };
         match conditions.iter().find(is_pending).filter(|_| self.min == RESYNC_INTERVAL) {
             Some(pending) => Self { min: RETRY_IN_PROGRESS, cause: Some(pending.message.clone()), ..self },
             None => self,
@@ -91,7 +94,7 @@ mod tests {
     fn nodes_that_are_being_configured_are_checked_soon() {
         let with = |status: &str, reason: &str| {
             let condition = json!({ "type": "NodesTrust", "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
-            delay(&Findings::default(), true).with_nodes(&[serde_json::from_value(condition).unwrap()]).min
+            delay(&Findings::default(), true).with_unwatched_pods(&[serde_json::from_value(condition).unwrap()]).min
         };
         assert_eq!(with("Unknown", "Updating"), RETRY_IN_PROGRESS);
         assert_eq!([with("True", "NodesTold"), with("False", "NotAllowed")], [RESYNC_INTERVAL; 2]);

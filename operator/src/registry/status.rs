@@ -6,6 +6,7 @@ pub mod conditions;
 mod exposure;
 mod health;
 pub mod problems;
+pub mod scanning;
 pub mod spread;
 
 use std::collections::BTreeSet;
@@ -24,10 +25,12 @@ use crate::nodes::objects;
 use crate::registry::certificates::in_use::CertificateState;
 use crate::registry::observe::Observed;
 use crate::registry::plan::{IndexState, NodeReply, Plan};
+use crate::registry::scanning::ScannersApplied;
 use crate::registry::validate::ValidationError;
 use crate::runtime::condition::{ConditionDraft, condition_text};
 use crate::runtime::problem::Problem;
 use crate::runtime::progress;
+use crate::runtime::reconcile_error::ReconcileError;
 
 /// The results of a reconciliation, as input for the status.
 #[derive(Clone, Debug)]
@@ -63,6 +66,8 @@ pub struct Findings<'a> {
     pub waits_for_turn: Option<String>,
     /// An older Registry with the same host name.
     pub same_host: Option<String>,
+    /// `None` means that there are no scanners, or that they were not reconciled.
+    pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
 }
 
 impl Default for Findings<'_> {
@@ -85,6 +90,7 @@ impl Default for Findings<'_> {
             is_changed: false,
             waits_for_turn: None,
             same_host: None,
+            scanners: None,
         }
     }
 }
@@ -100,8 +106,6 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
         observed.pods_of(&names, component).filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect();
     let ready = pods.iter().filter(|pod| is_ready(pod)).count() as i32;
     let wanted = if single { 1 } else { registry.spec.replicas };
-    let selector: Vec<String> =
-        names.selector(component).into_iter().map(|(name, value)| format!("{name}={value}")).collect();
     let index = found.view.map(|view| index(registry, view));
     let mut conditions =
         conditions::all(registry, observed, found, &conditions::ConditionContext { ready, wanted, now });
@@ -116,7 +120,7 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
             .chain(progress::conditions(unfinished.as_ref(), &before.conditions, generation, now))
             .collect(),
         replicas: Some(pods.len() as i32),
-        selector: Some(selector.join(",")),
+        selector: Some(names.selector_text(component)),
         pods: Some(format!("{ready}/{wanted}")),
         version: found.view.map_or_else(|| in_use(pods.iter().copied().filter_map(image_tag)), version),
         index,

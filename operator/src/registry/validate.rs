@@ -49,6 +49,7 @@ pub(crate) const FORBIDDEN_SECRET_TYPES: [&str; 6] = [
     "kubernetes.io/ssh-auth",
 ];
 const MIN_CACHE_BYTES: u64 = 16 << 20;
+const MIN_SCANNER_DISK_BYTES: u64 = 64 << 20;
 const PULL_SECRET_TYPE: &str = "kubernetes.io/dockerconfigjson";
 pub(crate) const TLS_SECRET_TYPE: &str = "kubernetes.io/tls";
 
@@ -73,7 +74,27 @@ pub fn validate(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Vec<
     mirrors::validate_mirrors(registry, &mut problems);
     pods("spec.pods", &registry.spec.pods, &mut problems);
     pods("spec.index.pods", &registry.spec.index.pods, &mut problems);
+    scanning(registry, &mut problems);
     problems
+}
+
+fn scanning(registry: &Registry, problems: &mut Vec<ValidationError>) {
+    let Some(scanning) = &registry.spec.scanning else { return };
+    pods("spec.scanning", &scanning.pods, problems);
+    let mut report = |message: String| problems.push(ValidationError { reason: "InvalidSettings", message });
+    let [database, java_database] = scanning.databases(&registry.spec.mirrors).map(Some);
+    match (roadstead_config::Scanning { database, java_database, ..Default::default() }).databases() {
+        Ok([Some(_), Some(_)]) => {}
+        Ok(_) => report("spec.scanning: the name of a database is blank; write one, or remove the key".into()),
+        Err(why) => report(format!("spec.scanning: {why}")),
+    }
+    if scanning.interval_seconds().is_none() {
+        let interval = &scanning.interval;
+        report(format!("spec.scanning.interval: {interval:?} is not a duration of at least 1s; write it as 30m or 6h"));
+    }
+    if !quantity::size(&scanning.disk_size).is_ok_and(|bytes| bytes >= MIN_SCANNER_DISK_BYTES) {
+        report(format!("spec.scanning.diskSize: {:?} is not a size of at least 64Mi", scanning.disk_size.0));
+    }
 }
 
 /// The schema checks the size only if it is a quantity of Kubernetes.

@@ -12,5 +12,6 @@ pub mod operator;
 pub mod per_object;
 pub mod problem;
 pub mod progress;
+pub mod reconcile_error;
 pub mod shutdown;
 pub mod watch_errors;

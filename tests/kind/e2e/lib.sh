@@ -20,6 +20,13 @@ chart() {
         --wait --timeout 3m "$@" >/dev/null
 }
 
+# Turns `uses.enabled` off again. An operator that still reports must not lose its right to list workloads.
+stop_reports() {
+    kubectl --namespace "$system" scale deployment/roadstead-operator --replicas=0 >/dev/null
+    kubectl --namespace "$system" wait pods --selector app.kubernetes.io/name=roadstead-operator --for=delete --timeout=60s >/dev/null
+    chart
+}
+
 # Replaces the operator and its CRDs by those of the previous release, until the test ends.
 use_released_operator() {
     # Helm changes roles before the Pods that use them, so denied requests are expected.

@@ -3,6 +3,8 @@
 use serde_json::{Value, json};
 
 use roadstead_api::example::Example;
+use roadstead_api::exceptions::Exception;
+use roadstead_api::gates::Gate;
 use roadstead_api::stored::Stored;
 
 use super::super::AccessResource;
@@ -70,6 +72,28 @@ async fn a_stored_kind_is_reconciled_and_reports_mistakes_and_failed_events() {
     world.change(&path, &json!({ "spec": { "tags": ".*" } }));
     assert_eq!(reconcile().await, Err("Refused"));
     assert_eq!(calls(&world), ["registry PUT examples/team"; 2]);
+}
+
+#[tokio::test]
+async fn a_gate_is_kept_equal_and_shows_why_it_is_refused() {
+    type RegistryGate = Document<Stored<Gate>>;
+    let spec = json!({ "repositories": ["prod/**"], "mode": "Enforce", "signedBy": [{ "key": "a key" }] });
+    is_kept_equal::<RegistryGate>(spec.clone(), json!({ "spec": { "mode": "Report" } })).await;
+    let (world, path) = world::<RegistryGate>(spec);
+    world.refuse("PUT gates/team", 400, "signedBy[0].key: it is not PEM");
+    let error = world.reconcile::<RegistryGate>(&path).await.unwrap_err();
+    assert_eq!((error.reason, error.message.as_str()), ("Refused", "signedBy[0].key: it is not PEM"));
+    let signer = json!({ "key": "a key", "predicate": null });
+    world.change(&path, &json!({ "spec": { "signedBy": [signer] } }));
+    assert!(world.reconcile::<RegistryGate>(&path).await.unwrap_err().message.contains("predicate: there is no value"));
+}
+
+#[tokio::test]
+async fn an_expired_exception_is_applied_and_says_so() {
+    type RegistryException = Document<Stored<Exception>>;
+    let spec = json!({ "advisory": "CVE-2099-1", "repositories": ["a"], "reason": "unused", "expires": "2020-01-01" });
+    let (world, path) = world::<RegistryException>(spec);
+    assert!(world.reconcile::<RegistryException>(&path).await.unwrap().message.contains("expired at 2020-01-01"));
 }
 
 #[tokio::test]

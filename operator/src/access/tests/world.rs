@@ -10,16 +10,17 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 use kube::client::Body;
 use kube::runtime::events::Reporter;
+use roadstead_protocol::access::secret::TokenSecret;
 use roadstead_protocol::feature_level::INITIAL_LEVEL;
 use roadstead_protocol::rpc::client::CallError;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use serde_json::{Value, json};
 
-use crate::access::index_client::AdminClient;
 use crate::access::leader_lookup::Unavailable;
 use crate::access::pull_secret::token_in;
 use crate::access::reconcile::Reconciliation;
 use crate::access::{AccessResource, ReconcileError, Reconciled};
+use crate::registry::admin_client::AdminClient;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::operator::Operator;
 
@@ -181,7 +182,7 @@ impl World {
         (serde_json::from_value(self.get(path)).unwrap(), self.operator())
     }
 
-    fn operator(&self) -> Operator {
+    pub fn operator(&self) -> Operator {
         let world = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let world = world.clone();
@@ -285,9 +286,14 @@ impl State {
             }
             ("POST", ["robots", name, "tokens"]) => {
                 self.tokens += 1;
-                let id = format!("t{}", self.tokens);
+                let (mut id, mut text) = (format!("t{}", self.tokens), format!("rst_t{}", self.tokens));
+                if body["keep"] == 0 {
+                    self.registry.retain(|known, _| !known.starts_with(path));
+                    let token = TokenSecret::derive(name, &id);
+                    (text, id) = (token.text(), token.id);
+                }
                 let token = json!({
-                    "id": id, "account": name, "token": format!("rst_{id}"), "description": body["description"],
+                    "id": id, "account": name, "token": text, "description": body["description"],
                     "created": "2026-11-28T12:00:00Z",
                 });
                 self.registry.insert(format!("{path}/{id}"), token.clone());
@@ -336,6 +342,11 @@ impl State {
             ("PUT", ["examples", name]) => {
                 let status = json!({ "delivered": 0, "pending": 0, "failures": 0 });
                 let named = json!({ "name": name, "spec": body, "revision": 1, "status": status });
+                self.registry.insert(path.into(), named.clone());
+                (200, named)
+            }
+            ("PUT", ["gates" | "exceptions", name]) => {
+                let named = json!({ "name": name, "spec": body, "revision": 1 });
                 self.registry.insert(path.into(), named.clone());
                 (200, named)
             }

@@ -19,7 +19,7 @@ pub(super) const TLS_DIR: &str = "/etc/roadstead/tls";
 /// Whether the operator manages a configuration key, so that `spec.settings` may not set it.
 pub fn is_managed_key(key: &str) -> bool {
     let section = key.split('.').next().unwrap_or_default();
-    let is_managed = matches!(section, "cluster" | "tls" | "storage" | "access" | "log")
+    let is_managed = matches!(section, "cluster" | "tls" | "storage" | "access" | "log" | "scanning")
         || matches!(
             key,
             "server.role"
@@ -155,7 +155,7 @@ pub fn ldap_keys(ldap: &Ldap) -> Vec<(&'static str, String)> {
 }
 
 /// Escapes dollar signs, which Kubernetes would expand as references to variables.
-fn escape_dollars(value: &str) -> String {
+pub(super) fn escape_dollars(value: &str) -> String {
     value.replace('$', "$$")
 }
 

@@ -19,6 +19,7 @@ mod pods;
 mod registry;
 mod restore;
 mod revision;
+pub mod scanner;
 mod services;
 mod single;
 #[cfg(test)]
@@ -37,7 +38,7 @@ use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::object::Object;
 
 /// The configuration of the operator.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorConfig {
     /// The container image of this release.
     pub image: String,

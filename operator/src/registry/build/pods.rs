@@ -1,4 +1,4 @@
-//! Builds the pod template of every component. It complies with the Pod Security Standard `restricted`, and includes
+//! Builds the pod template of every component but the scanner. It complies with the Pod Security Standard `restricted`, and includes
 //! the settings of the Registry.
 
 use roadstead_types::digest::sha256_hex;
@@ -51,7 +51,7 @@ fn template_in(template: &Value) -> Option<&str> {
     template.pointer("/metadata/annotations")?.get(TEMPLATE_ANNOTATION)?.as_str()
 }
 
-fn hash(value: &Value) -> String {
+pub(super) fn hash(value: &Value) -> String {
     // The keys of a JSON map are sorted.
     sha256_hex(value.to_string().as_bytes()).chars().take(16).collect()
 }
@@ -80,7 +80,7 @@ fn spec(context: &BuildContext<'_>, component: Component, pods: &Pods, revision:
 
 /// The default security context of a pod. The SCC `restricted-v2` of OpenShift refuses IDs outside the range of the namespace, and fills
 /// in missing ones (`MustRunAsRange` for the user, `MustRunAs` for `fsGroup`).
-fn security_context(context: &BuildContext<'_>) -> Value {
+pub(super) fn security_context(context: &BuildContext<'_>) -> Value {
     let mut defaults = json!({ "runAsNonRoot": true, "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": { "type": "RuntimeDefault" } });
     if !context.config.is_openshift {
         for field in ["runAsUser", "runAsGroup", "fsGroup"] {
@@ -88,6 +88,14 @@ fn security_context(context: &BuildContext<'_>) -> Value {
         }
     }
     defaults
+}
+
+pub(super) fn container_security_context(pods: &Pods) -> Value {
+    let defaults = json!({
+        "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "runAsNonRoot": true,
+        "capabilities": { "drop": ["ALL"] }, "seccompProfile": { "type": "RuntimeDefault" },
+    });
+    merged(defaults, pods.container_security_context.as_ref())
 }
 
 fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revision: Revision) -> Value {
@@ -135,13 +143,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         "env": environment::build(context, component, revision),
         "ports": ports,
         "resources": resources,
-        "securityContext": merged(
-            json!({
-                "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "runAsNonRoot": true,
-                "capabilities": { "drop": ["ALL"] }, "seccompProfile": { "type": "RuntimeDefault" },
-            }),
-            pods.container_security_context.as_ref(),
-        ),
+        "securityContext": container_security_context(pods),
         "volumeMounts": mounts,
         // The last lines of the log become part of the pod's status, and the operator copies them into the status of
         // the Registry.
@@ -187,7 +189,7 @@ fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision)
 }
 
 /// Merges the security context of the Registry into the default one.
-fn merged<T: serde::Serialize>(defaults: Value, overrides: Option<&T>) -> Value {
+pub(super) fn merged<T: serde::Serialize>(defaults: Value, overrides: Option<&T>) -> Value {
     match (defaults, overrides.map(|overrides| json!(overrides))) {
         (Value::Object(mut defaults), Some(Value::Object(overrides))) => {
             defaults.extend(overrides.into_iter().filter(|(_, value)| !value.is_null()));
@@ -207,9 +209,6 @@ impl BuildContext<'_> {
     }
 
     fn pods(&self, component: Component) -> &Pods {
-        match component {
-            Component::Index => &self.registry.spec.index.pods,
-            Component::Registry | Component::All => &self.registry.spec.pods,
-        }
+        if component == Component::Index { &self.registry.spec.index.pods } else { &self.registry.spec.pods }
     }
 }

@@ -8,6 +8,7 @@ mod exposure;
 mod mirrors;
 mod placement;
 mod restricted;
+mod scanners;
 
 use std::collections::BTreeMap;
 

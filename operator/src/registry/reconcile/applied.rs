@@ -13,12 +13,15 @@ use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::Names;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
+use crate::registry::admin_client::AdminClient;
 use crate::registry::certificates::rotation;
 use crate::registry::controller::{EVENT_ACTION, Reconciler};
 use crate::registry::execute::{Executor, StepError};
 use crate::registry::first_admin;
 use crate::registry::plan::Step;
+use crate::registry::scanning::{Scanners, ScannersApplied};
 use crate::runtime::clock::now;
+use crate::runtime::reconcile_error::ReconcileError;
 
 /// The time limit of a step. The author of a Registry chooses the container image, and its pods may never respond.
 const STEP_TIMEOUT: Duration = Duration::from_mins(1);
@@ -39,6 +42,7 @@ pub(super) struct Outcome {
     pub step_failed: Option<(String, String)>,
     /// Why the step is not possible yet.
     pub step_postponed: Option<String>,
+    pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
 }
 
 impl Outcome {
@@ -65,6 +69,7 @@ impl Reconciler {
             outcome.add(self.apply_objects(registry, &desired).await);
             outcome.add(self.apply_node_trust(registry, &desired).await);
             outcome.add(Ok(self.offer_first_admin(registry, &desired).await));
+            outcome.scanners = Box::pin(self.reconcile_scanners(registry, &desired)).await;
             let step = desired.plan.step.as_ref().filter(|_| outcome.failed.is_none());
             if let Some(step) = step {
                 self.execute(registry, &desired, step, &mut outcome).await;
@@ -145,6 +150,29 @@ impl Reconciler {
                 false
             }
         }
+    }
+
+    async fn reconcile_scanners(
+        &self,
+        registry: &Registry,
+        desired: &Desired,
+    ) -> Option<Result<ScannersApplied, ReconcileError>> {
+        let admin_client = desired.view.leader().zip(desired.dialer.clone()).map(|(leader, dialer)| {
+            AdminClient::to_leader(&leader.name, dialer, &registry.spec.hostname, leader.level_in_force)
+        });
+        let scanners = Scanners {
+            operator: &self.operator,
+            config: &desired.constraints.settings,
+            history: &self.history,
+            registry,
+            observed: &desired.validated.observed,
+            trust: desired.validated.certificates.clients_trust.as_deref(),
+            admin_client,
+        };
+        let mut changes = Vec::new();
+        let result = scanners.reconcile(&mut changes).await;
+        self.report_changes(registry, &changes).await;
+        result
     }
 
     async fn execute(&self, registry: &Registry, desired: &Desired, step: &Step, outcome: &mut Outcome) {

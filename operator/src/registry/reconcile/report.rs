@@ -16,10 +16,9 @@ use crate::registry::observe::Observed;
 use crate::registry::quick_check::{LastReconciliation, MIN_CHECK_INTERVAL, fingerprint, spec_fingerprint};
 use crate::registry::status::problems::problems;
 use crate::registry::status::spread::spread;
-use crate::registry::status::{Findings, status};
+use crate::registry::status::{Findings, scanning, status};
 use crate::registry::{plan, requeue, secret_refs};
 use crate::runtime::clock::now;
-use crate::runtime::condition::ConditionDraft;
 use crate::runtime::metrics::Expiry;
 use crate::runtime::operator::ControllerError;
 
@@ -48,6 +47,7 @@ impl Applied {
             is_changed: outcome.is_changed,
             waits_for_turn: constraints.waits_for_turn.clone(),
             same_host: constraints.same_host.clone(),
+            scanners: outcome.scanners.clone(),
         }
     }
 }
@@ -80,7 +80,8 @@ impl Reconciler {
             self.rollouts.finish(&uid);
         }
         self.update_metrics(registry, &found, is_ready);
-        let requeue::Delay { min, max, cause } = requeue::delay(&found, is_ready).with_nodes(&status.conditions);
+        let requeue::Delay { min, max, cause } =
+            requeue::delay(&found, is_ready).with_unwatched_pods(&status.conditions);
         let written_version = if registry.status.as_ref() == Some(&status) {
             None
         } else {
@@ -106,9 +107,9 @@ impl Reconciler {
     /// Sends an event for each problem that was not reported yet.
     async fn send_warnings(&self, registry: &Registry, observed: &Observed, found: &Findings<'_>) {
         let mut problems = found.problems.clone();
-        problems.extend(
-            spread(registry, observed).filter(|condition| condition.is("False")).map(ConditionDraft::into_problem),
-        );
+        let others = spread(registry, observed).into_iter().chain(scanning::condition(registry, observed, found));
+        let redact = Redact::with_secrets(observed.secrets.values());
+        problems.extend(others.filter(|condition| condition.is("False")).map(|it| it.into_problem().redacted(&redact)));
         let uid = registry.uid().unwrap_or_default();
         for problem in self.operator.event_dedup.unreported(&uid, &problems, now()) {
             self.operator

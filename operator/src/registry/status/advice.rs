@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::kubernetes::pod_state::{pods_field, why_not_running};
+use crate::registry::build::scanner::COPY_CONTAINER;
 
 /// Words in the errors of containerd and CRI-O when a registry wants a login.
 const DENIED_PULL_WORDS: [&str; 5] = ["unauthorized", "forbidden", "denied", "authoriz", "no basic auth credentials"];
@@ -37,10 +38,13 @@ pub(super) fn why_pod_waits(pod: &Pod) -> Option<String> {
         return Some(why);
     }
     let (lower, secrets) = (why.to_ascii_lowercase(), format!("{}.imagePullSecrets", pods_field(pod)));
+    let mut first = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
+    let has_copied = first.any(|container| container.name == COPY_CONTAINER && container.ready);
+    let image = if has_copied { "spec.scanning.image" } else { "spec.image" };
     // Some registries deny the pull of an image that does not exist, and a back-off does not always repeat its cause.
     Some(if DENIED_PULL_WORDS.iter().any(|word| lower.contains(word)) {
-        format!("{why}; name a Secret that may pull the image in {secrets}, or correct spec.image")
+        format!("{why}; name a Secret that may pull the image in {secrets}, or correct {image}")
     } else {
-        format!("{why}; check spec.image, and {secrets} if the image needs a login")
+        format!("{why}; check {image}, and {secrets} if the image needs a login")
     })
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::advice::why_pod_waits;
 use super::problems::storage_failure;
 use super::spread::spread;
-use super::{ConditionDraft, Findings};
+use super::{ConditionDraft, Findings, scanning};
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::object::to_json;
@@ -56,6 +56,7 @@ pub fn all(
     if registry.spec.configures_nodes() {
         conditions.push(nodes(observed, found));
     }
+    conditions.extend(scanning::condition(registry, observed, found));
     conditions.push(if registry.spec.paused {
         ConditionDraft::new(
             "Paused",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::conditions::root_cause;
-use super::{ConditionDraft, Findings};
+use super::{ConditionDraft, Findings, scanning};
 use crate::runtime::progress::{PROGRESS_DEADLINE, SETTLE_TIME, Unfinished};
 
 /// What keeps a Registry with these conditions from being healthy.
@@ -27,7 +27,8 @@ pub(super) fn unfinished(conditions: &[ConditionDraft], found: &Findings<'_>) ->
     let recent = root_cause(found).map(|problem| Unfinished::new(&problem.reason, &problem.message));
     let certificates = with("CertificatesValid", "False").filter(|condition| condition.reason != "ExpiresSoon");
     let nodes = find("NodesTrust").filter(|condition| !condition.is("True"));
-    let other = with("Ready", "False").or_else(|| with("Progressing", "True")).or(certificates).or(nodes);
+    let scanners = conditions.iter().find(|condition| scanning::is_unfinished(condition));
+    let other = with("Ready", "False").or_else(|| with("Progressing", "True")).or(certificates).or(nodes).or(scanners);
     recent.or_else(|| other.map(cause))
 }
 

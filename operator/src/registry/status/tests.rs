@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 mod causes;
 mod health;
+mod scanners;
 
 use super::*;
 use crate::kubernetes::object::Kind;

@@ -4,6 +4,7 @@
 
 mod endpoint;
 mod mirrors;
+mod scanning;
 
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};

@@ -9,13 +9,16 @@ use futures::future::BoxFuture;
 use roadstead_api::call;
 use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_protocol::rpc::client::{CallError, Peer};
+use roadstead_protocol::rpc::dial::Dialer;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::API_RPC_PATH;
 
-use super::ReconcileError;
+use crate::runtime::reconcile_error::ReconcileError;
 
 /// The time limit of a call. A call may have to hash a password.
 const API_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum size of a response. All policies together have at most 1 MiB.
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 /// The transport of a call.
 pub type Transport = dyn Fn(ApiCall) -> BoxFuture<'static, Result<ApiReply, CallError>> + Send + Sync;
@@ -42,7 +45,8 @@ impl fmt::Debug for AdminClient {
 
 impl AdminClient {
     /// Connects to the leader.
-    pub fn to_leader(leader: Peer, hostname: &str, level: u32) -> Self {
+    pub fn to_leader(leader: &str, dialer: Arc<dyn Dialer>, hostname: &str, level: u32) -> Self {
+        let leader = Peer::with_answer_limit(leader, dialer, MAX_RESPONSE_BYTES);
         let transport = move |call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
             let leader = leader.clone();
             Box::pin(async move { leader.call(API_RPC_PATH, &call, API_TIMEOUT).await })
