@@ -15,7 +15,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
         .filter(|component| match component {
             Component::Index => spec.index.replicas > 1,
             Component::Registry => min_replicas > 1,
-            Component::All => false,
+            Component::All | Component::Scanner => false,
         })
         .map(|component| {
             let body = json!({
