@@ -31,13 +31,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Sends pushes and deletions of a registry to a receiver. A new value of the
-          annotation `roadstead.dev/resend` sends failures again.
+          Sends the events of a registry to a receiver. A new value of the annotation
+          `roadstead.dev/resend` sends failures again.
         properties:
           spec:
             description: >-
-              Sends pushes and deletions of a registry to a receiver. A new value of the
-              annotation `roadstead.dev/resend` sends failures again.
+              Sends the events of a registry to a receiver. A new value of the annotation
+              `roadstead.dev/resend` sends failures again.
             properties:
               ca:
                 description: CA certificates to trust for the receiver, in PEM.
@@ -53,9 +53,15 @@ spec:
                   - tag.deleted
                   - manifest.pushed
                   - manifest.deleted
+                  - scan.finished
+                  - scan.failed
+                  - gate.refused
+                  - gate.warned
+                  - exception.expiring
                   - tag.restored
+                  - vulnerability.found
                   type: string
-                maxItems: 5
+                maxItems: 50
                 type: array
               format:
                 default: standard

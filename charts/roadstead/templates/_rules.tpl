@@ -8,11 +8,11 @@
 # Reconcile the objects, and set their finalizer, which holds a deleted object until its registry is updated. Nothing else is
 # patched.
 - apiGroups: [roadstead.dev]
-  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications]
+  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications, registryexceptions, registrygates]
   verbs: [get, list, watch, patch]
 # Update the status.
 - apiGroups: [roadstead.dev]
-  resources: [registries/status, registrybackups/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status]
+  resources: [registries/status, registrybackups/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status, registryexceptions/status, registrygates/status]
   verbs: [patch]
 # Set owner references with blockOwnerDeletion. Where OwnerReferencesPermissionEnforcement is enabled, as in OpenShift, this needs
 # the permission to update the finalizers of the owner.
@@ -23,7 +23,8 @@
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [get, list, create, patch]
-# Store the keys of CAs. Only the pull secrets of RegistryRobots are deleted, when they are no longer needed.
+# Store the keys of CAs. Only the pull secrets of RegistryRobots and the token of the scanners are deleted, when they are no
+# longer needed.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, watch, create, patch, delete]
@@ -51,10 +52,10 @@
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
-# The pods that serve clients.
+# The pods that serve clients, and the scanners. Only the scanners are deleted, when the Registry no longer has them.
 - apiGroups: [apps]
   resources: [deployments]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Deleted when the Registry disables autoscaling.
 - apiGroups: [autoscaling]
   resources: [horizontalpodautoscalers]
@@ -191,5 +192,5 @@
 {{- end -}}
 {{/* All custom resources. */}}
 {{- define "roadstead.kinds" -}}
-registries registrybackups registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications
+registries registrybackups registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications registryexceptions registrygates
 {{- end -}}

@@ -12,7 +12,7 @@ pub struct ReconcileError {
     pub reason: &'static str,
     pub message: String,
     /// The object is `Stalled` when the error has lasted this long.
-    stalls_after: Duration,
+    pub stalls_after: Duration,
 }
 
 impl ReconcileError {
@@ -21,6 +21,7 @@ impl ReconcileError {
     }
 
     /// Gives a change of another object this much time to end the error.
+    #[must_use]
     pub fn with_time(self, time: Duration) -> Self {
         Self { stalls_after: self.stalls_after.max(time), ..self }
     }
