@@ -5,6 +5,7 @@
 //! [`crate::feature_level::ACCESS_LEVEL`].
 
 mod audit;
+mod authorization;
 mod session;
 
 use std::collections::BTreeSet;
@@ -13,7 +14,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::access::caller::{Caller, Denial};
+use crate::access::caller::Caller;
 use crate::access::issuer::Issuer;
 use crate::access::managed_by::SetManagedBy;
 use crate::access::policy::{Grant, Policy, PolicyEdit, Verb};
@@ -23,7 +24,10 @@ use crate::command::Command;
 use crate::mirror::{Mirror, MirrorManagedBy};
 use crate::resource::ResourceChange;
 pub use audit::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
-use roadstead_types::digest::Digest;
+pub use authorization::{
+    Allowed, Authorize, Authorized, AuthorizedAnswer, AuthorizedQuery, ReadableSources, RequestedPermission,
+    VisiblePage, VisibleRepositories,
+};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 pub use session::{
@@ -425,81 +429,3 @@ pub struct FirstAdministratorStatus {
     /// When the token for the first administrator expires, if there is one.
     pub offered_until: Option<Time>,
 }
-
-/// The permission that a caller needs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RequestedPermission {
-    /// None: only check that the credentials are still valid.
-    Nothing,
-    On(Verb, RepositoryName),
-    /// Manage the password and the tokens of this account.
-    Keep(String),
-    /// Manage accounts and policies.
-    Administrate,
-    /// Do the work of a scanner.
-    Scan,
-}
-
-/// Checks whether a caller has a permission.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Authorize {
-    pub caller: Caller,
-    pub asks: RequestedPermission,
-    /// The view must be as new as the query.
-    pub is_strict: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Authorized {
-    /// The feature level in force.
-    pub level: u32,
-}
-
-/// Reduces the wanted permissions to those that the caller has, for the scopes of a bearer token.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Allowed {
-    pub caller: Caller,
-    pub wanted: Vec<(RepositoryName, crate::access::policy::Verbs)>,
-}
-
-/// A query with its caller. It is authorized in the same view that answers it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AuthorizedQuery<Q> {
-    pub caller: Caller,
-    /// The view must be as new as the query, whatever the answer is.
-    pub is_strict: bool,
-    pub query: Q,
-}
-
-/// Lists the repositories after `last` that the caller can pull, in byte order.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct VisibleRepositories {
-    pub caller: Caller,
-    pub last: Option<String>,
-    pub limit: usize,
-    /// Whether the answer may end after a bounded number of repositories that the caller cannot pull.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub in_steps: bool,
-}
-
-/// The answer to [`VisibleRepositories`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VisiblePage {
-    pub items: Vec<RepositoryName>,
-    /// Whether there are more after the last one.
-    pub more: bool,
-    /// The last repository that was examined, if others may follow.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub examined: Option<String>,
-}
-
-/// Lists repositories that contain a blob and that the caller can pull.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ReadableSources {
-    pub caller: Caller,
-    pub digest: Digest,
-    pub limit: usize,
-}
-
-/// The answer to an authorized query, or the reason why it is denied.
-pub type AuthorizedAnswer<T> = Result<T, Denial>;

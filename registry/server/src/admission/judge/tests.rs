@@ -1,3 +1,5 @@
+//! What a gate says about findings, scans and exceptions.
+
 #![allow(clippy::unwrap_used)]
 
 use roadstead_config::input::document;

@@ -54,6 +54,7 @@ impl StoredPages for Gate {
         field("signedBy", "One of these must have signed", "須由其中之一簽署", Rows(SIGNER)),
         rare("trustedRoot", "Trusted root of a private Sigstore", "私有 Sigstore 的信任根", Lines),
         field("pulls", "Also judge the first pull", "首次拉取時也判定", Flag),
+        rare("readers", "Except the pulls of", "不判定這些帳號的拉取", Words("robot:second-site")),
     ];
     const PRESETS: &[Preset] = &[
         Preset {
