@@ -92,7 +92,7 @@ await test("findings come worst first, can be limited to fixable ones, and have 
 
 await test("a CVE in the search leads to a workload, and so does a package", async () => {
   const data = { images: [{ image: `${host}/build/cart:1`, workloads: ["shop/Deployment/cart"] }] };
-  run("curl", "-fsS", "-u", `root:${process.env.PASSWORD}`, "-X", "PUT", "--json", JSON.stringify(data), `${url}/api/v1/clusters/main/uses`);
+  run("curl", "-fsS", "-u", `root:${process.env.PASSWORD}`, "-X", "PUT", "-H", "content-type: application/json", "-d", JSON.stringify(data), `${url}/api/v1/clusters/main/uses`);
   await type("#search", "CVE-2099-0001");
   await press("form[role=search] button");
   check(await page.isVisible("tr:has-text('build/cart') >> text=main: shop/Deployment/cart"), await text());
