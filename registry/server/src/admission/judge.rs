@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::rules::{CompiledGate, ExceptionScope, Exceptions};
 use roadstead_api::gates::{GateResult, UnscannedRule, VulnerabilityRule};
 use roadstead_config::input::quantities::format_milliseconds;
+use roadstead_protocol::scan::ScanState;
 use roadstead_protocol::scan::queries::PlatformScan;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::Finding;
@@ -75,10 +76,11 @@ impl Objections {
             let on = scan.platform.as_ref().map(|platform| format!(" on {platform:.40}")).unwrap_or_default();
             let Some(findings) = findings else {
                 let why = scan.reason.as_ref().filter(|_| !scan.state.is_pending());
+                let advice = if scan.state == ScanState::Failed { "; `roadstead scan IMAGE` tries again" } else { "" };
                 unscanned.push((
                     why.is_none(),
                     format!(
-                        "not scanned{on} ({})",
+                        "not scanned{on} ({}{advice})",
                         why.map_or("its scan is under way; try again, or see `roadstead scan`", |why| why)
                     ),
                 ));

@@ -7,24 +7,24 @@ mod evidence;
 pub mod inventory;
 pub mod judge;
 pub mod metrics;
+mod pulls;
 pub mod rules;
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use moka::sync::Cache;
 
 pub use evidence::Subject;
 use roadstead_api::gates::GateResult;
 use roadstead_index::{Index, IndexError};
+use roadstead_protocol::changes::MountManifest;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateRefusal, Judged, Verdict};
 use roadstead_protocol::replication::ReplicationCommand;
 use roadstead_store::Store;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
-use roadstead_types::repository_name::RepositoryName;
 use rules::{CompiledGate, Rules};
 
 /// How often a command is sent again. Each time, the index names at most 1,000 tags, and gates may have changed.
@@ -62,14 +62,20 @@ fn may_set_tags(command: &Command) -> bool {
     }
 }
 
+fn mounts(command: &Command) -> &[MountManifest] {
+    match inner(command) {
+        Command::MountManifest(mount) => std::slice::from_ref(mount),
+        Command::Promote(promote) => &promote.mounts,
+        _ => &[],
+    }
+}
+
 /// The image of a candidate, with what the command itself brings for it.
 fn subject(command: &Command, Candidate { repository, digest, .. }: &Candidate) -> Subject {
     let mut subject = Subject::new(repository.clone(), *digest);
-    let (mut mounts, mut items) = ([].as_slice(), [].as_slice());
+    let mut items = [].as_slice();
     match inner(command) {
         Command::PutManifest(put) => subject.bytes = Some(put.bytes.clone()),
-        Command::MountManifest(mount) => mounts = std::slice::from_ref(mount),
-        Command::Promote(promote) => mounts = &promote.mounts,
         Command::Replication(command) => match &**command {
             ReplicationCommand::Commit(commit) => items = &commit.items,
             ReplicationCommand::ImportExport(export) => items = &export.tags,
@@ -80,7 +86,7 @@ fn subject(command: &Command, Candidate { repository, digest, .. }: &Candidate) 
         },
         _ => {}
     }
-    let mounts = mounts.iter().filter(|mount| mount.repository == *repository && mount.digest == *digest);
+    let mounts = mounts(command).iter().filter(|mount| mount.repository == *repository && mount.digest == *digest);
     subject.sources.extend(mounts.map(|mount| mount.from.clone()));
     subject.sources.dedup();
     let items = items.iter().filter(|item| item.repository == *repository && !item.deleted);
@@ -92,6 +98,9 @@ fn subject(command: &Command, Candidate { repository, digest, .. }: &Candidate) 
 impl Admission<'_> {
     /// Submits a command with the verdicts that it needs. Also returns what gates in the mode `Warn` would refuse.
     pub async fn submit(self, who: Option<&str>, command: Command) -> Result<(Outcome, Vec<String>), IndexError> {
+        if !mounts(&command).is_empty() {
+            Box::pin(self.pull_sources(who, &command)).await?;
+        }
         let again = may_set_tags(&command).then(|| command.clone());
         match (self.index.submit(who, command).await, again) {
             (Err(IndexError::Refused { refusal: Refusal::NeedsVerdicts { candidates }, .. }), Some(command)) => {
@@ -136,38 +145,6 @@ impl Admission<'_> {
                 changed.warnings.clone_from(&warnings);
             }
             return Ok((outcome, warnings));
-        }
-        Err(unavailable("the gates keep changing; try again"))
-    }
-
-    /// Judges the first pull of an image, and admits it. `bytes` are its manifest, which a mirror may not have stored. Returns a warning.
-    pub async fn pull(
-        self,
-        who: Option<&str>,
-        (repository, digest): (&RepositoryName, Digest),
-        bytes: Option<Bytes>,
-    ) -> Result<Option<String>, IndexError> {
-        let subject = Subject { bytes, is_pull: true, ..Subject::new(repository.clone(), digest) };
-        for _ in 0..MAX_ROUNDS {
-            let rules = Rules::current(self.index).await?;
-            let gates: Vec<_> =
-                rules.active().filter(|gate| gate.scope.pulls && gate.scope.covers(repository)).collect();
-            if gates.iter().all(|gate| gate.spec.readers.iter().any(|reader| Some(reader.as_str()) == who)) {
-                return Ok(None);
-            }
-            let (platforms, warning) = self.decide(who, (&rules, gates), &subject, None).await?;
-            let admit = GateCommand::AdmitPull {
-                repository: repository.clone(),
-                digests: [vec![digest], platforms].concat(),
-                revision: rules.revision,
-                warning: warning.clone(),
-            };
-            match self.index.submit(who, Command::Gate(Box::new(admit))).await {
-                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
-                result => {
-                    return result.map(|_| warning.map(|reason| format!("this image would be refused by {reason}")));
-                }
-            }
         }
         Err(unavailable("the gates keep changing; try again"))
     }

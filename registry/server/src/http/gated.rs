@@ -5,6 +5,7 @@ use http::StatusCode;
 use super::HandlerContext;
 use crate::api_error::{ApiError, Code};
 use crate::upstream::REPLICATION_HEADER;
+use crate::web::frame::address;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::gate::{GetPullGuard, PullGuard};
@@ -12,6 +13,7 @@ use roadstead_protocol::query::Manifest;
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::content::Content;
 use roadstead_types::image_document::ImageDocument;
+use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -42,7 +44,9 @@ pub async fn admit(
         return Ok(None);
     }
     let (app, digest) = (&call.context.app, manifest.digest);
-    if let Some(mirrored) = super::mirrored::of_name(call, repository) {
+    let mirrored = super::mirrored::of_name(call, repository);
+    let is_passed_through = mirrored.is_some() && manifest.fetched.is_none();
+    if let Some(mirrored) = mirrored {
         mirrored.fetch_signatures(manifest).await;
     }
     match app.admission().pull(call.context.subject(), (repository, digest), manifest.bytes.clone()).await {
@@ -51,8 +55,15 @@ pub async fn admit(
                 _ if call.headers.contains_key(REPLICATION_HEADER) => {
                     "; to copy all images, name the account of this replication in `readers` of the gate".to_owned()
                 }
+                _ if is_passed_through => {
+                    "; the mirror could not store it with its signatures, so check its quota and the free space"
+                        .to_owned()
+                }
                 _ if refusal.is_waiting => String::new(),
-                Some(url) => format!("; see {}/{repository}@{digest}", url.trim_end_matches('/')),
+                Some(url) => {
+                    let image = ImageName { repository: repository.clone(), tag: None, digest: Some(digest) };
+                    format!("; see {}{}", url.trim_end_matches('/'), address(&image))
+                }
                 None => format!("; see `roadstead check {repository}@{digest}`"),
             };
             Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{refusal}{details}")))

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use super::super::{blobs, links, queries, settings};
+use super::super::{blobs, links, queries, scans, settings};
 use super::fills::{self, CacheFillRecord, FILL_KEY};
 use super::{Kind, definitions};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
@@ -13,8 +13,8 @@ use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
-/// Finds the objects that a backup needs in the records of its snapshot: those of all blobs that cannot be fetched again, whether the
-/// backup has pinned them or not.
+/// Finds the objects that a backup needs in the records of its snapshot: those of SBOMs, and of all blobs that cannot be fetched again,
+/// whether the backup has pinned them or not.
 #[derive(Debug, Default)]
 pub struct NeededObjects {
     pinned: Vec<(ObjectKey, u64)>,
@@ -36,6 +36,9 @@ impl NeededObjects {
             };
             let list = if blob.is_mirrored { self.unpinned.entry(key.to_vec()).or_default() } else { &mut self.pinned };
             list.extend(blob.segments.into_iter().filter_map(object));
+        }
+        if table == Table::Scans {
+            self.pinned.extend(scans::sbom_object(key, value)?);
         }
         let Some((kind, rest)) = key.split_first().filter(|_| table == Table::Mirrors) else { return Ok(()) };
         if *kind == Kind::Definition as u8 {

@@ -21,8 +21,9 @@ use roadstead_types::segment::SegmentLocation;
 const MAX_ATTEMPTS: u32 = 3;
 /// After the first failure. The second delay is five times as long.
 const RETRY_DELAY_MS: u64 = 2000;
-/// After the last attempt.
-const NEW_ATTEMPTS_MS: u64 = 24 * 3_600_000;
+/// After the last attempt, since an outage may have caused the failures. If the new ones fail too, the pause is long.
+const NEW_ATTEMPTS_MS: u64 = 10 * 60_000;
+const LATER_ATTEMPTS_MS: u64 = 24 * 3_600_000;
 /// The most repositories of an image that get the event of its scan.
 const MAX_NOTIFIED_REPOSITORIES: usize = 20;
 const MAX_REASON_CHARS: usize = 300;
@@ -163,7 +164,8 @@ fn finish(
                 pending.lease = None;
                 record.pending = Some(pending);
             } else {
-                queue::push(transaction, entry.time.after(NEW_ATTEMPTS_MS), &Item::RetryScan { digest: *digest });
+                let pause = if is_announced { NEW_ATTEMPTS_MS } else { LATER_ATTEMPTS_MS };
+                queue::push(transaction, entry.time.after(pause), &Item::RetryScan { digest: *digest });
             }
         }
     }

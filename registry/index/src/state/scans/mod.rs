@@ -64,7 +64,7 @@ enum Priority {
     Running,
     /// The newest push comes first.
     Pushed,
-    /// Trivy was upgraded, or the scan failed a day ago.
+    /// Trivy was upgraded, or the scan has failed before.
     Outdated,
 }
 
@@ -168,6 +168,14 @@ pub fn is_enabled(records: &dyn Records) -> Result<bool, RecordsError> {
 
 fn get(records: &dyn Records, digest: &Digest) -> Result<Option<ScanRecord>, RecordsError> {
     load(records, Table::Scans, &Kind::Record.key(digest))
+}
+
+/// The object of the SBOM in a record of [`Table::Scans`], with its length.
+pub fn sbom_object(key: &[u8], value: &[u8]) -> Result<Option<(ObjectKey, u64)>, RecordsError> {
+    if key.first() != Some(&(Kind::Record as u8)) {
+        return Ok(None);
+    }
+    Ok(decode::<ScanRecord>(Table::Scans, value)?.read.map(|Read(length, key, ..)| (key, length)))
 }
 
 /// Replaces or removes the record of an image. An SBOM that it no longer has is condemned.

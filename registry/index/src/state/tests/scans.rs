@@ -175,19 +175,22 @@ fn the_image_of_a_dead_worker_goes_to_another_and_the_late_result_is_refused() {
 }
 
 #[test]
-fn an_image_that_kills_three_workers_has_failed_and_is_tried_again_after_a_day() {
+fn an_image_that_kills_three_workers_has_failed_and_is_tried_again_soon_and_then_each_day() {
     let mut world = scanning();
     let digest = world.push_runnable("team/app", "a", &[]).digest;
-    for lease in 0..4 {
-        assert_eq!(world.queue(), [digest]);
-        world.ok(scan(ScanCommand::Claim { digest, lease }));
-        world.later(LEASE_MS);
+    for pause in [HOUR / 6, 24 * HOUR] {
+        for lease in 0..4 {
+            world.later(LEASE_MS);
+            assert_eq!(world.queue(), [digest]);
+            world.ok(scan(ScanCommand::Claim { digest, lease }));
+        }
+        world.later(pause - 1);
+        world.expire();
+        assert_eq!((world.states("team/app", digest), world.queue()), (vec![ScanState::Failed], Vec::new()));
+        world.later(1);
+        world.expire();
     }
-    assert_eq!((world.states("team/app", digest), world.queue()), (vec![ScanState::Failed], Vec::new()));
-    assert_eq!(world.security_events(), ["scan.failed"]);
-    world.later(24 * HOUR);
-    world.expire();
-    assert_eq!(world.queue(), [digest]);
+    assert_eq!((world.queue(), world.security_events()), (vec![digest], vec!["scan.failed"]));
 }
 
 #[test]
@@ -206,6 +209,9 @@ fn an_sbom_comes_back_with_an_undo_and_goes_with_the_undo_window() {
     let digest = world.push_runnable("team/app", "a", &["v1"]).digest;
     world.read(digest);
     let SegmentLocation::Object(key) = world.ask(GetSbom { digest }).unwrap().sbom.place else { panic!("inline") };
+    let mut needed = crate::state::mirrors::restore::NeededObjects::default();
+    world.records.all().for_each(|((table, key), value)| needed.read(*table, key, value).unwrap());
+    assert_eq!(needed.finish(), [(key.clone(), 4)], "a backup needs it");
     world.ok(delete("team/app", Some(digest)));
     world.ok(undo(world.position));
     assert_eq!(world.states("team/app", digest), [ScanState::Scanned]);

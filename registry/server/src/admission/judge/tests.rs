@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 use roadstead_config::input::document;
-use roadstead_protocol::scan::ScanState;
 use roadstead_types::finding::Severity;
 
 use super::*;

@@ -16,6 +16,7 @@ use crate::cli::table::print_rows;
 use crate::cli::terminal::{count, print_line};
 use crate::cli::times::{now, parse_duration};
 use roadstead_api::exceptions::Exception;
+use roadstead_api::gates::Gate;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Stored, StoredKind};
 use roadstead_types::digest::Digest;
@@ -130,6 +131,9 @@ impl MoreCommands for ExceptionCommand {
         let (all, api): (std::collections::BTreeMap<_, _>, _) =
             (all.into_iter().map(|it| (name(&it), it)).collect(), &api);
         api.run(|client| async move {
+            for gate in all.values().filter_map(|exception| exception.gate.as_ref()) {
+                client.call(Stored::<Gate>::get(gate)).await?;
+            }
             for (done, (name, exception)) in all.iter().filter(|_| !is_dry).enumerate() {
                 let stopped = || format!("could not make the exception {name}, after {done} others");
                 client

@@ -197,13 +197,11 @@ impl Handler for api::GetScanStatus {
                 reason: scan.reason.unwrap_or_default(),
             };
         let scanned = unscanned.scanned.map(|count| (ScanState::Scanned, count));
-        // They are about all images.
-        let warnings = if scanned.is_some() { warnings(&status, context.index.time()) } else { Vec::new() };
         Ok(ScanStatus {
             enabled: status.is_enabled,
             images: unscanned.images.into_iter().chain(scanned).collect(),
             coverage,
-            warnings,
+            warnings: warnings(&status, context.index.time()),
             needs_confirmation: status.inventory.held.is_some_and(|held| !held.is_confirmed),
             problems: unscanned.problems.into_iter().map(problem).collect(),
         })

@@ -197,7 +197,7 @@ fn affected_rows(image: &AffectedImage) -> impl Iterator<Item = [String; 5]> {
 fn print_coverage(coverage: &Coverage) {
     let Some((built, age)) = coverage.database.as_ref().zip(coverage.database_age_seconds) else {
         return print_line(
-            "no image is scanned yet, since no scanner has loaded a database; see `roadstead scanner --help`",
+            "there are no findings until a scanner has matched the packages with a database; see `roadstead scanner --help`",
         );
     };
     print_line(&format!("database of {built} ({} old)", count(age / 3600, "hour")));

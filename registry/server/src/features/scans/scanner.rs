@@ -111,10 +111,21 @@ impl Scanner {
         };
         let (digest, lease) = (*digest, *lease);
         let renew = || self.registry.send(RenewScan { digest, lease }, ());
-        let result = with_lease(renew, async { Ok(self.read(task).await) }).await?;
-        let result = result.unwrap_or_else(|error| ScanResult::Failed { reason: format!("{error:#}") });
-        let failure = if let ScanResult::Failed { reason } = &result { Some(reason.clone()) } else { None };
-        self.registry.send(FinishScan { digest, lease }, result).await?;
+        let work = async {
+            let result =
+                self.read(task).await.unwrap_or_else(|error| ScanResult::Failed { reason: format!("{error:#}") });
+            // While the store is down, the result waits here, and the image keeps its attempts.
+            loop {
+                match self.registry.send(FinishScan { digest, lease }, result.clone()).await {
+                    Err(error) if has_status(&error, 503) || has_status(&error, 507) => {
+                        sleep(RENEWAL_INTERVAL / 3).await
+                    }
+                    sent => break sent.map(|()| result),
+                }
+            }
+        };
+        let failure =
+            if let ScanResult::Failed { reason } = with_lease(renew, work).await? { Some(reason) } else { None };
         self.has_read.notify_one();
         tracing::debug!(repository = %task.repository, %digest, failure, "read an image");
         failure.map_or(Ok(()), |reason| Err(anyhow::anyhow!("{}@{digest}: {reason}", task.repository)))

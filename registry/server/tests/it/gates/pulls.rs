@@ -54,6 +54,9 @@ async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not
         assert_has(&refusal(pull(&node, "prod/app", &reference).await), &["gate prod: not signed", &page]);
         node.head(&format!("/v2/prod/app/manifests/{reference}")).await.expect(200);
     }
+    let developer = robot(&server, "developer", "--allow **=pull --allow home/**=push");
+    let release = json!({ "name": "mine", "moves": [{ "from": "prod/app:dev", "to": "home/app:1" }] });
+    assert_has(&refusal(api(&developer, "POST", "releases", &release).await), &["gate prod: not signed"]);
     // Its token is only for a pull, as that of cosign is before it signs.
     let token = crate::access::bearer(&ci, &["repository:prod/app:pull"]).await;
     pull(&ci.authorized(&format!("Bearer {token}")), "prod/app", "dev").await.expect(200);

@@ -116,6 +116,7 @@ async fn the_owner_of_a_repository_is_bound_by_its_gate_and_makes_neither_gates_
     let waive =
         format!("exception add --gate prod --digest {} --repository prod/app --reason outage", digest_of(&manifest));
     assert_has(&cli(&server, &format!("{waive} --expires 2d"), "").unwrap_err(), &["at most a day"]);
+    cli(&server, &format!("{waive} --expires 2h").replace("--gate prod", "--gate typo"), "").unwrap_err();
     cli(&server, &format!("{waive} --expires 2h"), "").unwrap();
     owner.put_manifest("prod/app", "1", &manifest).await.expect(201);
     refusal(owner.put_manifest("prod/app", "2", &owner.image("prod/app", "other").await).await);
