@@ -287,7 +287,8 @@ mod tests {
             let key = format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----", MARKED[3]);
             let encoded = |text: &str| serde_json::to_value(k8s_openapi::ByteString(text.as_bytes().to_vec())).unwrap();
             let namespace = path.split('/').nth(4).unwrap_or_default().to_owned();
-            let metadata = json!({ "name": format!("x-{namespace}"), "annotations": { LAST_APPLIED_ANNOTATION: message, "other": message } });
+            let prefix = if request.uri().query().is_some_and(|query| query.contains("scanner")) { "s" } else { "x" };
+            let metadata = json!({ "name": format!("{prefix}-{namespace}"), "annotations": { LAST_APPLIED_ANNOTATION: message, "other": message } });
             let object = if path.ends_with("/secrets") {
                 let data = json!({ "password": encoded(MARKED[0]), "secretAccessKey": encoded(MARKED[1]), "tls.key": encoded(&key) });
                 json!({ "metadata": metadata, "data": data })

@@ -13,7 +13,7 @@ pub struct Kind {
     /// Whether the kind belongs to an add-on that the cluster may lack, such as cert-manager.
     pub optional: bool,
     /// Whether objects that are no longer needed are deleted. Objects that every registry always has, and those with private keys or
-    /// passwords keys, are never deleted.
+    /// passwords, are never deleted. Only the Deployment and the Secret of scanners are, by their own code.
     pub prunable: bool,
 }
 

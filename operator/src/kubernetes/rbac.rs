@@ -388,9 +388,9 @@ mod tests {
     #[test]
     fn the_operator_may_create_every_kind_and_delete_only_those_that_it_prunes() {
         for kind in KINDS {
-            // StatefulSets are recreated to change their volume claim templates, and pull secrets of robots are
-            // deleted.
-            let is_deleted = kind.prunable || ["StatefulSet", "Secret"].contains(&kind.kind);
+            // StatefulSets are recreated to change their volume claim templates, and pull secrets of robots and the
+            // Deployment of scanners are deleted.
+            let is_deleted = kind.prunable || ["StatefulSet", "Secret", "Deployment"].contains(&kind.kind);
             check_verbs(role("roadstead.rules"), kind, is_deleted);
         }
         for kind in [DAEMON_SET].into_iter().chain(Kind::named("ConfigMap")) {

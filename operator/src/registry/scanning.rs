@@ -117,10 +117,9 @@ impl Scanners<'_> {
 
 fn level_too_low(names: &Names, level: u32) -> ReconcileError {
     let message = format!(
-        "scanning needs feature level {DRAFT_LEVEL}, but level {level} is in force: once all index nodes support it, set \
-         spec.index.featureLevel to Automatic, or run kubectl -n {} exec {} -- roadstead index raise",
-        names.namespace,
-        names.pod(0)
+        "scanning needs feature level {DRAFT_LEVEL}, but level {level} is in force: the operator raises it once all index \
+         nodes support it, after kubectl -n {} patch registry {} --type merge -p '{}'",
+        names.namespace, names.name, r#"{"spec":{"index":{"featureLevel":"Automatic"}}}"#
     );
     ReconcileError::new("FeatureLevelTooLow", message)
 }

@@ -76,6 +76,6 @@ async fn a_restored_robot_is_deleted_if_the_registry_has_no_scanners() {
 async fn below_its_feature_level_scanning_names_the_command_that_raises_it() {
     let world = World::default();
     let message = reconcile(&world, &History::default(), Some("trivy"), 10).await.unwrap();
-    assert!(message.ends_with("kubectl -n images exec r-index-0 -- roadstead index raise"), "{message}");
+    assert!(message.contains("kubectl -n images patch registry r ") && message.contains("Automatic"), "{message}");
     assert_eq!(world.writes(), [""; 0]);
 }
