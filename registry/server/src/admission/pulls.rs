@@ -39,9 +39,11 @@ impl Admission<'_> {
             };
             match self.index.submit(who, Command::Gate(Box::new(admit))).await {
                 Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
-                result => {
-                    return result.map(|_| warning.map(|reason| format!("this image would be refused by {reason}")));
+                // On a full disk, each pull is judged.
+                Ok(_) | Err(IndexError::Full { .. }) => {
+                    return Ok(warning.map(|reason| format!("this image would be refused by {reason}")));
                 }
+                Err(error) => return Err(error),
             }
         }
         Err(unavailable("the gates keep changing; try again"))

@@ -284,7 +284,9 @@ fn workers_that_die_at_any_step_leave_nothing_stuck_and_no_object_without_an_own
         }
         world.queue().into_iter().for_each(|digest| world.read(digest));
         let sboms = world.ask(ListSboms { only_unmatched: false, last: None, limit: 9 }).0;
-        sboms.iter().for_each(|listed| world.count(listed.digest, listed.read.time));
+        for listed in &sboms {
+            world.count(listed.digest, listed.read.time);
+        }
         let status = world.ask(GetScanStatus);
         assert_eq!(status.images.values().sum::<u64>(), sboms.len() as u64, "seed {seed}: {status:?}");
         assert!(status.images.keys().all(|state| *state == ScanState::Scanned), "seed {seed}: {status:?}");

@@ -49,9 +49,9 @@ async fn affected_begins_with_what_runs_and_has_only_what_the_caller_can_pull() 
     }
     assert_eq!(team.root.get("/api/v1/scans").await.json()["coverage"]["runningElsewhere"], 1);
     for path in ["vulnerabilities", "scans/sbom", "signers", "gate-checks"] {
-        team.bob.get(&format!("/api/v1/{path}?image=team/idle:1")).await.expect(200);
+        team.bob.get(&format!("/api/v1/{path}?repository=team/idle&tag=1")).await.expect(200);
         assert!(
-            team.bob.get(&format!("/api/v1/{path}?image=team/secret/db:1")).await.status.is_client_error(),
+            team.bob.get(&format!("/api/v1/{path}?repository=team/secret/db&tag=1")).await.status.is_client_error(),
             "{path}"
         );
     }
@@ -79,7 +79,7 @@ async fn pages_of_affected_images_have_each_once() {
         last = page["next"].as_str().map(|next| format!("&last={next}"));
     }
     all.sort();
-    assert_eq!(all, Vec::from_iter((0..7).map(|number| format!("\"team/{number}\""))));
+    assert_eq!(all, (0..7).map(|number| format!("\"team/{number}\"")).collect::<Vec<_>>());
 }
 
 #[tokio::test]
@@ -94,7 +94,7 @@ async fn a_damaged_inventory_answers_nothing_until_it_is_built_again_and_a_store
     assert_eq!(affected(&team.root, &format!("advisory={CVE}")).await, ["team/app"]);
     scanner.scan(&[bad]).await;
     team.registry.store.damage(3);
-    for path in [&path, "/api/v1/vulnerabilities?image=team/app:1"] {
+    for path in [&path, "/api/v1/vulnerabilities?repository=team/app&tag=1"] {
         assert_has(&team.root.get(path).await.expect(503).json().to_string(), &["built again"]);
     }
     scanner.scan(&[bad]).await;
@@ -114,7 +114,7 @@ async fn a_malformed_sbom_or_a_late_one_leaves_no_object_and_no_clean_image() {
     scanner.post(&format!("results?digest={digest}&lease=1"), read(&sbom)).await.expect(409);
     assert_eq!(team.registry.store.count(), objects);
     scanner.post(&path, json!({ "unsupported": { "reason": "Plan 9" } })).await;
-    let found = team.bob.get("/api/v1/vulnerabilities?image=team/app:1").await.json()["platforms"][0].take();
+    let found = team.bob.get("/api/v1/vulnerabilities?repository=team/app&tag=1").await.json()["platforms"][0].take();
     assert_eq!(
         [&found["state"], &found["reason"], &found["findings"]],
         [&json!("unsupported"), &json!("Plan 9"), &Value::Null]
@@ -129,8 +129,8 @@ fn serve_with_scans_and_without_trivy_says_how_to_get_it() {
         "--scan",
         "--listen",
         "127.0.0.1:0",
-        "--set",
-        "admin.listen=127.0.0.1:0",
+        "--admin-listen",
+        "127.0.0.1:0",
         "--data",
         data.path().to_str().unwrap(),
     ];

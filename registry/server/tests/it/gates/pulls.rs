@@ -69,8 +69,23 @@ async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not
 }
 
 #[tokio::test]
+async fn on_a_full_disk_a_signed_image_is_still_pulled_for_the_first_time_and_an_unsigned_one_is_not() {
+    let (mut server, key) = (start(&[]).await, Key::generate());
+    gate(&server, &format!("pulls: true, {}", signed_by(&key)));
+    let [signed, unsigned] =
+        [push_untagged(server.client(), "prod/app", "a").await, push_untagged(server.client(), "prod/app", "b").await];
+    sign(server.client(), "prod/app", &image("a"), &key).await;
+    cli(&server, "policy apply read -", "rules: [{subjects: [everyone], repositories: ['**'], deny: [push]}]").unwrap();
+    server.terminate().await;
+    let full = Server::wanting_space(2, server.data()).await;
+    pull(full.client(), "prod/app", signed).await.expect(200);
+    refusal(pull(full.client(), "prod/app", unsigned).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_serves_an_image_once_it_is_scanned_and_its_upstream_has_a_signature() {
     let (server, upstream, key) = (start(&[]).await, FakeUpstream::start().await, Key::generate());
+    upstream.change(|habits| habits.has_referrers_api = true);
     cli(&server, "mirror apply prod -", &format!("from: {}", upstream.url())).unwrap();
     gate(&server, &format!("{PULLS}, {}", signed_by(&key)));
     let (client, scanner) = (server.client(), StandIn::start(&server).await);

@@ -60,10 +60,11 @@ async fn a_second_site_that_is_a_reader_copies_what_the_primary_refuses_to_other
     refusal(pull(&robot(&primary, "node", "--allow **=pull"), "prod/app", "dev").await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_move_copies_the_signed_tags_and_neither_copies_nor_passes_through_the_others() {
     let (server, source, key) = (start(&[]).await, FakeUpstream::start().await, Key::generate());
     gate(&server, &signed_by(&key));
+    source.change(|habits| habits.has_referrers_api = true);
     let [good, _] = ["good", "bad"].map(|tag| source.add_image("prod/app", tag, tag.into()));
     let bundle = key.bundle(&good.digest.to_string(), COSIGN_PREDICATE);
     source.add_manifest("prod/app", "", &bundle_manifest(&good.manifest, &bundle));

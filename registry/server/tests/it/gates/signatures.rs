@@ -28,7 +28,7 @@ async fn only_a_signature_of_the_named_key_over_this_digest_counts_in_either_for
     attach(client, "build/app", &image("junk"), b"{\"mediaType\":").await;
     for (tag, is_signed) in [("bundle", true), ("tag", true), ("wrong-key", false), ("copied", false), ("junk", false)]
     {
-        let signers = client.get(&format!("/api/v1/signers?image=build/app:{tag}")).await.expect(200).json();
+        let signers = client.get(&format!("/api/v1/signers?repository=build/app&tag={tag}")).await.expect(200).json();
         assert_eq!(signers["verified"], json!(Vec::from_iter(is_signed.then_some("CI"))), "{tag}");
         match promote(&server, tag) {
             Ok(_) => assert!(is_signed, "{tag}"),

@@ -136,7 +136,7 @@ async fn a_vex_document_makes_all_of_its_exceptions_or_none() {
     let fixed = statement("fixed", &format!("pkg:oci/app@{bad}"));
     for malformed in [
         String::new(),
-        document(std::slice::from_ref(&fixed)).replace("]}]", "]}"),
+        document(std::slice::from_ref(&fixed)).trim_end_matches('}').to_owned(),
         document(&[fixed.clone(), statement("harmless", "pkg:oci/app")]),
         document(&[fixed.clone(), statement("fixed", "pkg:oci/app?repository_url=registry.test/bank/app")]),
     ] {
