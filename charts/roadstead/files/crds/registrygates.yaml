@@ -60,6 +60,15 @@ spec:
                   a gate does nothing else.
                 nullable: true
                 type: boolean
+              readers:
+                description: >-
+                  Accounts whose pulls it neither judges nor admits, such as `robot:second-site`.
+                  All gates on these pulls must name them.
+                items:
+                  type: string
+                maxItems: 50
+                nullable: true
+                type: array
               registry:
                 description: Name of the Registry, in the same namespace.
                 maxLength: 40
