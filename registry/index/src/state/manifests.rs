@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
-use super::gates::admissions;
+use super::gates::{self, admissions};
 use super::queue::{self, Item};
 use super::{
     Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, scans,
@@ -15,7 +15,7 @@ use super::{
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
-use roadstead_protocol::feature_level::CHANGES_LEVEL;
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -203,7 +203,10 @@ pub fn mount(
     digest: &Digest,
     manifest: ManifestRecord,
 ) -> Result<(), RecordsError> {
-    let record = ManifestRecord { time: entry.time, who: entry.who.map(str::to_owned), ..manifest };
+    // Gates try the oldest signatures first.
+    let is_signature = manifest.subject.is_some() && gates::is_bundle(manifest.artifact_type.as_deref());
+    let time = if is_signature && entry.level >= DRAFT_LEVEL { manifest.time } else { entry.time };
+    let record = ManifestRecord { time, who: entry.who.map(str::to_owned), ..manifest };
     let referrer = match &record.subject {
         Some(subject) => transaction
             .get(Table::Referrers, &keys::pair(from, subject, digest))?

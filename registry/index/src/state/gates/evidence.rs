@@ -22,6 +22,10 @@ const BUNDLE_TYPE: &str = "application/vnd.dev.sigstore.bundle";
 /// <https://github.com/sigstore/cosign/blob/main/specs/SIGNATURE_SPEC.md>
 const SIGNATURE_ANNOTATION: &str = "dev.cosignproject.cosign/signature";
 
+pub fn is_bundle(media_type: Option<&str>) -> bool {
+    media_type.is_some_and(|kind| kind.starts_with(BUNDLE_TYPE))
+}
+
 /// The layers of some manifests that may be signatures. Each manifest has its repository and its subject.
 fn signatures(
     records: &dyn Records,
@@ -31,7 +35,7 @@ fn signatures(
     for (name, subject, digest) in manifests {
         for mut layer in platforms::document(records, &digest)?.layers {
             let signature = layer.annotations.remove(SIGNATURE_ANNOTATION);
-            if (signature.is_none() && !layer.media_type.starts_with(BUNDLE_TYPE))
+            if (signature.is_none() && !is_bundle(Some(&layer.media_type)))
                 || !exists(records, Table::Links, &keys::in_repository(name, &layer.digest))?
             {
                 continue;
@@ -69,7 +73,7 @@ impl Query for GetEvidence {
                 let (prefix, room) =
                     (keys::in_repository(name, &subject), MAX_SCANNED_RECORDS.saturating_sub(bundles.len()));
                 for (_, referrer) in scan_prefix_decoded::<Referrer>(records, Table::Referrers, &prefix, room)? {
-                    if referrer.artifact_type.is_some_and(|kind| kind.starts_with(BUNDLE_TYPE)) {
+                    if is_bundle(referrer.artifact_type.as_deref()) {
                         let pushed = manifests::get(records, name, &referrer.digest)?.map(|manifest| manifest.time);
                         bundles.push((pushed, (name, subject, referrer.digest)));
                     }

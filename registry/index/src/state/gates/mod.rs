@@ -11,6 +11,7 @@ use super::access::record_cache::RecordCache;
 use super::queue::{self, Item};
 use super::{Entry, events, queries, stored};
 use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, prefix_end, try_scan};
+pub use evidence::is_bundle;
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::gate::{GateMode, GateScope, Rule, SecurityEvent, SecurityEventKind};
 use roadstead_protocol::retention::matches_any;

@@ -118,7 +118,7 @@ impl Scanner {
             loop {
                 match self.registry.send(FinishScan { digest, lease }, result.clone()).await {
                     Err(error) if has_status(&error, 503) || has_status(&error, 507) => {
-                        sleep(RENEWAL_INTERVAL / 3).await
+                        sleep(RENEWAL_INTERVAL / 3).await;
                     }
                     sent => break sent.map(|()| result),
                 }

@@ -208,6 +208,7 @@ async fn an_invalid_request_is_explained_and_changes_nothing() {
 async fn the_openapi_description_has_every_operation_with_its_schemas() {
     let registry = Registry::start().await;
     let described = api(&registry, "GET", "openapi.json", &NONE).await.expect(200).json();
+    let scanner = format!("repository=a&lease=1&revision=1&key=a&digest=sha256:{}", "0".repeat(64));
     let mut count = 0;
     for (path, methods) in described["paths"].as_object().unwrap() {
         let path = path.strip_prefix("/api/v1/").unwrap().replace("{kind}", "users").replace(['{', '}'], "");
@@ -217,6 +218,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
                 "selection/delete" => "repository=a",
                 "inventory/changes" => "after=id.1.2.3",
                 "comparison" => "from=a:1&to=a:2",
+                _ if path.starts_with("scanner/") => &scanner,
                 _ => "repository=a&tag=b",
             };
             let parsed = Operation::parse(&method.to_uppercase().parse().unwrap(), &path, Some(query))
@@ -228,7 +230,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
         }
     }
     // The tags of the past have the path of the tags.
-    assert_eq!(count, 102);
+    assert_eq!(count, 132);
     for reference in described.to_string().split(r##""$ref":"#"##).skip(1) {
         let pointer = reference.split('"').next().unwrap();
         assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");

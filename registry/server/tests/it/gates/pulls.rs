@@ -43,8 +43,13 @@ async fn an_admitted_image_is_pulled_through_a_new_advisory_an_expired_exception
 async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not_a_use() {
     let (server, key) = (start(&[]).await, Key::generate());
     let (node, ci) = (robot(&server, "node", "--allow **=pull"), robot(&server, "ci", "--allow prod/**=push"));
-    cli(&server, "policy apply read -", "rules: [{subjects: ['robot:node'], repositories: ['**'], deny: [push]}]")
-        .unwrap();
+    let developer = robot(&server, "developer", "--allow **=pull --allow home/**=push");
+    cli(
+        &server,
+        "policy apply read -",
+        "rules: [{subjects: ['robot:node', 'robot:developer'], repositories: ['prod/**'], deny: [push]}]",
+    )
+    .unwrap();
     gate(&server, &format!("pulls: true, tags: [stable], {}", signed_by(&key)));
     let digest = ci.push_image("prod/app", "dev", "new").await;
     let uses = json!({ "images": [{ "image": format!("prod/app@{digest}"), "workloads": ["a/Pod/b"] }] });
@@ -54,7 +59,6 @@ async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not
         assert_has(&refusal(pull(&node, "prod/app", &reference).await), &["gate prod: not signed", &page]);
         node.head(&format!("/v2/prod/app/manifests/{reference}")).await.expect(200);
     }
-    let developer = robot(&server, "developer", "--allow **=pull --allow home/**=push");
     let release = json!({ "name": "mine", "moves": [{ "from": "prod/app:dev", "to": "home/app:1" }] });
     assert_has(&refusal(api(&developer, "POST", "releases", &release).await), &["gate prod: not signed"]);
     // Its token is only for a pull, as that of cosign is before it signs.

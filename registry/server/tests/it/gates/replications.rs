@@ -1,7 +1,8 @@
 //! Gates at a second site, in a move from another registry, and in an import.
 
 use super::*;
-use crate::support::cli::run;
+use crate::support::cli::finish;
+use crate::support::server::roadstead;
 use crate::support::upstream::FakeUpstream;
 
 async fn shows(server: &Server, words: &[&str]) {
@@ -84,10 +85,14 @@ async fn an_import_sets_no_tag_that_a_gate_refuses() {
     let ((outside, inside), key) = (tokio::join!(start(&[]), start(&[])), Key::generate());
     gate(&inside, &signed_by(&key));
     let root = tempfile::tempdir().unwrap();
-    let carry = |name: &str| {
-        let disk = root.path().join(name);
-        assert_eq!(run(&["export", disk.to_str().unwrap(), "--url", outside.url()], b"", &[]).code, Some(0));
-        run(&["import", disk.to_str().unwrap(), "--url", inside.url()], b"", &[])
+    let run = |words: [&str; 2], server: &Server| {
+        let mut command = roadstead();
+        command.current_dir(&root).args(words).args(["--url", server.url()]);
+        finish(command, b"")
+    };
+    let carry = |disk| {
+        assert_eq!(run(["export", disk], &outside).code, Some(0));
+        run(["import", disk], &inside)
     };
     let digest = outside.client().push_image("prod/app", "1", "one").await;
     let refused = carry("unsigned");

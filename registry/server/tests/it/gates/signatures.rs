@@ -63,7 +63,7 @@ async fn the_signature_of_an_index_covers_its_platforms_and_later_junk_does_not_
     gate(&server, &signed_by(&key));
     let (index, [amd, _]) = push_platforms(server.client(), "build/app").await;
     sign(server.client(), "build/app", &index, &key).await;
-    for number in 0..110 {
+    for number in 0..200 {
         attach(server.client(), "build/app", &index, number.to_string().as_bytes()).await;
     }
     promote(&server, "multi").unwrap();
