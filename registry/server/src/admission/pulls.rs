@@ -62,7 +62,7 @@ impl Admission<'_> {
         for MountManifest { from, digest, .. } in mounts(command).iter().filter(is_guarded) {
             let (caller, repository, reference) = (on_behalf.caller.clone(), from.clone(), Reference::Digest(*digest));
             let guard = GetPullGuard { caller: caller.clone(), repository: from.clone(), tag: None };
-            let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+            let query = GetManifest { repository, reference, bytes: true, cached_digest: None, allow_stale: false };
             let manifest = self.index.query(AuthorizedQuery { caller, is_strict: true, query }).await?;
             if manifest.is_ok_and(|found| found.into_option().is_some_and(|manifest| manifest.is_unadmitted))
                 && self.index.query(guard).await?.is_ok_and(|guard| guard.guards_pull)

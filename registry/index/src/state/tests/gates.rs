@@ -61,7 +61,7 @@ impl World {
 
     pub(super) fn is_unadmitted(&self, repository: &str, digest: Digest) -> bool {
         let (repository, reference) = (name(repository), Reference::Digest(digest));
-        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        let query = GetManifest { repository, reference, bytes: true, cached_digest: None, allow_stale: false };
         self.ask(query).into_option().unwrap().is_unadmitted
     }
 

@@ -93,9 +93,10 @@ impl World {
 
     /// Does what a worker does with an image.
     fn read(&mut self, digest: Digest) {
-        self.ok(scan(ScanCommand::Claim { digest, lease: 1 }));
-        self.finish_scan(digest, 1).unwrap();
-        self.count(digest, self.now);
+        if self.ok(scan(ScanCommand::Claim { digest, lease: 1 })) == Outcome::Done {
+            self.finish_scan(digest, 1).unwrap();
+            self.count(digest, self.now);
+        }
     }
 
     fn count(&mut self, digest: Digest, read: Time) {
@@ -281,8 +282,8 @@ fn workers_that_die_at_any_step_leave_nothing_stuck_and_no_object_without_an_own
         for _ in 0..4 {
             world.later(100 * HOUR);
             world.expire();
+            world.queue().into_iter().for_each(|digest| world.read(digest));
         }
-        world.queue().into_iter().for_each(|digest| world.read(digest));
         let sboms = world.ask(ListSboms { only_unmatched: false, last: None, limit: 9 }).0;
         for listed in &sboms {
             world.count(listed.digest, listed.read.time);
