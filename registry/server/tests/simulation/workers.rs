@@ -145,6 +145,7 @@ fn check_retention(events: &[Event], used: &BTreeMap<Digest, u64>) -> Counts {
             }
             EventChange::ManifestPushed { digest } => _ = present.insert(*digest),
             EventChange::ManifestDeleted { digest } => assert!(present.remove(digest) && !is_used(digest), "{event:?}"),
+            EventChange::Security(_) => {}
         }
     }
     assert!(present.iter().all(|digest| used.contains_key(digest)), "unused images are left");

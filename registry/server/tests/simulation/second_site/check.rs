@@ -27,7 +27,8 @@ pub fn states(events: &[Event]) -> Vec<BTreeMap<&str, Digest>> {
             match &event.change {
                 EventChange::TagSet { tag, digest, .. } => _ = tags.insert(tag.as_str(), *digest),
                 EventChange::TagDeleted { tag, .. } => _ = tags.remove(tag.as_str()),
-                EventChange::ManifestPushed { .. } | EventChange::ManifestDeleted { .. } => {}
+                EventChange::ManifestPushed { .. } | EventChange::ManifestDeleted { .. } | EventChange::Security(_) => {
+                }
             }
         }
         all.push(tags.clone());
@@ -49,7 +50,7 @@ pub fn broken(
         EventChange::ManifestPushed { digest } => manifests.insert(*digest),
         EventChange::ManifestDeleted { digest } => manifests.remove(digest),
         EventChange::TagSet { digest, .. } => manifests.contains(&images[digest].1),
-        EventChange::TagDeleted { .. } => true,
+        EventChange::TagDeleted { .. } | EventChange::Security(_) => true,
     });
     let is_honest =
         records.iter().filter_map(|record| record.following.as_ref().zip(record.synced)).all(|(following, synced)| {
