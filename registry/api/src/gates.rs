@@ -16,7 +16,7 @@ use roadstead_types::time::Time;
 const MAX_SIGNERS: usize = 20;
 
 endpoints! {
-    /// Judges an image by the gates of a tag, and changes no tag. An image that waits for its scan moves to the front of the queue.
+    /// Evaluates an image by the gates of a tag, and changes no tag. An image that waits for its scan moves to the front of the queue.
     CheckImage {
         image: ImageName,
         /// The tag that it would get, such as `prod/app:stable`. A repository alone means all its gates. Default: its own repository
@@ -24,7 +24,7 @@ endpoints! {
     } = GET "gate-checks" () -> Check,
         name "api_check_image", needs Index, about image.repository, 503 "The inventory is being built again";
 
-    /// Judges the tags that a gate guards. The gate need not be applied.
+    /// Evaluates the tags that a gate guards. The gate need not be applied.
     ReportGate {
         /// The name of the gate, for the exceptions that waive it
         name: Option<String>,
@@ -60,10 +60,10 @@ pub struct Gate {
     /// Refuses images by their findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vulnerabilities: Option<VulnerabilityRule>,
-    /// Also judges each image at its first pull, by any tag or by digest. In a mirror, a gate does nothing else.
+    /// Also evaluates each image at its first pull, by any tag or by digest. In a mirror, a gate does nothing else.
     #[serde(default)]
     pub pulls: bool,
-    /// Accounts whose pulls it neither judges nor admits, such as `robot:second-site`. All gates on these pulls must name them.
+    /// Accounts whose pulls it neither evaluates nor admits, such as `robot:second-site`. All gates on these pulls must name them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 50))]
     pub readers: Vec<String>,

@@ -211,7 +211,7 @@ pub struct RunningAdvisory {
 pub struct ScanStatus {
     /// Whether a scanner has ever run.
     pub enabled: bool,
-    /// The platforms in each state. `scanned` is only for callers who can pull everything.
+    /// The platforms in each state. `scanned` is only for administrators.
     pub images: BTreeMap<ScanState, u64>,
     pub coverage: Coverage,
     /// What needs an administrator, such as a queue that does not move.

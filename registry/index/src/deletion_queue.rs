@@ -31,7 +31,7 @@ impl CommandKind {
             }
             Command::DeleteBlob(_) | Command::DeleteTag(_) | Command::DeleteManifest(_) => Self::Deletion,
             Command::OnBehalf(on_behalf) => Self::of(&on_behalf.command),
-            Command::Judged(judged) => Self::of(&judged.command),
+            Command::Evaluated(evaluated) => Self::of(&evaluated.command),
             // `DeleteImages` is throttled anyway, as a large command.
             Command::Bootstrap(_)
             | Command::SetGcSettings(_)

@@ -19,7 +19,7 @@ use super::mirror::MirrorCommand;
 pub use super::refusal::Refusal;
 use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
 use super::worker::WorkerCommand;
-use crate::gate::{GateCommand, Judged};
+use crate::gate::{Evaluated, GateCommand};
 use crate::image_list::DeleteSelected;
 use crate::replication::ReplicationCommand;
 use crate::scan::ScanCommand;
@@ -212,8 +212,8 @@ pub enum Command {
     Replication(Box<ReplicationCommand>),
     Scan(Box<ScanCommand>),
     Gate(Box<GateCommand>),
-    /// Another command, with verdicts for the guarded tags that it sets.
-    Judged(Box<Judged>),
+    /// Another command, with decisions for the guarded tags that it sets.
+    Evaluated(Box<Evaluated>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     #[serde(rename = "Note")]

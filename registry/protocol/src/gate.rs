@@ -1,4 +1,4 @@
-//! Gates, as far as the index knows them: where they apply, and the verdicts that it demands there. A registry process judges.
+//! Gates, as far as the index knows them: where they apply, and the decisions that it demands there. A registry process makes them.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
 //! [`crate::feature_level::DRAFT_LEVEL`].
@@ -72,26 +72,26 @@ pub struct Candidate {
 
 /// Says that an image passes all gates of its tag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verdict {
+pub struct GateDecision {
     pub candidate: Candidate,
     /// Why a gate in the mode `Warn` would refuse it.
     pub warning: Option<String>,
 }
 
-/// Another command with the verdicts that the index has demanded for it.
+/// Another command with the decisions that the index has demanded for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Judged {
-    /// That of the gates and exceptions which the verdicts follow from. With another one, they do not count.
+pub struct Evaluated {
+    /// That of the gates and exceptions which the decisions follow from. With another one, they do not count.
     pub revision: u64,
     /// Sorted by their candidates.
-    pub verdicts: Vec<Verdict>,
+    pub decisions: Vec<GateDecision>,
     pub command: Command,
 }
 
-/// What a registry process sends after it has judged.
+/// What a registry process sends after it has evaluated an image.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum GateCommand {
-    /// An image passes all gates on the pulls of its repository. `digests` are its own, and then those of the platforms that were judged.
+    /// An image passes all gates on the pulls of its repository. `digests` are its own, and then those of the platforms that were evaluated.
     /// Refused if the revision is outdated.
     AdmitPull { repository: RepositoryName, digests: Vec<Digest>, revision: u64, warning: Option<String> },
     /// Adds the event of a refusal.
@@ -107,7 +107,7 @@ pub struct GateRefusal {
     pub is_waiting: bool,
 }
 
-/// Returns what gates judge an image by.
+/// Returns what gates evaluate an image by.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetEvidence {
     /// Where its platforms and signatures are looked for.

@@ -72,7 +72,7 @@ pub struct Manifest {
     /// For the client: that the image is deprecated, or that retention will delete the tag.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// A gate may have to judge it before a client gets its bytes.
+    /// A gate may have to evaluate it before a client gets its bytes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unadmitted: bool,
 }

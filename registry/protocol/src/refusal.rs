@@ -134,9 +134,9 @@ pub enum Refusal {
         "the replication {replication} fills this repository, and refuses pushes; make the change at its source, or ask a registry administrator"
     )]
     Replicated { replication: String },
-    /// Not all of them, if there are many. The sender judges them, and sends the command again as [`crate::gate::Judged`].
-    #[error("a gate guards this tag, and has not judged the image yet; try again")]
-    NeedsVerdicts { candidates: Vec<Candidate> },
+    /// Not all of them, if there are many. The sender evaluates them, and sends the command again as [`crate::gate::Evaluated`].
+    #[error("a gate guards this tag, and has not evaluated the image yet; try again")]
+    NeedsDecisions { candidates: Vec<Candidate> },
     /// Only registry processes give this reason and the next.
     #[error(transparent)]
     Gate(GateRefusal),

@@ -1,4 +1,4 @@
-//! Scans: the commands with which workers read images and keep the inventory, and what the index records about both.
+//! Scans: the commands with which scanners read images and keep the inventory, and what the index records about both.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
 //! [`crate::feature_level::DRAFT_LEVEL`].
@@ -17,7 +17,7 @@ use roadstead_types::time::Time;
 /// The subject of the tokens with which Trivy pulls. No account can have it, since their subjects have a colon.
 pub const SCANNER_SUBJECT: &str = "scanner";
 
-/// How long a lease lasts unless its worker renews it.
+/// How long a lease lasts unless its scanner renews it.
 pub const LEASE_MS: u64 = 60_000;
 
 /// The most images or events in one command.
@@ -35,11 +35,11 @@ pub enum ScanCommand {
     Request { repository: RepositoryName, digests: Vec<Digest> },
     /// Moves queued images to the front, because a client waits for them.
     Prioritize { digests: Vec<Digest> },
-    /// A worker asks to read images again. With `is_lost`, their SBOMs cannot be read, and they count as unscanned meanwhile.
+    /// A scanner asks to read images again. With `is_lost`, their SBOMs cannot be read, and they count as unscanned meanwhile.
     Requeue { digests: Vec<Digest>, is_lost: bool },
     /// Refused unless the lease of the inventory is free for [`InventoryChange::Claim`], and held for all others.
     Inventory { lease: u64, change: InventoryChange },
-    /// Drops an inventory that cannot be read, unless it has changed since. A worker then builds it again from the SBOMs.
+    /// Drops an inventory that cannot be read, unless it has changed since. A scanner then builds it again from the SBOMs.
     DiscardInventory { revision: u64 },
     /// Accepts the database that was held back.
     ConfirmDatabase,
@@ -187,7 +187,7 @@ pub enum ScanState {
     Scanned,
     Scanning,
     Queued,
-    /// No worker has run yet, or the repository lacks this platform.
+    /// No scanner has run yet, or the repository lacks this platform.
     Unscanned,
     Unsupported,
     Failed,

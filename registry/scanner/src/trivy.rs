@@ -125,11 +125,14 @@ impl Trivy {
             let reason = format!("{} printed none; check that it is Trivy", trivy.program.display());
             return Err(TrivyError::Failed { action, reason });
         };
-        trivy.version = version.trim().into();
+        trivy.version = match (version.trim(), std::fs::metadata(&trivy.program)) {
+            ("dev", Ok(file)) => format!("dev+{}", file.len()),
+            (version, _) => version.into(),
+        };
         Ok(trivy)
     }
 
-    /// Such as `0.70.0`. Some builds say `dev`.
+    /// Such as `0.70.0`. Some builds say only `dev`; the size of their program tells them apart.
     pub fn version(&self) -> &str {
         &self.version
     }

@@ -45,7 +45,7 @@ async fn main() {
         return;
     }
     let (fleet, rounds, pulls) = if std::env::args().any(|argument| argument == "--bench") {
-        (Fleet { images: 100_000, packages: 500_000, per_image: 400 }, 21, 20_000)
+        (Fleet { images: 100_000, packages: 500_000, per_image: 400 }, 201, 2000)
     } else {
         (Fleet { images: 200, packages: 1000, per_image: 40 }, 1, 20)
     };
@@ -171,23 +171,24 @@ fn cpu_time(server: &Server) -> u64 {
     texts.map(|text| text.split(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
-/// Pulls only the manifest, which is all that a gate sees. Rounds with the gate and without any take turns.
+/// Pulls only the manifest, which is all that a gate sees. An image that a gate has admitted and one from before all gates take turns,
+/// in short rounds, since the speed of a machine drifts. A pull of the latter reads no gate.
 async fn admitted_pulls(server: &Server, rounds: usize, pulls: usize) {
     let gate = "{repositories: ['prod/**'], mode: Enforce, pulls: true, vulnerabilities: {severity: critical, unscanned: Allow}}";
+    server.client().push_image("test/app", "v1", "same").await;
     cli(server, "gate apply prod -", gate).unwrap();
-    server.client().push_image("prod/app", "v1", "admitted").await;
-    let measure = async || {
-        let before = cpu_time(server);
-        let pull = async |_| drop(server.client().get("/v2/prod/app/manifests/v1").await.expect(200));
+    server.client().push_image("prod/app", "v1", "same").await;
+    let measure = async |team| {
+        let (before, path) = (cpu_time(server), format!("/v2/{team}/app/manifests/v1"));
+        let pull = async |_| drop(server.client().get(&path).await.expect(200));
         stream::iter(0..pulls).for_each_concurrent(PULL_CONNECTIONS, pull).await;
         cpu_time(server).saturating_sub(before) as f64
     };
     let mut ratios = Vec::new();
     for _ in 0..rounds {
-        let gated = measure().await;
-        cli(server, "gate delete prod", "").unwrap();
-        ratios.push(gated / measure().await);
-        cli(server, "gate apply prod -", gate).unwrap();
+        let (first, ungated, last) =
+            (measure("prod").await, measure("test").await + measure("test").await, measure("prod").await);
+        ratios.push((first + last) / ungated);
     }
     ratios.sort_by(f64::total_cmp);
     let [low, median, high] = [1, 2, 3].map(|quarter| ratios[rounds * quarter / 4]);

@@ -5,7 +5,7 @@
 //! [`listener`] accepts the connection and enforces limits. [`http`] parses the request line into an
 //! [`http::action::Action`], [`login`] identifies the caller, and a handler gives the body to [`push`], which streams
 //! it into the hash and into an object of the store. Then one command goes to the index, which decides; its reply
-//! becomes the response. [`admission`] judges guarded tags on the way. [`reclaim`] deletes what nothing needs any more. [`process`] builds a process out of these parts.
+//! becomes the response. [`admission`] evaluates guarded tags on the way. [`reclaim`] deletes what nothing needs any more. [`process`] builds a process out of these parts.
 //!
 //! Each of the [`features`] has a folder. [`api`], `cli`, `web` and [`workers`] are what they have in common.
 //! `ARCHITECTURE.md` follows a request through the files.

@@ -56,13 +56,13 @@ spec:
               pulls:
                 default: false
                 description: >-
-                  Also judges each image at its first pull, by any tag or by digest. In a mirror,
+                  Also evaluates each image at its first pull, by any tag or by digest. In a mirror,
                   a gate does nothing else.
                 nullable: true
                 type: boolean
               readers:
                 description: >-
-                  Accounts whose pulls it neither judges nor admits, such as `robot:second-site`.
+                  Accounts whose pulls it neither evaluates nor admits, such as `robot:second-site`.
                   All gates on these pulls must name them.
                 items:
                   type: string

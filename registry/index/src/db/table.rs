@@ -51,5 +51,5 @@ pub enum Table {
     Statistics = 45,
     Replications = 46,
     Scans = 47,
-    Admissions = 48,
+    EvictedAdmissions = 48,
 }

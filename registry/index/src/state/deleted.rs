@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::gates::admissions;
 use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
 use super::{Entry, blobs, images, links, mirrors, pulls, settings};
@@ -132,7 +131,6 @@ pub fn forget(
         links::release(transaction, entry.time, entry.gc, name, blob)?;
     }
     manifests::release_bytes(transaction, entry, digest)?;
-    admissions::forget(transaction, name, digest)?;
     if !exists(transaction, Table::Manifests, &keys::in_repository(name, digest))? {
         pulls::forget(transaction, name, digest)?;
     }

@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
-use super::gates::{self, admissions};
+use super::gates;
+use super::gates::admissions::{self, Admission};
 use super::queue::{self, Item};
 use super::{
     Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, scans,
@@ -37,6 +38,8 @@ pub struct ManifestRecord {
     /// The blobs that this manifest references and the manifests that it lists. Deleting it releases them.
     pub blobs: Vec<Digest>,
     pub children: Vec<Digest>,
+    #[serde(rename = "a", default, skip_serializing_if = "Option::is_none")]
+    pub admission: Option<Admission>,
 }
 
 pub fn get(
@@ -139,6 +142,7 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
         who: entry.who.map(str::to_owned),
         blobs: put.blobs.iter().chain(&put.foreign).map(|part| part.digest).collect(),
         children: put.children.iter().map(|part| part.digest).collect(),
+        admission: admissions::arrive(transaction, entry, name, digest)?,
     };
     if count_repositories(transaction, digest, 1)? == 1 {
         transaction.put(Table::ManifestBytes, &keys::digest(digest), put.bytes.clone());
@@ -146,8 +150,7 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     insert(transaction, entry, name, digest, &record, |transaction| referrers::add(transaction, put))?;
     replications::local_changes::add_manifest(transaction, entry, name, digest)?;
     // The manifest is back, so it need not be restored.
-    deleted::forget(transaction, entry, name, digest)?;
-    admissions::arrive(transaction, entry, name, digest)
+    deleted::forget(transaction, entry, name, digest).map(drop)
 }
 
 /// Whether any repository has a manifest, or can restore it.
@@ -206,7 +209,8 @@ pub fn mount(
     // Gates try the oldest signatures first.
     let is_signature = manifest.subject.is_some() && gates::is_bundle(manifest.artifact_type.as_deref());
     let time = if is_signature && entry.level >= DRAFT_LEVEL { manifest.time } else { entry.time };
-    let record = ManifestRecord { time, who: entry.who.map(str::to_owned), ..manifest };
+    let admission = admissions::arrive(transaction, entry, name, digest)?;
+    let record = ManifestRecord { time, who: entry.who.map(str::to_owned), admission, ..manifest };
     let referrer = match &record.subject {
         Some(subject) => transaction
             .get(Table::Referrers, &keys::pair(from, subject, digest))?
@@ -219,8 +223,7 @@ pub fn mount(
             transaction.put(Table::Referrers, &key, referrer);
         }
     })?;
-    deleted::forget(transaction, entry, name, digest)?;
-    admissions::arrive(transaction, entry, name, digest)
+    deleted::forget(transaction, entry, name, digest).map(drop)
 }
 
 /// An image index of the repository that lists this manifest.
@@ -293,7 +296,6 @@ pub fn remove(
     referrers::record_removal(transaction, entry, name, digest, record.subject.as_ref())?;
     scans::remove_manifest(transaction, entry, name, digest)?;
     if !is_restorable {
-        admissions::forget(transaction, name, digest)?;
         release_bytes(transaction, entry, digest)?;
         pulls::forget(transaction, name, digest)?;
     }

@@ -60,7 +60,7 @@ pub use settings::{draft, level};
 
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
-use roadstead_protocol::gate::Verdict;
+use roadstead_protocol::gate::GateDecision;
 use roadstead_protocol::query::Cluster;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -78,7 +78,7 @@ pub struct Entry<'a> {
     /// What caused the change, for history and events. `None` means a request of the caller.
     cause: Option<&'a str>,
     /// For the guarded tags that the command sets.
-    verdicts: &'a [Verdict],
+    decisions: &'a [GateDecision],
 }
 
 /// Applies one entry at log position `position`.
@@ -108,7 +108,7 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
         gc: &gc,
         level,
         cause: None,
-        verdicts: &[],
+        decisions: &[],
     };
     let mut reply = dispatch(transaction, &entry, &proposal.command)?;
     if let Some(refusal) = transaction.take_refusal() {
@@ -140,7 +140,7 @@ fn trial<T>(
     transaction.begin_entry(position);
     change(
         &mut transaction,
-        &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None, verdicts: &[] },
+        &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None, decisions: &[] },
     )
 }
 
@@ -231,9 +231,9 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::Replication(command) => replications::commands::apply(transaction, entry, command),
         Command::Scan(command) => scans::commands::apply(transaction, entry, command),
         Command::Gate(command) => gates::admissions::apply(transaction, entry, command),
-        Command::Judged(judged) => {
-            let verdicts = gates::admissions::verdicts(transaction, judged)?;
-            dispatch(transaction, &Entry { verdicts, ..*entry }, &judged.command)
+        Command::Evaluated(evaluated) => {
+            let decisions = gates::admissions::decisions(transaction, evaluated)?;
+            dispatch(transaction, &Entry { decisions, ..*entry }, &evaluated.command)
         }
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(note) => Ok(settings::upgrade_probe(transaction, note)),
@@ -290,7 +290,7 @@ fn pushed_repository(command: &Command) -> Option<&RepositoryName> {
         | Command::Replication(_)
         | Command::Scan(_)
         | Command::Gate(_)
-        | Command::Judged(_) => None,
+        | Command::Evaluated(_) => None,
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(_) => None,
     }

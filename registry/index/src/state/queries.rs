@@ -51,9 +51,8 @@ impl Query for GetManifest {
         } else {
             None
         };
-        let has_subject = record.subject.is_some();
         Ok(Lookup::Here(Manifest {
-            is_unadmitted: self.bytes && admissions::is_unadmitted(records, &self.repository, &digest, has_subject)?,
+            is_unadmitted: self.bytes && admissions::is_unadmitted(records, (&self.repository, &digest), &record)?,
             digest,
             media_type: record.media_type,
             size: record.size,

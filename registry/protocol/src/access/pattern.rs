@@ -137,27 +137,27 @@ impl Pattern {
 
     /// Whether the pattern matches this repository for a caller.
     pub fn matches(&self, repository: &str, names: PatternVariables<'_>) -> bool {
-        let components: Vec<&str> = repository.split('/').collect();
-        // reached[n]: the parts so far match the first n components.
-        let mut reached = vec![false; components.len() + 1];
-        reached[0] = true;
-        for part in &self.parts {
-            let mut next = vec![false; components.len() + 1];
-            let mut before = false;
-            for (n, reached) in reached.iter().enumerate() {
-                if *part == Part::Any {
-                    before |= reached;
-                    next[n] = before;
-                } else if *reached
-                    && let Some(component) = components.get(n)
-                    && matches_component(part, component, names)
-                {
-                    next[n + 1] = true;
+        let (mut parts, mut components) = (self.parts.as_slice(), repository.split('/'));
+        // The parts after the last `**`, and the components that it has not taken. After a mismatch, it takes one more.
+        let mut resume = None;
+        loop {
+            if let [Part::Any, rest @ ..] = parts {
+                if rest.is_empty() {
+                    return true;
+                }
+                (parts, resume) = (rest, Some((rest, components.clone())));
+                continue;
+            }
+            match (parts, components.next(), &mut resume) {
+                (_, None, _) => return parts.is_empty(),
+                ([part, rest @ ..], Some(component), _) if matches_component(part, component, names) => parts = rest,
+                (_, _, None) => return false,
+                (_, _, Some((rest, left))) => {
+                    left.next();
+                    (parts, components) = (*rest, left.clone());
                 }
             }
-            reached = next;
         }
-        reached.last() == Some(&true)
     }
 }
 
@@ -290,7 +290,22 @@ mod tests {
             }
         }
 
-        /// Compares the matcher with a simple recursive one.
+        #[test]
+        fn a_pattern_matches_like_a_recursive_matcher(
+            pattern in "([ab*]|[*]{2})(/([ab*]|[*]{2})){0,5}",
+            name in "[ab](/[ab]){0,6}",
+        ) {
+            fn slow(pattern: &[&str], name: &[&str]) -> bool {
+                match pattern {
+                    [] => name.is_empty(),
+                    ["**", rest @ ..] => (0..=name.len()).any(|n| slow(rest, &name[n..])),
+                    [first, rest @ ..] => name.first().is_some_and(|it| matches_glob(first, it)) && slow(rest, &name[1..]),
+                }
+            }
+            let [parts, components] = [&pattern, &name].map(|text| text.split('/').collect::<Vec<_>>());
+            prop_assert_eq!(matches(&pattern, &name), slow(&parts, &components));
+        }
+
         #[test]
         fn a_glob_matches_like_a_recursive_matcher(pattern in "[ab*]{0,8}", text in "[ab]{0,8}") {
             fn slow(pattern: &[u8], text: &[u8]) -> bool {

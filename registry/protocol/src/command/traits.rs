@@ -146,8 +146,8 @@ impl Command {
                 GateCommand::AdmitPull { .. } => row("admit_pull", DRAFT_LEVEL, Registry),
                 GateCommand::RecordRefusal { .. } => row("record_refusal", DRAFT_LEVEL, Registry).adding_data(),
             },
-            Self::Judged(judged) => {
-                judged.command.traits().raised_if(true, DRAFT_LEVEL).with_content(512 * judged.verdicts.len())
+            Self::Evaluated(evaluated) => {
+                evaluated.command.traits().raised_if(true, DRAFT_LEVEL).with_content(512 * evaluated.decisions.len())
             }
             #[cfg(feature = "next-level")]
             Self::UpgradeProbe(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),

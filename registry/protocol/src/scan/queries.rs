@@ -63,7 +63,7 @@ pub struct ScanStatus {
     pub inventory: InventoryRecord,
 }
 
-/// Returns the first images of the queue that no worker holds, each with a repository to pull it from.
+/// Returns the first images of the queue that no scanner holds, each with a repository to pull it from.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NextScans {
     pub now: Time,

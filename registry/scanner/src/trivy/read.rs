@@ -47,7 +47,9 @@ impl Trivy {
         first.env_remove("TRIVY_SCANNERS");
         let log = match workspace.run(first, Some(source)).await {
             Err(error) if java.is_none() && error.mentions("Java DB") => return Err(TrivyError::NoJavaDatabase),
-            Err(error) if error.mentions("unsupported artifact type") => return Ok(unsupported("it is not an image")),
+            Err(error) if error.mentions("unsupported artifact type") => {
+                return Ok(unsupported("Trivy does not know the type of its configuration"));
+            }
             result => result?,
         };
         let cyclonedx = workspace.output(sbom::MAX_BYTES + 1).await?;

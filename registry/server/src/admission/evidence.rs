@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::evaluation::{Facts, Signed, evaluate};
 use super::inventory::read_segments;
-use super::judge::{Facts, Signed, judge};
 use super::rules::{CompiledGate, Rules};
 use super::{Admission, metrics, unavailable};
 use roadstead_api::gates::{GateResult, Signers};
@@ -23,7 +23,7 @@ use roadstead_types::repository_name::RepositoryName;
 /// How long the store may take for a signature.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An image that is judged.
+/// An image that is evaluated.
 #[derive(Clone, Debug)]
 pub struct Subject {
     /// Where it is to be admitted.
@@ -34,7 +34,7 @@ pub struct Subject {
     /// See [`GetEvidence`].
     pub bytes: Option<Bytes>,
     pub signature_tags: Vec<(Tag, Digest)>,
-    /// Platforms that the repository lacks are judged when they are pulled.
+    /// Platforms that the repository lacks are evaluated when they are pulled.
     pub is_pull: bool,
     /// Whether a client waits, so that its scan moves to the front of the queue.
     pub is_awaited: bool,
@@ -61,8 +61,8 @@ impl Admission<'_> {
         self.index.query(GetEvidence { repositories, digest, bytes, signature_tags, with_signatures }).await
     }
 
-    /// Returns the platforms that were judged, and what each gate says.
-    pub async fn judge(
+    /// Returns the platforms that were evaluated, and what each gate says.
+    pub async fn evaluate(
         self,
         rules: &Rules,
         gates: &[&Arc<CompiledGate>],
@@ -74,7 +74,7 @@ impl Admission<'_> {
         let Evidence { digests, mut platforms, signatures } =
             self.evidence(subject, gates.iter().any(|gate| gate.verifier.is_some())).await?;
         platforms.retain(|platform| platform.is_stored || !subject.is_pull);
-        let judged = platforms.iter().map(|platform| platform.digest).collect();
+        let evaluated = platforms.iter().map(|platform| platform.digest).collect();
         let mut facts = Facts {
             repository: &subject.repository,
             digests,
@@ -91,9 +91,9 @@ impl Admission<'_> {
         let mut results = Vec::new();
         for gate in gates {
             let signed = if gate.verifier.is_some() { Some(self.signed(gate, &signatures).await?) } else { None };
-            results.push(judge(gate, &facts, signed, &rules.exceptions));
+            results.push(evaluate(gate, &facts, signed, &rules.exceptions));
         }
-        Ok((judged, results))
+        Ok((evaluated, results))
     }
 
     /// Each image moves forward once, so clients cannot fill the log.

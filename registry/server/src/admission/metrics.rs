@@ -1,4 +1,4 @@
-//! Counts what this process has judged and verified.
+//! Counts what this process has evaluated and verified.
 
 use std::sync::OnceLock;
 
@@ -11,7 +11,7 @@ static DECISIONS: OnceLock<IntCounterVec> = OnceLock::new();
 static SIGNATURES: OnceLock<IntCounterVec> = OnceLock::new();
 
 pub fn register(registry: &Registry) -> Result<(), prometheus::Error> {
-    let decisions = Opts::new("roadstead_gate_decisions_total", "Images that a gate has judged for a tag or a pull");
+    let decisions = Opts::new("roadstead_gate_decisions_total", "Images that a gate has evaluated for a tag or a pull");
     let signatures =
         Opts::new("roadstead_signature_checks_total", "Signatures that were tried against the signers of a gate");
     for (cell, options, labels) in

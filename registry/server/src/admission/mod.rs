@@ -1,11 +1,11 @@
-//! Admission: a registry process judges an image by the gates, and the index checks that it has.
+//! Admission: a registry process evaluates an image by the gates, and the index checks that it has.
 //!
-//! A command is first sent as it is. If it would set a guarded tag, the index refuses it and names the tags. [`Admission::submit`] judges
-//! their images, and sends it again with the verdicts. So no command needs to know about gates, and none can forget them.
+//! A command is first sent as it is. If it would set a guarded tag, the index refuses it and names the tags. [`Admission::submit`] evaluates
+//! their images, and sends it again with the decisions. So no command needs to know about gates, and none can forget them.
 
+pub mod evaluation;
 mod evidence;
 pub mod inventory;
-pub mod judge;
 pub mod metrics;
 mod pulls;
 pub mod rules;
@@ -20,7 +20,7 @@ use roadstead_api::gates::GateResult;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::changes::MountManifest;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
-use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateRefusal, Judged, Verdict};
+use roadstead_protocol::gate::{Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateRefusal};
 use roadstead_protocol::replication::ReplicationCommand;
 use roadstead_store::Store;
 use roadstead_types::digest::Digest;
@@ -41,7 +41,7 @@ pub struct Admission<'a> {
 }
 
 pub fn unavailable(reason: impl ToString) -> IndexError {
-    IndexError::Refused { command: "judge", refusal: Refusal::EvidenceUnavailable { reason: reason.to_string() } }
+    IndexError::Refused { command: "evaluate", refusal: Refusal::EvidenceUnavailable { reason: reason.to_string() } }
 }
 
 /// A command without its caller.
@@ -96,51 +96,51 @@ fn subject(command: &Command, Candidate { repository, digest, .. }: &Candidate) 
 }
 
 impl Admission<'_> {
-    /// Submits a command with the verdicts that it needs. Also returns what gates in the mode `Warn` would refuse.
+    /// Submits a command with the decisions that it needs. Also returns what gates in the mode `Warn` would refuse.
     pub async fn submit(self, who: Option<&str>, command: Command) -> Result<(Outcome, Vec<String>), IndexError> {
         if !mounts(&command).is_empty() {
             Box::pin(self.pull_sources(who, &command)).await?;
         }
         let again = may_set_tags(&command).then(|| command.clone());
         match (self.index.submit(who, command).await, again) {
-            (Err(IndexError::Refused { refusal: Refusal::NeedsVerdicts { candidates }, .. }), Some(command)) => {
-                Box::pin(self.submit_judged(who, command, candidates)).await
+            (Err(IndexError::Refused { refusal: Refusal::NeedsDecisions { candidates }, .. }), Some(command)) => {
+                Box::pin(self.submit_evaluated(who, command, candidates)).await
             }
             (result, _) => Ok((result?, Vec::new())),
         }
     }
 
-    async fn submit_judged(
+    async fn submit_evaluated(
         self,
         who: Option<&str>,
         command: Command,
         mut candidates: Vec<Candidate>,
     ) -> Result<(Outcome, Vec<String>), IndexError> {
-        let mut judged = Judged { revision: 0, verdicts: Vec::new(), command };
+        let mut evaluated = Evaluated { revision: 0, decisions: Vec::new(), command };
         for _ in 0..MAX_ROUNDS {
             let rules = Rules::current(self.index).await?;
-            if std::mem::replace(&mut judged.revision, rules.revision) != rules.revision {
-                judged.verdicts.clear();
+            if std::mem::replace(&mut evaluated.revision, rules.revision) != rules.revision {
+                evaluated.decisions.clear();
             }
             for candidate in candidates {
                 let gates =
                     rules.active().filter(|gate| gate.scope.guards(&candidate.repository, &candidate.tag)).collect();
-                let subject = subject(&judged.command, &candidate);
+                let subject = subject(&evaluated.command, &candidate);
                 let (_, warning) = self.decide(who, (&rules, gates), &subject, Some(&candidate.tag)).await?;
-                judged.verdicts.push(Verdict { candidate, warning });
+                evaluated.decisions.push(GateDecision { candidate, warning });
             }
-            judged.verdicts.sort_by(|one, other| one.candidate.cmp(&other.candidate));
-            let mut outcome = match self.index.submit(who, Command::Judged(Box::new(judged.clone()))).await {
-                Err(IndexError::Refused { refusal: Refusal::NeedsVerdicts { candidates: more }, .. }) => {
+            evaluated.decisions.sort_by(|one, other| one.candidate.cmp(&other.candidate));
+            let mut outcome = match self.index.submit(who, Command::Evaluated(Box::new(evaluated.clone()))).await {
+                Err(IndexError::Refused { refusal: Refusal::NeedsDecisions { candidates: more }, .. }) => {
                     candidates = more;
                     continue;
                 }
                 result => result?,
             };
-            let warning = |Verdict { candidate: Candidate { repository, tag, .. }, warning }| {
+            let warning = |GateDecision { candidate: Candidate { repository, tag, .. }, warning }| {
                 warning.map(|reason: String| format!("{repository}:{tag} would be refused by {reason}"))
             };
-            let warnings: Vec<_> = judged.verdicts.into_iter().filter_map(warning).collect();
+            let warnings: Vec<_> = evaluated.decisions.into_iter().filter_map(warning).collect();
             if let Outcome::Changed(changed) = &mut outcome {
                 changed.warnings.clone_from(&warnings);
             }
@@ -149,7 +149,7 @@ impl Admission<'_> {
         Err(unavailable("the gates keep changing; try again"))
     }
 
-    /// Fails if a gate refuses an image. Otherwise returns the platforms that were judged, and a warning.
+    /// Fails if a gate refuses an image. Otherwise returns the platforms that were evaluated, and a warning.
     async fn decide(
         self,
         who: Option<&str>,
@@ -158,7 +158,7 @@ impl Admission<'_> {
         tag: Option<&Tag>,
     ) -> Result<(Vec<Digest>, Option<String>), IndexError> {
         let (enforced, warning): (Vec<_>, _) = gates.into_iter().partition(|gate| gate.scope.mode == GateMode::Enforce);
-        let (platforms, results) = self.judge(rules, &enforced, subject).await?;
+        let (platforms, results) = self.evaluate(rules, &enforced, subject).await?;
         let failed = |results: Vec<GateResult>| {
             results.iter().for_each(metrics::count_decision);
             results.into_iter().filter(|it| !it.reasons.is_empty()).min_by_key(|it| it.waiting)
@@ -166,8 +166,8 @@ impl Admission<'_> {
         if let Some(result) = failed(results) {
             return Err(self.refuse(who, subject, tag, &result).await);
         }
-        Ok(match self.judge(rules, &warning, subject).await {
-            Ok((more, results)) => (platforms.max(more), failed(results).as_ref().map(judge::one_line)),
+        Ok(match self.evaluate(rules, &warning, subject).await {
+            Ok((more, results)) => (platforms.max(more), failed(results).as_ref().map(evaluation::one_line)),
             // A gate that only warns stops nothing.
             Err(IndexError::Refused { refusal, .. }) => {
                 (platforms, warning.first().map(|gate| format!("gate {}: {refusal}", gate.name)))
@@ -177,7 +177,7 @@ impl Admission<'_> {
     }
 
     async fn refuse(self, who: Option<&str>, subject: &Subject, tag: Option<&Tag>, result: &GateResult) -> IndexError {
-        let (Subject { repository, digest, .. }, reason) = (subject, judge::one_line(result));
+        let (Subject { repository, digest, .. }, reason) = (subject, evaluation::one_line(result));
         let record = GateCommand::RecordRefusal {
             repository: repository.clone(),
             tag: tag.cloned(),
@@ -193,7 +193,7 @@ impl Admission<'_> {
         let image = tag.map_or_else(|| "this image".to_owned(), |tag| format!("{repository}:{tag}"));
         let reason = format!("{image} {} {reason}", if result.waiting { "waits for" } else { "is refused by" });
         IndexError::Refused {
-            command: "judge",
+            command: "evaluate",
             refusal: Refusal::Gate(GateRefusal { reason, is_waiting: result.waiting }),
         }
     }

@@ -1,4 +1,4 @@
-//! Gates on pulls: the first pull of an image is judged, and so is a promotion that takes it elsewhere.
+//! Gates on pulls: the first pull of an image is evaluated, and so is a promotion that takes it elsewhere.
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 
 impl Admission<'_> {
-    /// Judges the first pull of an image, and admits it. `bytes` are its manifest, which a mirror may not have stored. Returns a warning.
+    /// Evaluates the first pull of an image, and admits it. `bytes` are its manifest, which a mirror may not have stored. Returns a warning.
     pub async fn pull(
         self,
         who: Option<&str>,
@@ -39,7 +39,7 @@ impl Admission<'_> {
             };
             match self.index.submit(who, Command::Gate(Box::new(admit))).await {
                 Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
-                // On a full disk, each pull is judged.
+                // On a full disk, each pull is evaluated.
                 Ok(_) | Err(IndexError::Full { .. }) => {
                     return Ok(warning.map(|reason| format!("this image would be refused by {reason}")));
                 }

@@ -128,7 +128,7 @@ fn unreadable(noun: &str, name: &str, why: impl std::fmt::Display) -> IndexError
 }
 
 impl Rules {
-    /// They may be newer than their revision. Then the index does not accept the verdicts, and they are read again.
+    /// They may be newer than their revision. Then the index does not accept the decisions, and they are read again.
     pub async fn current(index: &Index) -> Result<Arc<Self>, IndexError> {
         let (key, revision) =
             ((index.cluster().id.clone(), index.cluster().epoch), index.query(GetStoredRevision).await?);

@@ -158,7 +158,7 @@ impl From<Refusal> for ApiError {
                 let detail = json!({ "quota": quota, "share": share, "what": what, "needed": needed, "most": most });
                 new(StatusCode::FORBIDDEN, Code::Denied, &refusal).detail(detail)
             }
-            Refusal::EvidenceUnavailable { .. } | Refusal::NeedsVerdicts { .. } => {
+            Refusal::EvidenceUnavailable { .. } | Refusal::NeedsDecisions { .. } => {
                 temporary_failure(&refusal.to_string(), refusal)
             }
             Refusal::Mirrored { .. } | Refusal::Replicated { .. } | Refusal::Gate(_) => {

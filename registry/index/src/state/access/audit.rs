@@ -44,7 +44,7 @@ pub fn record_command(
         // Other refusals are no access decisions, and nothing was changed.
         Err(_) => return Ok(()),
     };
-    let command = if let Command::Judged(judged) = command { &judged.command } else { command };
+    let command = if let Command::Evaluated(evaluated) = command { &evaluated.command } else { command };
     let (command, caller) = match command {
         Command::OnBehalf(on_behalf) => (&on_behalf.command, Some(&on_behalf.caller)),
         command => (command, None),
@@ -210,7 +210,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         | Command::OnBehalf(_)
         | Command::Scan(_)
         | Command::Gate(_)
-        | Command::Judged(_)
+        | Command::Evaluated(_)
         | Command::RecordPulls(_)
         | Command::ReportImageUsage(_)
         | Command::ForgetImageUsage(_)

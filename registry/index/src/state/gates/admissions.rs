@@ -1,6 +1,7 @@
 //! Admissions: which gates have let an image into a repository. No guarded tag is set without one, and none is taken back.
 //!
-//! A manifest gets a record when it arrives where a gate applies. So one without a record is from before all gates, and is admitted.
+//! A manifest gets an [`Admission`] when it arrives where a gate applies. So one without is from before all gates, and is admitted. It is
+//! a part of the manifest's record, so that a pull needs no further lookup, and a restored manifest has it still.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +11,21 @@ use super::{ActiveGate, GATES_KEY, PULL_GATES_KEY, active};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::guard;
+use crate::state::manifests::ManifestRecord;
 use crate::state::mirrors::definitions;
 use crate::state::query::Query;
 use crate::state::resources::Summary;
-use crate::state::scans::platforms;
-use crate::state::{Entry, events, images, manifests, tags};
+use crate::state::scans::{platforms, with_parents};
+use crate::state::{Entry, deleted, events, images, manifests, tags};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::gate::{
-    Candidate, GateCommand, GateMode, GetPullGuard, Judged, PullGuard, SecurityEvent, SecurityEventKind, Verdict,
+    Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, GetPullGuard, PullGuard, SecurityEvent,
+    SecurityEventKind,
 };
 use roadstead_types::content::Content;
 use roadstead_types::digest::Digest;
+use roadstead_types::image_document::Descriptor;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -29,58 +33,57 @@ use roadstead_types::repository_name::RepositoryName;
 const MAX_CANDIDATES: usize = 1000;
 /// The most manifests below one that are admitted with it, or examined to tell that it is an attachment.
 const MAX_PARTS: usize = 1000;
+/// The most image indexes above a manifest that are examined for an admission that covers it.
+const MAX_PARENTS: usize = 16;
 
+/// The log position at which the repository got a manifest, and the gates that have admitted it. Each pull decodes it, so it has no names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Admission {
-    /// The log position at which the repository got the manifest.
-    arrived: u64,
-    gates: BTreeSet<String>,
-}
+pub struct Admission(u64, Vec<String>);
 
 impl Admission {
-    fn is_by(&self, gate: &ActiveGate, since: u64) -> bool {
-        self.arrived < since || self.gates.contains(&gate.name)
+    /// Whether a gate guards something, and has to admit the manifest for it.
+    fn is_needed(&self, gate: &ActiveGate, guards: impl Fn(&GateScope) -> bool) -> bool {
+        let Self(arrived, gates) = self;
+        !gates.contains(&gate.name) && gate.since(guards).is_some_and(|since| since <= *arrived)
     }
 }
 
-fn get(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Admission>, RecordsError> {
-    load(records, Table::Admissions, &keys::in_repository(name, digest))
-}
-
-/// For a manifest that is pushed, mounted or fetched. A restored one has its record still.
+/// The admission of a manifest that is pushed, mounted or fetched. One that could be restored instead gets the same as by that.
 pub fn arrive(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
-) -> Result<(), RecordsError> {
-    let is_covered = active(transaction, GATES_KEY)?.is_some_and(|all| all.iter().any(|gate| gate.scope.covers(name)));
-    if is_covered && get(transaction, name, digest)?.is_none() {
-        let admission = Admission { arrived: entry.position, gates: BTreeSet::new() };
-        transaction.save(Table::Admissions, &keys::in_repository(name, digest), &admission);
+) -> Result<Option<Admission>, RecordsError> {
+    if !active(transaction, GATES_KEY)?.is_some_and(|all| all.iter().any(|gate| gate.scope.covers(name))) {
+        return Ok(None);
     }
-    Ok(())
+    if let Some(deleted) = deleted::get(transaction, name, digest)? {
+        return Ok(deleted.manifest.admission);
+    }
+    let key = keys::in_repository(name, digest);
+    let evicted = load(transaction, Table::EvictedAdmissions, &key)?;
+    if evicted.is_some() {
+        transaction.remove(Table::EvictedAdmissions, &key);
+    }
+    Ok(evicted.or(Some(Admission(entry.position, Vec::new()))))
 }
 
-/// For a manifest that cannot be restored. If it comes back, it is judged again.
-pub fn forget(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest) -> Result<(), RecordsError> {
-    transaction.remove_existing(Table::Admissions, &keys::in_repository(name, digest))
-}
-
-/// Removes a manifest that a mirror evicts. If it was admitted, that stays, so that its next pull is not judged again.
+/// Removes a manifest that a mirror evicts. If it was admitted, that stays, so that its next pull is not evaluated again.
 pub fn evict(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
-    let is_admitted = !pull_gates(transaction, name)?.is_empty() && !lacks_admission(transaction, name, digest)?;
-    let admission = get(transaction, name, digest)?.unwrap_or_default();
-    manifests::remove(transaction, entry, name, digest, entry.time)?;
-    if is_admitted {
-        transaction.save(Table::Admissions, &keys::in_repository(name, digest), &admission);
+    if let Some(manifest) = manifests::get(transaction, name, digest)?
+        && !pull_gates(transaction, name)?.is_empty()
+        && !lacks_admission(transaction, name, &manifest)?
+    {
+        let admission = manifest.admission.unwrap_or_default();
+        transaction.save(Table::EvictedAdmissions, &keys::in_repository(name, digest), &admission);
     }
-    Ok(())
+    manifests::remove(transaction, entry, name, digest, entry.time)
 }
 
 /// Whether a manifest and all that it lists are here, and nothing of that can be run or installed.
@@ -108,31 +111,32 @@ fn admit(
     let (mut left, mut seen) = (vec![*digest], BTreeSet::new());
     while let Some(next) = left.pop().filter(|_| seen.len() < MAX_PARTS) {
         let Some(manifest) = manifests::get(transaction, name, &next)?.filter(|_| seen.insert(next)) else { continue };
-        left.extend(manifest.children);
-        mark(transaction, name, &next, gates)?;
+        left.extend(&manifest.children);
+        mark(transaction, (name, &next), manifest, gates);
     }
     Ok(())
 }
 
 fn mark(
     transaction: &mut Transaction<'_>,
-    name: &RepositoryName,
-    digest: &Digest,
+    (name, digest): (&RepositoryName, &Digest),
+    mut manifest: ManifestRecord,
     gates: &[String],
-) -> Result<(), RecordsError> {
-    if let Some(mut admission) = get(transaction, name, digest)? {
-        admission.gates.extend(gates.iter().cloned());
-        transaction.save(Table::Admissions, &keys::in_repository(name, digest), &admission);
+) {
+    let Some(Admission(_, admitting)) = &mut manifest.admission else { return };
+    let new: Vec<_> = gates.iter().filter(|gate| !admitting.contains(gate)).cloned().collect();
+    if !new.is_empty() {
+        admitting.extend(new);
+        transaction.save(Table::Manifests, &keys::in_repository(name, digest), &manifest);
     }
-    Ok(())
 }
 
-/// The verdicts of a command, unless a gate or an exception has changed since they were made.
-pub fn verdicts<'j>(records: &dyn Records, judged: &'j Judged) -> Result<&'j [Verdict], RecordsError> {
-    Ok(if Summary::load(records)?.stored == Some(judged.revision) { &judged.verdicts } else { &[] })
+/// The decisions of a command, unless a gate or an exception has changed since they were made.
+pub fn decisions<'j>(records: &dyn Records, evaluated: &'j Evaluated) -> Result<&'j [GateDecision], RecordsError> {
+    Ok(if Summary::load(records)?.stored == Some(evaluated.revision) { &evaluated.decisions } else { &[] })
 }
 
-/// Refuses the entry if it points a guarded tag at another image without a verdict. Every command that sets a tag comes here.
+/// Refuses the entry if it points a guarded tag at another image without a decision. Every command that sets a tag comes here.
 /// `is_restoring` tells that the tag has had this image before.
 pub fn guard_tag(
     transaction: &mut Transaction<'_>,
@@ -150,21 +154,22 @@ pub fn guard_tag(
     {
         return Ok(());
     }
-    let is_admitted = |admission: Admission| gates.iter().all(|gate| admission.is_by(gate, gate.tags_since));
-    if is_restoring && get(transaction, name, digest)?.is_none_or(is_admitted) {
+    let is_admitted =
+        |admission: Admission| !gates.iter().any(|gate| admission.is_needed(gate, |scope| scope.guards(name, tag)));
+    if is_restoring && manifests::get(transaction, name, digest)?.and_then(|it| it.admission).is_none_or(is_admitted) {
         return Ok(());
     }
     let candidate = Candidate { repository: name.clone(), tag: tag.clone(), digest: *digest };
-    let Ok(at) = entry.verdicts.binary_search_by(|verdict| verdict.candidate.cmp(&candidate)) else {
-        if let Refusal::NeedsVerdicts { candidates } =
-            transaction.refuse_entry(Refusal::NeedsVerdicts { candidates: Vec::new() })
+    let Ok(at) = entry.decisions.binary_search_by(|decision| decision.candidate.cmp(&candidate)) else {
+        if let Refusal::NeedsDecisions { candidates } =
+            transaction.refuse_entry(Refusal::NeedsDecisions { candidates: Vec::new() })
             && candidates.len() < MAX_CANDIDATES
         {
             candidates.push(candidate);
         }
         return Ok(());
     };
-    if let Some(warning) = &entry.verdicts[at].warning {
+    if let Some(warning) = &entry.decisions[at].warning {
         record(transaction, entry, SecurityEventKind::GateWarned, (name, Some(tag), digest), warning);
     }
     admit(transaction, (name, digest), &gates.iter().map(|gate| gate.name.clone()).collect::<Vec<_>>())
@@ -188,28 +193,52 @@ fn pull_gates(records: &dyn Records, name: &RepositoryName) -> Result<Vec<String
     Ok(all.iter().filter(|gate| gate.scope.covers(name)).map(|gate| gate.name.clone()).collect())
 }
 
-fn lacks_admission(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
-    let Some(all) = active(records, PULL_GATES_KEY)? else { return Ok(false) };
-    let mut gates = all.iter().filter_map(|gate| Some((gate, gate.pulls_since(name)?))).peekable();
-    if gates.peek().is_none() {
-        return Ok(false);
-    }
-    Ok(get(records, name, digest)?.is_some_and(|admission| gates.any(|(gate, since)| !admission.is_by(gate, since))))
-}
-
-/// Whether a gate must judge a manifest before it is pulled.
-pub fn is_unadmitted(
+fn lacks_admission(
     records: &dyn Records,
     name: &RepositoryName,
-    digest: &Digest,
-    has_subject: bool,
+    manifest: &ManifestRecord,
 ) -> Result<bool, RecordsError> {
-    if !lacks_admission(records, name, digest)? {
+    let Some(admission) = &manifest.admission else { return Ok(false) };
+    let lacks = |gate: &ActiveGate| admission.is_needed(gate, |scope| scope.pulls && scope.covers(name));
+    Ok(active(records, PULL_GATES_KEY)?.is_some_and(|all| all.iter().any(lacks)))
+}
+
+/// Whether a gate must evaluate a manifest before it is pulled.
+pub fn is_unadmitted(
+    records: &dyn Records,
+    (name, digest): (&RepositoryName, &Digest),
+    manifest: &ManifestRecord,
+) -> Result<bool, RecordsError> {
+    if !lacks_admission(records, name, manifest)? {
         return Ok(false);
     }
-    let is_attached = has_subject
+    let is_attached = manifest.subject.is_some()
         || tags::tags_of(records, name, digest, MAX_PARTS)?.iter().any(|tag| images::subject_of(tag).is_some());
-    Ok(!is_attached || !can_be_attachment(records, name, digest)?)
+    Ok(!(is_attached && can_be_attachment(records, name, digest)? || is_covered(records, name, digest)?))
+}
+
+/// Whether a manifest needs no scan, and is a part of an admitted image index: an inner index, or a statement such as BuildKit's provenance.
+fn is_covered(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+    let content = Content::of(&platforms::document(records, digest)?);
+    if content == Content::Image {
+        return Ok(false);
+    }
+    let lists = |child: &Descriptor| {
+        child.digest == *digest && (content != Content::Documents || platforms::is_statement(child))
+    };
+    for parent in with_parents(records, name, *digest)?.into_iter().skip(1).take(MAX_PARENTS) {
+        if !platforms::document(records, &parent)?.manifests.iter().any(lists) {
+            continue;
+        }
+        for above in with_parents(records, name, parent)?.iter().take(MAX_PARENTS) {
+            if let Some(index) = manifests::get(records, name, above)?
+                && !lacks_admission(records, name, &index)?
+            {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 pub fn apply(
@@ -223,13 +252,14 @@ pub fn apply(
         }
         GateCommand::AdmitPull { repository, digests, warning, .. } => {
             let gates = pull_gates(transaction, repository)?;
-            if let Some((digest, warning)) = digests.first().zip(warning.as_ref())
-                && lacks_admission(transaction, repository, digest)?
-            {
-                record(transaction, entry, SecurityEventKind::GateWarned, (repository, None, digest), warning);
-            }
-            for digest in digests.iter().take(MAX_PARTS) {
-                mark(transaction, repository, digest, &gates)?;
+            for (at, digest) in digests.iter().take(MAX_PARTS).enumerate() {
+                let Some(manifest) = manifests::get(transaction, repository, digest)? else { continue };
+                if let Some(warning) = warning.as_ref().filter(|_| at == 0)
+                    && lacks_admission(transaction, repository, &manifest)?
+                {
+                    record(transaction, entry, SecurityEventKind::GateWarned, (repository, None, digest), warning);
+                }
+                mark(transaction, (repository, digest), manifest, &gates);
             }
         }
         GateCommand::RecordRefusal { repository, tag, digest, reason } => {

@@ -1,4 +1,4 @@
-//! Collects what gates judge an image by: the scans of its platforms, and what may be its signatures. Nothing is verified here.
+//! Collects what gates evaluate an image by: the scans of its platforms, and what may be its signatures. Nothing is verified here.
 
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, exists, scan_prefix_decoded};

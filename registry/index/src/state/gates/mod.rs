@@ -3,54 +3,60 @@
 pub mod admissions;
 mod evidence;
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::access::record_cache::RecordCache;
 use super::queue::{self, Item};
 use super::{Entry, events, queries, stored};
-use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, prefix_end, try_scan};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, go_on_if, prefix_end, try_scan};
 pub use evidence::is_bundle;
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::gate::{GateMode, GateScope, Rule, SecurityEvent, SecurityEventKind};
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{Time, rfc3339};
 
 const GATES_KEY: &str = "gates";
-/// Those of them that guard pulls. Without any, a pull costs one lookup.
+/// Those of them that guard pulls.
 const PULL_GATES_KEY: &str = "pull_gates";
-/// What is older than so many changes of the repositories of a gate counts as admitted.
+/// What is older than so many changes of the scope of a gate counts as admitted.
 const MAX_REMEMBERED_SCOPES: usize = 32;
 /// How long before its end an exception causes an event.
 const EXPIRY_NOTICE_MS: u64 = 7 * 24 * 3_600_000;
 
-/// A gate in the mode `Warn` or `Enforce`. What arrived before one of its log positions counts as admitted.
+/// A gate in the mode `Warn` or `Enforce`. What arrived before it began to guard a tag or the pulls counts as admitted there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ActiveGate {
     name: String,
     scope: GateScope,
-    /// The last change of the scope.
-    tags_since: u64,
-    /// The repositories whose pulls it has guarded without a pause in this mode, and since when. The present ones come first.
-    pulls: Vec<(Vec<Pattern>, u64)>,
+    /// The log position of the last change of the scope.
+    changed: u64,
+    /// Its previous scopes in this mode with their positions, the newest first.
+    earlier: Vec<(GateScope, u64)>,
 }
 
 impl ActiveGate {
-    /// `None` if it does not guard the pulls of this repository.
-    fn pulls_since(&self, name: &RepositoryName) -> Option<u64> {
-        self.pulls
-            .iter()
-            .take_while(|(patterns, _)| matches_any(patterns, name.as_str()))
-            .last()
-            .map(|(_, since)| *since)
+    /// Since when it has guarded something without a pause. `None` if it does not guard that.
+    fn since(&self, guards: impl Fn(&GateScope) -> bool) -> Option<u64> {
+        let earlier = self.earlier.iter().take_while(|(scope, _)| guards(scope));
+        guards(&self.scope).then(|| earlier.last().map_or(self.changed, |(_, since)| *since))
     }
 }
 
+/// Each pull needs the gates, so they are decoded again only if their bytes have changed. Settings are always in memory.
 fn active(records: &dyn Records, key: &str) -> Result<Option<Arc<Vec<ActiveGate>>>, RecordsError> {
-    static GATES: LazyLock<RecordCache<Vec<ActiveGate>>> = LazyLock::new(|| RecordCache::new(Table::Settings));
-    GATES.load(records, key)
+    type Decoded = ArcSwapOption<(Bytes, Arc<Vec<ActiveGate>>)>;
+    static DECODED: [Decoded; 2] = [const { Decoded::const_empty() }; 2];
+    let Some(bytes) = records.get(Table::Settings, key.as_bytes())? else { return Ok(None) };
+    let decoded = &DECODED[usize::from(key == PULL_GATES_KEY)];
+    if let Some((_, gates)) = decoded.load().as_deref().filter(|(known, _)| *known == bytes) {
+        return Ok(Some(Arc::clone(gates)));
+    }
+    let gates = Arc::new(decode(Table::Settings, &bytes)?);
+    decoded.store(Some(Arc::new((bytes, Arc::clone(&gates)))));
+    Ok(Some(gates))
 }
 
 /// Follows a change of the stored resource with this name.
@@ -94,12 +100,9 @@ fn replace_gate(
     let before = all.iter().position(|gate| gate.name == name).map(|at| all.remove(at));
     if let Some(scope) = scope.filter(|scope| scope.mode != GateMode::Report) {
         let before = before.filter(|before| before.scope.mode == scope.mode);
-        let mut pulls = before.map(|before| before.pulls).unwrap_or_default();
-        if pulls.first().is_none_or(|(patterns, _)| *patterns != scope.repositories) {
-            pulls.insert(0, (scope.repositories.clone(), entry.position));
-        }
-        pulls.truncate(if scope.pulls { MAX_REMEMBERED_SCOPES } else { 0 });
-        all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), tags_since: entry.position, pulls });
+        let mut earlier = before.map(|it| [vec![(it.scope, it.changed)], it.earlier].concat()).unwrap_or_default();
+        earlier.truncate(MAX_REMEMBERED_SCOPES);
+        all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), changed: entry.position, earlier });
     }
     let on_pulls: Vec<_> = all.iter().filter(|gate| gate.scope.pulls).cloned().collect();
     for (key, gates) in [(GATES_KEY, all), (PULL_GATES_KEY, on_pulls)] {

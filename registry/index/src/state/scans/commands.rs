@@ -1,4 +1,4 @@
-//! Applies and authorizes the commands about scans. A worker holds the lease of an image while it reads it.
+//! Applies and authorizes the commands about scans. A scanner holds the lease of an image while it reads it.
 
 use super::{
     Priority, Problem, Read, SUMMARY_KEY, Summary, get, inventory, is_enabled, place_key, places, prioritize, save,
@@ -14,7 +14,7 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
-use roadstead_protocol::scan::{LEASE_MS, Lease, MAX_SCAN_ITEMS, Reading, ScanCommand};
+use roadstead_protocol::scan::{LEASE_MS, Lease, MAX_SCAN_ITEMS, Reading, ScanCommand, ScanState};
 use roadstead_types::digest::Digest;
 use roadstead_types::segment::SegmentLocation;
 
@@ -93,6 +93,7 @@ fn requeue(
     is_lost: bool,
 ) -> Result<(), RecordsError> {
     let Some(mut record) = get(transaction, digest)? else { return Ok(()) };
+    record.is_quiet |= record.state() == ScanState::Scanned && record.pending.is_none() && !record.is_unmatched;
     if is_lost {
         (record.read, record.counts, record.is_unmatched) = (None, None, false);
     }
@@ -122,7 +123,7 @@ fn claim(
     if !is_given_up {
         return Ok(Ok(Outcome::Done));
     }
-    let reason = "its worker stopped during the last attempt; it may need more memory or disk space".to_owned();
+    let reason = "its scanner stopped during the last attempt; it may need more memory or disk space".to_owned();
     let reply = finish(transaction, entry, (digest, id), &Reading::Failed { reason })?;
     Ok(reply.map(|_| Outcome::Expired { done: 1, more: false }))
 }
@@ -139,7 +140,7 @@ fn finish(
     else {
         return Ok(Err(Refusal::Outdated));
     };
-    let is_announced = pending.priority != Priority::Outdated;
+    let is_repeated = pending.priority == Priority::Outdated;
     let problem = |is_unsupported, reason: &str| {
         Some(Problem { is_unsupported, reason: reason.chars().take(MAX_REASON_CHARS).collect() })
     };
@@ -164,13 +165,15 @@ fn finish(
                 pending.lease = None;
                 record.pending = Some(pending);
             } else {
-                let pause = if is_announced { NEW_ATTEMPTS_MS } else { LATER_ATTEMPTS_MS };
+                // After the event of a failure, a success is an event too.
+                record.is_quiet &= is_repeated;
+                let pause = if is_repeated { LATER_ATTEMPTS_MS } else { NEW_ATTEMPTS_MS };
                 queue::push(transaction, entry.time.after(pause), &Item::RetryScan { digest: *digest });
             }
         }
     }
     save(transaction, entry, digest, Some(&record))?;
-    if let Some(problem) = record.problem.filter(|_| record.pending.is_none() && is_announced) {
+    if let Some(problem) = record.problem.filter(|_| record.pending.is_none() && !is_repeated) {
         notify(
             transaction,
             entry,

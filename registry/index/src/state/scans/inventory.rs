@@ -107,11 +107,15 @@ fn set_counts(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &Imag
     if is_new {
         let reason = "Trivy cannot match its packages with this database";
         record.problem = image.counts.is_none().then(|| Problem { is_unsupported: true, reason: reason.into() });
-        let (kind, message) = match image.counts {
-            Some(counts) => (SecurityEventKind::ScanFinished, format!("was scanned: {counts}")),
-            None => (SecurityEventKind::ScanFailed, format!("could not be scanned: {reason}")),
+        let is_quiet = record.pending.is_none() && std::mem::take(&mut record.is_quiet);
+        let event = match image.counts {
+            Some(_) if is_quiet => None,
+            Some(counts) => Some((SecurityEventKind::ScanFinished, format!("was scanned: {counts}"))),
+            None => Some((SecurityEventKind::ScanFailed, format!("could not be scanned: {reason}"))),
         };
-        notify(transaction, entry, &image.digest, kind, message)?;
+        if let Some((kind, message)) = event {
+            notify(transaction, entry, &image.digest, kind, message)?;
+        }
     }
     save(transaction, entry, &image.digest, Some(&record))
 }
@@ -136,7 +140,7 @@ fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFin
     Ok(())
 }
 
-/// It ends the lease too, so that no worker puts in force what it has made from the damaged objects.
+/// It ends the lease too, so that no scanner puts in force what it has made from the damaged objects.
 pub(super) fn discard(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,

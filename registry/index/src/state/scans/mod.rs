@@ -1,6 +1,6 @@
 //! Scans: a record for each image with a file system, whatever repositories it is in, and the queue of those to read.
 //!
-//! Nothing is stored until the first worker enables scans. [`save`] keeps all other keys in step with the record of an image.
+//! Nothing is stored until the first scanner enables scans. [`save`] keeps all other keys in step with the record of an image.
 
 pub mod commands;
 mod inventory;
@@ -103,6 +103,9 @@ struct ScanRecord {
     counts: Option<FindingCounts>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_unmatched: bool,
+    /// No push or request has caused the scan that is under way, so its success is no event.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_quiet: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     problem: Option<Problem>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,6 +127,7 @@ impl ScanRecord {
 
     /// Queues it, or moves it forward.
     fn enqueue(&mut self, priority: Priority, time: Time) {
+        self.is_quiet &= priority != Priority::Awaited;
         let pending =
             self.pending.get_or_insert(Pending { priority, time, attempts: 0, lease: None, not_before: Time(0) });
         if priority < pending.priority {
@@ -232,8 +236,18 @@ fn places(records: &dyn Records, digest: &Digest, limit: usize) -> Result<Vec<Re
 pub fn add_manifest(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
+    place: (&RepositoryName, &Digest),
+    manifest: &ManifestRecord,
+) -> Result<(), RecordsError> {
+    add_place(transaction, entry, place, manifest, false)
+}
+
+fn add_place(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
     (name, digest): (&RepositoryName, &Digest),
     manifest: &ManifestRecord,
+    is_swept: bool,
 ) -> Result<(), RecordsError> {
     if manifest.blobs.is_empty()
         || !is_enabled(transaction)?
@@ -242,7 +256,8 @@ pub fn add_manifest(
         return Ok(());
     }
     transaction.put(Table::Scans, &place_key(digest, name), Bytes::new());
-    let mut record = get(transaction, digest)?.unwrap_or_default();
+    let mut record = get(transaction, digest)?.unwrap_or(ScanRecord { is_quiet: true, ..ScanRecord::default() });
+    record.is_quiet &= is_swept;
     // This repository may have the layers that another one lacked.
     if record.state() == ScanState::Failed {
         record.enqueue(Priority::Pushed, manifest.time);
@@ -318,7 +333,7 @@ pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, from: &[u8]) 
         else {
             continue;
         };
-        add_manifest(transaction, entry, (&name, &digest), manifest)?;
+        add_place(transaction, entry, (&name, &digest), manifest, true)?;
         if running::has_uses(transaction)? && !running::place(transaction, name, digest)?.uses.is_empty() {
             prioritize(transaction, entry, &[digest], Priority::Running)?;
         }

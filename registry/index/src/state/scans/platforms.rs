@@ -11,7 +11,7 @@ use roadstead_protocol::scan::queries::PlatformScan;
 use roadstead_protocol::scan::{ScanState, ScanSummary};
 use roadstead_types::content::Content;
 use roadstead_types::digest::Digest;
-use roadstead_types::image_document::ImageDocument;
+use roadstead_types::image_document::{Descriptor, ImageDocument};
 use roadstead_types::repository_name::RepositoryName;
 
 /// The most manifests of one image that are examined. With more, it counts as unsupported.
@@ -74,6 +74,11 @@ pub(super) fn of_platform(records: &dyn Records, digest: Digest) -> Result<Platf
     })
 }
 
+/// Whether an image index says that a manifest is no image: <https://docs.docker.com/build/metadata/attestations/attestation-storage/>
+pub fn is_statement(listed: &Descriptor) -> bool {
+    listed.platform.as_ref().is_some_and(|platform| platform.os == "unknown")
+}
+
 /// The platforms of a manifest. A listed one counts only if one of the repositories has it, because anyone can name the digest of a
 /// private image.
 pub fn of_image(
@@ -106,8 +111,7 @@ pub fn of_image(
         let scan = match Content::of(manifest) {
             Content::Index => {
                 left.extend(manifest.manifests.iter().rev().map(|child| {
-                    let is_statement = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
-                    (child.digest, child.platform.as_ref().map(ToString::to_string), is_statement)
+                    (child.digest, child.platform.as_ref().map(ToString::to_string), self::is_statement(child))
                 }));
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Answers the queries about scans and their queue.
 
-use super::running::Visible;
+use super::running::Pullable;
 use super::{Kind, ScanRecord, Summary, get, inventory, places, platforms};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, exists, go_on_if, prefix_end, try_scan};
@@ -149,17 +149,17 @@ impl Query for ListUnscanned {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let visible = match Visible::of(records, self.caller.as_ref())? {
-            Ok(visible) => visible,
+        let pullable = match Pullable::of(records, self.caller.as_ref())? {
+            Ok(pullable) => pullable,
             Err(denial) => return Ok(Err(denial)),
         };
         let mut found = Unscanned::default();
-        let is_counted = visible.is_everything();
+        let is_counted = pullable.is_everything();
         if !is_counted || self.limit > 0 {
             let page = digests(records, Kind::Unscanned, None, MAX_SCANNED_RECORDS)?;
             found.is_partial = page.more && !is_counted;
             for digest in page.items {
-                let Some(name) = visible.places(records, &digest)?.into_iter().next() else { continue };
+                let Some(name) = pullable.places(records, &digest)?.into_iter().next() else { continue };
                 let scan = platforms::of_platform(records, digest)?;
                 *found.images.entry(scan.state).or_default() += 1;
                 if !scan.state.is_pending() && found.problems.len() < self.limit {

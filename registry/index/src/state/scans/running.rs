@@ -30,9 +30,9 @@ const MAX_NAMED: usize = 100;
 const USES_PER_PAGE: usize = if cfg!(test) { 3 } else { 2000 };
 
 /// Which repositories a caller can pull. `None` is an administrator on the host.
-pub(super) struct Visible(Option<ResolvedCaller>);
+pub(super) struct Pullable(Option<ResolvedCaller>);
 
-impl Visible {
+impl Pullable {
     pub fn of(records: &dyn Records, caller: Option<&Caller>) -> Result<AuthorizedAnswer<Self>, RecordsError> {
         let resolved = caller.map(|caller| guard::resolve_caller(records, caller)).transpose()?;
         Ok(resolved.transpose().map(Self))
@@ -161,8 +161,8 @@ impl Query for ListRunning {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let visible = match Visible::of(records, self.caller.as_ref())? {
-            Ok(visible) => visible,
+        let pullable = match Pullable::of(records, self.caller.as_ref())? {
+            Ok(pullable) => pullable,
             Err(denial) => return Ok(Err(denial)),
         };
         let (mut page, mut images) = (RunningPage::default(), BTreeSet::new());
@@ -184,7 +184,7 @@ impl Query for ListRunning {
                 UsedImage::Tag { .. } => page.foreign_tags += u64::from(platforms.is_empty()),
             }
             for (digest, mut image) in platforms {
-                image.repositories.retain(|name| visible.has(name));
+                image.repositories.retain(|name| pullable.has(name));
                 if !image.repositories.is_empty() {
                     page.add(
                         digest,
@@ -206,8 +206,8 @@ impl Query for LocateImages {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let visible = match Visible::of(records, self.caller.as_ref())? {
-            Ok(visible) => visible,
+        let pullable = match Pullable::of(records, self.caller.as_ref())? {
+            Ok(pullable) => pullable,
             Err(denial) => return Ok(Err(denial)),
         };
         let mut found = Vec::new();
@@ -215,7 +215,7 @@ impl Query for LocateImages {
             if found.len() >= self.limit {
                 break;
             }
-            for name in visible.places(records, digest)? {
+            for name in pullable.places(records, digest)? {
                 found.push(place(records, name, *digest)?);
             }
         }

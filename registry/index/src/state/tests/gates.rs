@@ -1,4 +1,4 @@
-//! The verdicts that the index demands for guarded tags, and the admissions that it keeps.
+//! The decisions that the index demands for guarded tags, and the admissions that it keeps.
 
 mod races;
 
@@ -9,7 +9,9 @@ use super::retention::change;
 use super::scans::{LAYER, index_of, with_layer};
 use super::*;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateScope, GetPullGuard, Judged, Rule, Verdict};
+use roadstead_protocol::gate::{
+    Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, GetPullGuard, Rule,
+};
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::resource::{GetStoredRevision, ResourceChange, StoredResource};
 use roadstead_types::reference::Reference;
@@ -33,10 +35,10 @@ pub(super) fn exception(name: &str, repositories: &str, expires: Time) -> Comman
     rule(format!("exceptions/{name}"), Rule::Exception { repositories: vec![repositories.parse().unwrap()], expires })
 }
 
-pub(super) fn judged(revision: u64, mut candidates: Vec<Candidate>, command: Command) -> Command {
+pub(super) fn evaluated(revision: u64, mut candidates: Vec<Candidate>, command: Command) -> Command {
     candidates.sort();
-    let verdicts = candidates.into_iter().map(|candidate| Verdict { candidate, warning: None }).collect();
-    Command::Judged(Box::new(Judged { revision, verdicts, command }))
+    let decisions = candidates.into_iter().map(|candidate| GateDecision { candidate, warning: None }).collect();
+    Command::Evaluated(Box::new(Evaluated { revision, decisions, command }))
 }
 
 fn gated(change: impl FnOnce(&mut GateScope)) -> World {
@@ -46,17 +48,17 @@ fn gated(change: impl FnOnce(&mut GateScope)) -> World {
 }
 
 impl World {
-    /// The tags for which the index demands verdicts.
+    /// The tags for which the index demands decisions.
     fn demands(&mut self, command: Command) -> Vec<Candidate> {
         match self.refused(command) {
-            Refusal::NeedsVerdicts { candidates } => candidates,
+            Refusal::NeedsDecisions { candidates } => candidates,
             other => panic!("{other}"),
         }
     }
 
     fn admit(&mut self, command: Command) {
         let candidates = self.demands(command.clone());
-        self.ok(judged(self.ask(GetStoredRevision), candidates, command));
+        self.ok(evaluated(self.ask(GetStoredRevision), candidates, command));
     }
 
     pub(super) fn is_unadmitted(&self, repository: &str, digest: Digest) -> bool {
@@ -77,7 +79,7 @@ fn set(text: &str, digest: Digest) -> Command {
 }
 
 #[test]
-fn every_command_that_sets_a_guarded_tag_needs_a_verdict_and_a_push_by_digest_needs_none() {
+fn every_command_that_sets_a_guarded_tag_needs_a_decision_and_a_push_by_digest_needs_none() {
     let mut world = gated(|_| ());
     let digest = world.push_runnable("prod/app", "a", &[]).digest;
     world.push_runnable("build/app", "a", &["v1"]);
@@ -91,31 +93,31 @@ fn every_command_that_sets_a_guarded_tag_needs_a_verdict_and_a_push_by_digest_ne
 }
 
 #[test]
-fn a_verdict_counts_only_for_its_tag_its_image_and_its_revision() {
+fn a_decision_counts_only_for_its_tag_its_image_and_its_revision() {
     let mut world = gated(|_| ());
     let [good, bad] = ["a", "b"].map(|salt| world.push_runnable("prod/app", salt, &[]).digest);
     let (candidates, revision) = (world.demands(set("v1", good)), world.ask(GetStoredRevision));
-    world.demands(judged(revision, candidates.clone(), set("v1", bad)));
-    world.demands(judged(revision, candidates.clone(), set("v2", good)));
+    world.demands(evaluated(revision, candidates.clone(), set("v1", bad)));
+    world.demands(evaluated(revision, candidates.clone(), set("v2", good)));
     world.ok(exception("new", "prod/**", Time(START + HOUR)));
-    world.demands(judged(revision, candidates.clone(), set("v1", good)));
-    world.ok(judged(world.position - 1, candidates, set("v1", good)));
+    world.demands(evaluated(revision, candidates.clone(), set("v1", good)));
+    world.ok(evaluated(world.position - 1, candidates, set("v1", good)));
     assert_eq!(target(&world, "prod/app", "v1"), Some(good));
 }
 
 #[test]
-fn a_release_with_one_unjudged_tag_moves_none() {
+fn a_release_with_one_unevaluated_tag_moves_none() {
     let mut world = gated(|_| ());
     let [good, bad] = ["a", "b"].map(|salt| world.push_runnable("build/app", salt, &[]).digest);
     let moves = [("prod/app", good), ("test/app", bad), ("prod/web", bad)];
     let release = promote(moves.map(|(to, digest)| ("build/app", tag_move(to, "v1", Some(digest)))).into(), false);
     let mut candidates = world.demands(release.clone());
     let left = candidates.split_off(1);
-    assert_eq!(world.demands(judged(world.ask(GetStoredRevision), candidates, release)), left);
+    assert_eq!(world.demands(evaluated(world.ask(GetStoredRevision), candidates, release)), left);
 }
 
 #[test]
-fn a_tag_can_go_back_to_an_admitted_image_and_to_one_from_before_the_gate_but_an_image_gets_no_new_tag_unjudged() {
+fn a_tag_can_go_back_to_an_admitted_image_and_to_one_from_before_the_gate_but_an_image_gets_no_new_tag_unevaluated() {
     let mut world = team(DRAFT_LEVEL);
     let old = world.push_runnable("prod/app", "old", &["stable"]).digest;
     world.ok(gate("prod", "prod/**", |_| ()));
@@ -130,6 +132,39 @@ fn a_tag_can_go_back_to_an_admitted_image_and_to_one_from_before_the_gate_but_an
     assert_eq!(target(&world, "prod/app", "stable"), Some(old));
     world.demands(set("new", old));
     world.demands(set("new", first));
+}
+
+#[test]
+fn a_deleted_image_that_is_pushed_again_has_its_admission_as_long_as_it_could_be_restored() {
+    let mut world = gated(|scope| scope.pulls = true);
+    let salts = ["admitted", "refused"];
+    let [admitted, refused] = salts.map(|salt| world.push_runnable("prod/app", salt, &[]).digest);
+    world.admit(set("stable", admitted));
+    for (pause, expected) in [(0, [false, true]), (365 * 24 * HOUR, [true, true])] {
+        for digest in [admitted, refused] {
+            world.ok(delete("prod/app", Some(digest)));
+        }
+        world.later(pause);
+        world.expire();
+        let again = salts.map(|salt| world.push_runnable("prod/app", salt, &[]).digest);
+        assert_eq!(again.map(|digest| world.is_unadmitted("prod/app", digest)), expected);
+        assert_eq!(world.run(set("stable", admitted)).is_err(), expected[0]);
+    }
+}
+
+#[test]
+fn no_other_wording_of_a_gate_lets_a_tag_go_back_to_an_image_that_has_lost_its_admission() {
+    let mut world = gated(|scope| scope.tags = vec!["stable".into()]);
+    let digest = world.push_runnable("prod/app", "a", &[]).digest;
+    world.admit(set("stable", digest));
+    world.ok(delete("prod/app", Some(digest)));
+    world.later(365 * 24 * HOUR);
+    world.expire();
+    world.push_runnable("prod/app", "a", &[]);
+    for (repositories, tags) in [("**", "stable"), ("prod/app", "s*"), ("prod/*", "*")] {
+        world.ok(gate("prod", repositories, |scope| scope.tags = vec![tags.into()]));
+        world.demands(set("stable", digest));
+    }
 }
 
 #[test]

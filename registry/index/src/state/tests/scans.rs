@@ -91,7 +91,7 @@ impl World {
         self.run(scan(ScanCommand::Finish { digest, lease, reading }))
     }
 
-    /// Does what a worker does with an image.
+    /// Does what a scanner does with an image.
     fn read(&mut self, digest: Digest) {
         if self.ok(scan(ScanCommand::Claim { digest, lease: 1 })) == Outcome::Done {
             self.finish_scan(digest, 1).unwrap();
@@ -110,7 +110,7 @@ impl World {
 }
 
 #[test]
-fn nothing_is_stored_about_scans_until_a_worker_comes_and_then_all_older_images_are_queued() {
+fn nothing_is_stored_about_scans_until_a_scanner_comes_and_then_all_older_images_are_queued() {
     let mut world = team(RETENTION_LEVEL);
     let older: BTreeSet<_> =
         (0..10).map(|at| world.push_runnable(&format!("team/{at}"), &at.to_string(), &[]).digest).collect();
@@ -126,6 +126,31 @@ fn nothing_is_stored_about_scans_until_a_worker_comes_and_then_all_older_images_
 }
 
 #[test]
+fn only_a_scan_that_a_push_or_a_request_has_caused_announces_its_success() {
+    let mut world = team(DRAFT_LEVEL);
+    let [old, awaited, copied] = ["a", "b", "c"].map(|salt| world.push_runnable("team/app", salt, &[]).digest);
+    world.ok(scan(ScanCommand::Enable));
+    world.expire();
+    world.ok(scan(ScanCommand::Prioritize { digests: vec![awaited] }));
+    world.push_runnable("prod/app", "c", &[]);
+    let new = world.push_runnable("team/app", "d", &[]).digest;
+    let events_of = |world: &mut World, digest| {
+        let before = world.security_events().len();
+        world.later(1);
+        world.read(digest);
+        assert_eq!(world.states("team/app", digest), [ScanState::Scanned]);
+        world.security_events().len() - before
+    };
+    assert_eq!([old, awaited, copied, new].map(|digest| events_of(&mut world, digest)), [0, 1, 2, 1]);
+    for is_lost in [false, true] {
+        world.ok(scan(ScanCommand::Requeue { digests: vec![new], is_lost }));
+        assert_eq!(events_of(&mut world, new), 0);
+    }
+    world.ok(scan(ScanCommand::Request { repository: name("team/app"), digests: vec![old] }));
+    assert_eq!(events_of(&mut world, old), 1);
+}
+
+#[test]
 fn what_is_awaited_comes_first_then_what_runs_then_the_newest_push() {
     let mut world = scanning();
     let [running, awaited, old, new] =
@@ -137,7 +162,7 @@ fn what_is_awaited_comes_first_then_what_runs_then_the_newest_push() {
 }
 
 #[test]
-fn a_new_push_gets_the_next_worker_with_ten_thousand_images_queued() {
+fn a_new_push_gets_the_next_scanner_with_ten_thousand_images_queued() {
     let mut world = scanning();
     for at in 0..10_000 {
         world.push_runnable("team/old", &at.to_string(), &[]);
@@ -162,7 +187,7 @@ fn a_platform_is_read_once_for_all_repositories_and_an_index_is_scanned_only_whe
 }
 
 #[test]
-fn the_image_of_a_dead_worker_goes_to_another_and_the_late_result_is_refused() {
+fn the_image_of_a_dead_scanner_goes_to_another_and_the_late_result_is_refused() {
     let mut world = scanning();
     let digest = world.push_runnable("team/app", "a", &[]).digest;
     world.ok(scan(ScanCommand::Claim { digest, lease: 1 }));
@@ -176,7 +201,7 @@ fn the_image_of_a_dead_worker_goes_to_another_and_the_late_result_is_refused() {
 }
 
 #[test]
-fn an_image_that_kills_three_workers_has_failed_and_is_tried_again_soon_and_then_each_day() {
+fn an_image_that_kills_three_scanners_has_failed_and_is_tried_again_soon_and_then_each_day() {
     let mut world = scanning();
     let digest = world.push_runnable("team/app", "a", &[]).digest;
     for pause in [HOUR / 6, 24 * HOUR] {
@@ -248,7 +273,7 @@ fn no_answer_names_or_counts_an_image_that_the_caller_cannot_pull() {
 }
 
 #[test]
-fn workers_that_die_at_any_step_leave_nothing_stuck_and_no_object_without_an_owner() {
+fn scanners_that_die_at_any_step_leave_nothing_stuck_and_no_object_without_an_owner() {
     for seed in seeds(12) {
         let (mut dice, mut world, mut written) = (Dice(seed), scanning(), Vec::new());
         for _ in 0..150 {

@@ -9,7 +9,7 @@ use crate::state::query::Query;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, CommitBlob, ManifestPart, PutManifest, RaiseLevel};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::gate::{Candidate, GateCommand, GateMode, GateScope, Judged, Rule, Verdict};
+use roadstead_protocol::gate::{Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, Rule};
 use roadstead_protocol::query::GetManifest;
 use roadstead_protocol::resource::{ResourceChange, StoredResource};
 use roadstead_protocol::scan::queries::{GetScanStatus, GetScans};
@@ -68,7 +68,8 @@ fn commands(first: u64) -> Vec<Command> {
     counts.add(Severity::Critical, true);
     let counts = vec![ImageCounts { digest, read: TIME.after(first + 7), counts: Some(counts) }];
     let candidate = Candidate { repository: repository.clone(), tag: tag(), digest };
-    let (verdicts, revision) = (vec![Verdict { candidate, warning: Some("gate prod: not signed".into()) }], first + 2);
+    let (decisions, revision) =
+        (vec![GateDecision { candidate, warning: Some("gate prod: not signed".into()) }], first + 2);
     let tagged = Command::PutManifest(Box::new(PutManifest { tags: vec![tag()], ..image() }));
     let (blob, segment) = (Digest::of(b"hello"), Some(part("layer")));
     let reason = "gate prod: not signed".into();
@@ -97,7 +98,7 @@ fn commands(first: u64) -> Vec<Command> {
         inventory(InventoryChange::Count { counts, is_last: true }),
         inventory(InventoryChange::Hold(HeldDatabase { database, before: 200, after: 3, is_confirmed: false })),
         scan(ScanCommand::Request { repository: repository.clone(), digests: vec![digest] }),
-        Command::Judged(Box::new(Judged { revision, verdicts, command: tagged })),
+        Command::Evaluated(Box::new(Evaluated { revision, decisions, command: tagged })),
         Command::Gate(Box::new(GateCommand::RecordRefusal {
             repository: repository.clone(),
             tag: None,

@@ -1,9 +1,9 @@
-//! API operations that judge images without changing them.
+//! API operations that evaluate images without changing them.
 
 use std::sync::Arc;
 
 use crate::admission::Subject;
-use crate::admission::judge::one_line;
+use crate::admission::evaluation::one_line;
 use crate::admission::rules::{CompiledGate, Rules};
 use crate::api::{ApiContext, ApiResult, Handler, missing};
 use crate::api_error::bad_request;
@@ -58,7 +58,7 @@ impl Handler for api::CheckImage {
         let gates: Vec<_> = rules.gates.iter().filter(applies).collect();
         let sources = Vec::from_iter(Some(source).filter(|source| *source != repository));
         let subject = Subject { sources, is_pull, ..Subject::new(repository.clone(), digest) };
-        let (_, gates) = context.admission().judge(&rules, &gates, &subject).await?;
+        let (_, gates) = context.admission().evaluate(&rules, &gates, &subject).await?;
         let admitted = gates.iter().all(|result| result.mode != GateMode::Enforce || result.reasons.is_empty());
         Ok(Check { digest: digest.to_string(), admitted, gates })
     }
@@ -90,7 +90,7 @@ impl Handler for api::ReportGate {
                     {
                         let subject =
                             Subject { is_pull, is_awaited: false, ..Subject::new(repository.clone(), digest) };
-                        let (_, results) = context.admission().judge(&rules, &[&gate], &subject).await?;
+                        let (_, results) = context.admission().evaluate(&rules, &[&gate], &subject).await?;
                         match results.first().filter(|result| !result.reasons.is_empty()) {
                             Some(result) => report.failed.push(ReportedTag {
                                 repository: repository.to_string(),

@@ -68,6 +68,9 @@ pub(crate) fn check(CheckArgs { image, target, wait, timeout, api }: &CheckArgs)
                 bail!("{name} was not scanned in time; `roadstead scan` shows how far scans have come")
             }
             (false, true) => bail!("{name} is not scanned yet; add --wait"),
+            (false, false) if request.target.is_none() => {
+                bail!("{name} would be refused today; if it was admitted before, that stays")
+            }
             (false, false) => bail!("{name} would be refused"),
         }
     })
@@ -85,13 +88,13 @@ fn print_check(check: &Check) {
         print_line("no gate applies, so nothing was checked");
     }
     for result in &check.gates {
-        let verdict = match result.mode {
+        let decision = match result.mode {
             _ if result.reasons.is_empty() => "passes".to_owned(),
             _ if result.waiting => "waits".to_owned(),
             GateMode::Enforce => "refuses".to_owned(),
             mode => format!("would refuse, but its mode is {mode}"),
         };
-        print_line(&format!("gate {}: {verdict}", result.gate));
+        print_line(&format!("gate {}: {decision}", result.gate));
         let signer = result.signed_by.iter().map(|signer| format!("signed by {signer}"));
         let exceptions = result.exceptions.iter().map(|name| format!("exception {name} applies"));
         let more = (result.more > 0).then(|| format!("and {} more", result.more));
@@ -143,7 +146,7 @@ async fn report(api: &ApiArgs, client: &ApiClient, name: Option<&String>, gate: 
         if all.next.is_none() {
             break;
         }
-        progress.show(&format!("judged {} tags", all.passed + all.failed.len() as u64));
+        progress.show(&format!("evaluated {} tags", all.passed + all.failed.len() as u64));
     }
     drop(progress);
     api.print(&all, |all| {

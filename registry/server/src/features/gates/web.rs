@@ -53,7 +53,7 @@ impl StoredPages for Gate {
         rare("vulnerabilities.databaseAge", "Oldest database", "資料庫最久可用", Text("7d")),
         field("signedBy", "One of these must have signed", "須由其中之一簽署", Rows(SIGNER)),
         rare("trustedRoot", "Trusted root of a private Sigstore", "私有 Sigstore 的信任根", Lines),
-        field("pulls", "Also judge the first pull", "首次拉取時也判定", Flag),
+        field("pulls", "Also evaluate the first pull", "首次拉取時也判定", Flag),
         rare("readers", "Except the pulls of", "不判定這些帳號的拉取", Words("robot:second-site")),
     ];
     const PRESETS: &[Preset] = &[
@@ -148,7 +148,7 @@ struct ResultsPart<'r> {
 }
 
 impl ResultsPart<'_> {
-    fn verdict(&self, result: &GateResult) -> Badge {
+    fn decision(&self, result: &GateResult) -> Badge {
         let t = self.t.security;
         let (text, class) = match result.mode {
             _ if result.reasons.is_empty() => (t.passes.to_owned(), "good"),
@@ -194,7 +194,7 @@ impl GateResults {
     }
 }
 
-/// The last refusal of an image that the registry does not have. A gate also judges what a mirror or a replication only passes through.
+/// The last refusal of an image that the registry does not have. A gate also evaluates what a mirror or a replication only passes through.
 pub async fn last_refusal(context: &PageContext, image: &ImageName) -> Option<ApiError> {
     let (digest, repositories) = (image.digest?.to_string(), vec![Pattern::exactly(&image.repository)]);
     let query =

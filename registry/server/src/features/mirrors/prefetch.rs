@@ -119,7 +119,7 @@ impl MirroredRepository {
         tokio::spawn(self.mirrors.transfers.stopping.clone().run_until_cancelled_owned(Box::pin(work)));
     }
 
-    /// Fetches the attachments of an image that a gate is about to judge. The gate judges by what is here, also if this fails.
+    /// Fetches the attachments of an image that a gate is about to evaluate. The gate goes by what is here, also if this fails.
     pub async fn fetch_signatures(&self, manifest: &Manifest) {
         let is_due = |time: Time| time.after(SIGNATURES_INTERVAL_MS) <= self.app().index.time();
         if manifest.fetched.is_some() && self.attachments_time(manifest).is_none_or(is_due) {

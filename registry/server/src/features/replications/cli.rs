@@ -82,13 +82,16 @@ impl ResourceCommands for Replications {
     fn print_list(all: &[NamedReplication]) {
         let row = |named: &NamedReplication| {
             let NamedReplication { name, definition, state, .. } = named;
+            let is_incomplete = *state == ReplicationState::Incomplete && named.problem().is_some();
+            let advice =
+                if is_incomplete { format!("; see `roadstead replication sync {name}`") } else { String::new() };
             [
                 name.clone(),
                 definition.direction(),
                 state.to_string(),
                 format!("{}s", named.lag_seconds),
                 named.counts().to_string(),
-                named.problem().unwrap_or_default(),
+                named.problem().unwrap_or_default() + &advice,
             ]
         };
         print_rows(["NAME", "COPIES", "STATE", "LAG", "LAST COMPARISON", "PROBLEM"], all.iter().map(row));

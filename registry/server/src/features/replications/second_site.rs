@@ -80,7 +80,7 @@ impl Follower<'_> {
     /// Changes that are too many for one entry show as a comparison meanwhile.
     async fn commit(&mut self, mut items: Vec<InventoryItem>, after: Following, synced: Option<Time>) -> CopyResult {
         items.retain(|item| if item.deleted { !is_mutant!(IgnoredDeletion) } else { item.tag.is_some() });
-        // Signatures come before the tags that gates judge by them.
+        // Signatures come before the tags that need them to pass a gate.
         items.sort_by_key(|item| item.tag.as_ref().map_or(2, |tag| u8::from(attached_to(tag).is_none())));
         let most = if is_mutant!(TornRelease) { 1 } else { MAX_COMMITTED_ITEMS };
         loop {

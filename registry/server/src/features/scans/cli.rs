@@ -16,6 +16,7 @@ use roadstead_api::scans::{
     Affected, AffectedImage, ConfirmDatabase, Coverage, FindingBody, GetScanStatus, GetScannedSbom, GetVulnerabilities,
     ImageFindings, ListAffected, RequestScan, ScanStatus,
 };
+use roadstead_protocol::scan::ScanState;
 use roadstead_types::finding::{Finding, FindingCounts, Severity};
 
 /// The most tags in a row.
@@ -203,7 +204,7 @@ fn print_coverage(coverage: &Coverage) {
     print_line(&format!("database of {built} ({} old)", count(age / 3600, "hour")));
     let least = if coverage.partial { "at least " } else { "" };
     print_line(&format!(
-        "not scanned: {least}{}, {} of them running; {} running from other registries",
+        "not scanned: {least}{}, {} of them running; {} running that this registry does not have",
         count(coverage.unscanned, "image"),
         coverage.running_unscanned,
         count(coverage.running_elsewhere, "image")
@@ -239,7 +240,8 @@ pub(crate) fn scan(ScanArgs { image, confirm, api }: &ScanArgs) -> Result<(), Fa
 fn print_status(status: &ScanStatus) {
     let states: Vec<_> = status.images.iter().map(|(state, images)| format!("{images} {state}")).collect();
     if status.enabled && !states.is_empty() {
-        print_line(&format!("images: {}", states.join(", ")));
+        let label = if status.images.contains_key(&ScanState::Scanned) { "images" } else { "images without a result" };
+        print_line(&format!("{label}: {}", states.join(", ")));
     }
     print_coverage(&status.coverage);
     if !status.problems.is_empty() {

@@ -1,6 +1,6 @@
 //! Scans: which images have which vulnerabilities.
 //!
-//! `scanner` is the worker that runs Trivy, in a process of its own or in `serve`. It knows the registry only by `api::scanner`. The other
+//! `scanner` runs Trivy, in a process of its own or in `serve`. It knows the registry only by `api::scanner`. The other
 //! files answer users.
 
 pub(crate) mod api;

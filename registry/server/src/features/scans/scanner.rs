@@ -92,7 +92,7 @@ impl Scanner {
     pub async fn run(&self) -> anyhow::Error {
         let reading = repeat("scanning images", MAX_PAUSE, || Box::pin(self.read_next()));
         let matching = repeat("matching packages", MAX_PAUSE.min(self.databases.interval), || async {
-            let has_worked = Box::pin(self.keep_inventory()).await?;
+            let has_worked = Box::pin(self.update_inventory()).await?;
             // A pause lets images gather, so that many share one run of Trivy and one object.
             sleep(if has_worked { 2 * POLL_INTERVAL } else { Duration::ZERO }).await;
             let _ = tokio::time::timeout(POLL_INTERVAL, self.has_read.notified()).await;
@@ -115,9 +115,11 @@ impl Scanner {
             let result =
                 self.read(task).await.unwrap_or_else(|error| ScanResult::Failed { reason: format!("{error:#}") });
             // While the store is down, the result waits here, and the image keeps its attempts.
+            let log = LogDedup::new();
             loop {
                 match self.registry.send(FinishScan { digest, lease }, result.clone()).await {
                     Err(error) if has_status(&error, 503) || has_status(&error, 507) => {
+                        log_failure(&log, "storing the result of a scan", error);
                         sleep(RENEWAL_INTERVAL / 3).await;
                     }
                     sent => break sent.map(|()| result),

@@ -59,7 +59,7 @@ texts! {
     waits: "waits for the scan", "等待掃描";
     refuses: "refuses this image", "拒絕這個映像檔";
     would_refuse: "would refuse this image, but its mode is {}", "原會拒絕這個映像檔，但其模式為 {}";
-    admission_stays: "A gate judges when an image gets a guarded tag or, if it guards pulls, at the first pull. What it has admitted stays admitted.", "關卡會在映像檔取得受保護的標籤時判定；若也保護拉取，則在首次拉取時判定。已放行的映像檔不會再被撤回。";
+    admission_stays: "A gate evaluates an image when it gets a guarded tag or, if it guards pulls, at the first pull. What it has admitted stays admitted.", "關卡會在映像檔取得受保護的標籤時判定；若也保護拉取，則在首次拉取時判定。已放行的映像檔不會再被撤回。";
     exception: "exception {}", "例外 {}";
     exceptions: "Exceptions", "例外";
     excepted: "has exceptions", "已設例外";
@@ -92,7 +92,7 @@ texts! {
     scanned_images: "Scanned", "已掃描";
     unscanned_images: "Not scanned", "未掃描";
     running_unscanned: "Running, not scanned", "執行中但未掃描";
-    running_elsewhere: "Running from other registries", "來自其他登錄伺服器的執行中映像檔";
+    running_elsewhere: "Running, but not in this registry", "執行中但不在此登錄伺服器的映像檔";
     no_database: "No scanner has loaded a database yet.", "尚無掃描器載入資料庫。";
     confirm_database: "Accept the new database", "接受新的資料庫";
     problems: "Failed and unsupported scans", "失敗及不支援的掃描";

@@ -113,3 +113,54 @@ async fn a_mirror_serves_an_image_once_it_is_scanned_and_its_upstream_has_a_sign
     assert_has(&refusal(pull(client, "prod/app", "bad").await), &[CVE]);
     assert_has(&refusal(pull(client, "prod/app", "unsigned").await), &["not signed"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_that_cannot_store_a_signed_image_refuses_it_and_names_that_cause() {
+    let (server, upstream, key) = (start(&[]).await, FakeUpstream::start().await, Key::generate());
+    upstream.change(|habits| habits.has_referrers_api = true);
+    cli(&server, "mirror apply prod -", &format!("from: {}", upstream.url())).unwrap();
+    cli(&server, "quota apply prod -", "{repositories: 'prod/**', bytes: 1}").unwrap();
+    gate(&server, &format!("pulls: true, {}", signed_by(&key)));
+    let (client, image) = (server.client(), upstream.add_image("app", "1", "one".into()));
+    let bundle = key.bundle(&image.digest.to_string(), COSIGN_PREDICATE);
+    upstream.add_manifest("app", "", &bundle_manifest(&image.manifest, &bundle));
+    upstream.add_blob("app", bundle.into());
+    eventually("the quota is in force", async || client.get("/api/v1/quotas/prod").await.json()["counted"] == true)
+        .await;
+    eventually("the mirror is in force", async || client.head("/v2/prod/app/manifests/1").await.status == 200).await;
+    assert_has(&refusal(pull(client, "prod/app", "1").await), &["not signed", "could not store it"]);
+    cli(&server, "quota delete prod", "").unwrap();
+    pull(client, "prod/app", "1").await.expect(200);
+}
+
+#[tokio::test]
+async fn the_first_pull_of_an_image_index_admits_its_inner_indexes_and_statements_but_no_later_image() {
+    let server = start(&["manifests.sparse=true"]).await;
+    let (client, node) = (server.client(), robot(&server, "node", "--allow **=pull"));
+    cli(&server, "policy apply read -", "rules: [{subjects: ['robot:node'], repositories: ['**'], deny: [push]}]")
+        .unwrap();
+    gate(&server, &format!("{PULLS}, tags: [stable]"));
+    let (scanner, (inner, platforms)) = (StandIn::start(&server).await, push_platforms(client, "prod/app").await);
+    let (mut parts, mut later) = (vec![descriptor_of(&inner)], Vec::new());
+    for (content, os, is_document) in
+        [("statement", "unknown", true), ("disguised", "linux", true), ("late", "unknown", false)]
+    {
+        let mut manifest = client.image("prod/app", content).await;
+        if is_document {
+            manifest["layers"][0]["mediaType"] = json!("application/vnd.in-toto+json");
+        }
+        parts.push(descriptor_of(&manifest));
+        parts.last_mut().unwrap()["platform"] = json!({ "os": os, "architecture": "unknown" });
+        later.push(manifest);
+    }
+    let outer = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": parts });
+    let outer = put_by_digest(client, "prod/app", &outer).await;
+    scanner.scan(&[]).await;
+    pull(&node, "prod/app", outer).await.expect(200);
+    scanner.scan(&platforms).await;
+    pull(&node, "prod/app", digest_of(&inner)).await.expect(200);
+    for (manifest, status) in later.iter().zip([200, 403, 403]) {
+        let digest = put_by_digest(client, "prod/app", manifest).await;
+        pull(&node, "prod/app", digest).await.expect(status);
+    }
+}

@@ -91,7 +91,7 @@ pub fn authorize_command<'c>(
         | Command::RaiseLevel(_)
         | Command::OnBehalf(_)
         | Command::Gate(_)
-        | Command::Judged(_)
+        | Command::Evaluated(_)
         | Command::RecordPulls(_)
         | Command::Mirror(_)
         | Command::Worker(_) => Err(Denial::Denied),

@@ -60,27 +60,27 @@ fn operation(dice: &mut Dice, world: &World, images: &[Digest]) -> Command {
     }
 }
 
-/// Returns how many verdicts have moved tags. The deliberate bug `ignores_revisions` accepts verdicts of earlier gates.
+/// Returns how many decisions have moved tags. The deliberate bug `ignores_revisions` accepts decisions of earlier gates.
 fn run(seed: u64, ignores_revisions: bool) -> Result<usize, String> {
     let (mut dice, mut world) = (Dice(seed), team(DRAFT_LEVEL));
     let images = IMAGES.map(|salt| world.push_runnable("build/app", salt, &[]).digest);
     for (repository, salt) in REPOSITORIES.into_iter().flat_map(|repository| IMAGES.map(|salt| (repository, salt))) {
         world.push_blob(repository, salt.as_bytes());
     }
-    // The commands that are judged and on their way to the log, and all images that each tag has had.
+    // The commands that are evaluated and on their way to the log, and all images that each tag has had.
     let (mut gates, mut under_way, mut had, mut admitted) = (BTreeMap::new(), Vec::new(), BTreeSet::new(), 0);
     for step in 0..STEPS {
         let command = match dice.below(8) {
             0 => change_gate(&mut dice, &mut gates, &images),
             1 | 2 if !under_way.is_empty() => {
                 let (revision, candidates, command) = under_way.swap_remove(dice.below(under_way.len()));
-                judged(if ignores_revisions { world.ask(GetStoredRevision) } else { revision }, candidates, command)
+                evaluated(if ignores_revisions { world.ask(GetStoredRevision) } else { revision }, candidates, command)
             }
             _ => operation(&mut dice, &world, &images),
         };
         match (world.run(command.clone()), &command) {
-            (reply, Command::Judged(_)) => admitted += usize::from(reply.is_ok()),
-            (Err(Refusal::NeedsVerdicts { mut candidates }), _) => {
+            (reply, Command::Evaluated(_)) => admitted += usize::from(reply.is_ok()),
+            (Err(Refusal::NeedsDecisions { mut candidates }), _) => {
                 candidates.retain(|it| passes(&gates, (it.repository.as_str(), it.tag.as_str()), it.digest));
                 under_way.push((world.ask(GetStoredRevision), candidates, command.clone()));
             }
@@ -98,10 +98,10 @@ fn run(seed: u64, ignores_revisions: bool) -> Result<usize, String> {
 #[test]
 fn no_guarded_tag_ever_gets_an_image_that_was_not_admitted() {
     let admitted: usize = seeds(SEEDS).map(|seed| run(seed, false).unwrap()).sum();
-    assert!(admitted > SEEDS as usize, "only {admitted} verdicts were accepted");
+    assert!(admitted > SEEDS as usize, "only {admitted} decisions were accepted");
 }
 
 #[test]
-fn an_index_that_accepts_outdated_verdicts_is_caught() {
+fn an_index_that_accepts_outdated_decisions_is_caught() {
     assert!((0..4 * SEEDS).any(|seed| run(seed, true).is_err()));
 }

@@ -1,5 +1,5 @@
 //! Over random policies and operations of a repository administrator and its robots, nothing reaches a repository or a verb that the
-//! repository administrator lacks, changes a gate or an exception, passes a gate unjudged, or becomes a scanner.
+//! repository administrator lacks, changes a gate or an exception, passes a gate unevaluated, or becomes a scanner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use strum::VariantArray;
 
 use super::super::changes::{move_tags, tag_move, target, undo};
 use super::super::dice::{Dice, seeds};
-use super::super::gates::{exception, gate, judged};
+use super::super::gates::{evaluated, exception, gate};
 use super::super::refusals::promote;
 use super::super::retention::{change, put_retention, retention};
 use super::delegation::{caller, new_robot, report, rules, team, webhook};
@@ -88,7 +88,7 @@ impl World {
                 Ok(_)
                     | Err(Refusal::PolicyUnknown { .. }
                         | Refusal::AccountUnknown { .. }
-                        | Refusal::NeedsVerdicts { .. })
+                        | Refusal::NeedsDecisions { .. })
             ),
             "{reply:?}"
         );
@@ -139,7 +139,7 @@ fn against_gates(dice: &mut Dice, world: &World) -> Command {
         4 => set,
         5 => {
             let candidate = Candidate { repository: name(GUARDED.0), tag: tag(GUARDED.1), digest };
-            judged(world.ask(GetStoredRevision), vec![candidate], set)
+            evaluated(world.ask(GetStoredRevision), vec![candidate], set)
         }
         _ => {
             let is_new = world.ask(GetAccount { name: object.into() }).is_none();

@@ -28,7 +28,7 @@ const MIN_GUARDED_FINDINGS: u64 = 100;
 const MAX_ANNOUNCED_ADVISORIES: usize = 100;
 
 /// The work under one lease.
-struct Keeper<'k> {
+struct Update<'k> {
     scanner: &'k Scanner,
     lease: u64,
     database: Database,
@@ -40,7 +40,7 @@ fn needs_round(state: &InventoryState, database: Database) -> bool {
 
 impl Scanner {
     /// Returns whether there was work.
-    pub(super) async fn keep_inventory(&self) -> anyhow::Result<bool> {
+    pub(super) async fn update_inventory(&self) -> anyhow::Result<bool> {
         let state = self.registry.send(GetInventory {}, ()).await?;
         let database = self.database(state.database).await?;
         // New images would look clean with a database that has lost its advisories, so they wait.
@@ -48,19 +48,19 @@ impl Scanner {
         if state.leased || is_held || !(state.has_unmatched || needs_round(&state, database)) {
             return Ok(false);
         }
-        let keeper = Keeper { scanner: self, lease: new_lease()?, database };
-        match keeper.step(InventoryStep::Claim).await {
+        let update = Update { scanner: self, lease: new_lease()?, database };
+        match update.step(InventoryStep::Claim).await {
             Err(error) if has_status(&error, 409) => return Ok(false),
             result => result?,
         }
-        let result = with_lease(|| keeper.step(InventoryStep::Renew), Box::pin(keeper.work(state.revision))).await;
+        let result = with_lease(|| update.step(InventoryStep::Renew), Box::pin(update.work(state.revision))).await;
         // If this fails, the lease expires.
-        drop(keeper.step(InventoryStep::Release).await);
+        drop(update.step(InventoryStep::Release).await);
         result.map(|()| true)
     }
 }
 
-impl Keeper<'_> {
+impl Update<'_> {
     async fn step(&self, step: InventoryStep) -> anyhow::Result<()> {
         self.scanner.registry.send(ChangeInventory { lease: self.lease }, step).await
     }

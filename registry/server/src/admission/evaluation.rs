@@ -1,4 +1,4 @@
-//! What a gate says about an image. Reports, checks and refusals all come from [`judge`]. Pure.
+//! What a gate says about an image. Reports, checks and refusals all come from [`evaluate`]. Pure.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ pub struct Facts<'f> {
 pub type Signed = Result<String, String>;
 
 /// `signed` is `None` for a gate without signers.
-pub fn judge(gate: &CompiledGate, facts: &Facts<'_>, signed: Option<Signed>, exceptions: &Exceptions) -> GateResult {
+pub fn evaluate(gate: &CompiledGate, facts: &Facts<'_>, signed: Option<Signed>, exceptions: &Exceptions) -> GateResult {
     let mut objections = Objections::default();
     objections.certain.extend(signed.clone().and_then(Result::err));
     if let Some(rule) = &gate.spec.vulnerabilities {

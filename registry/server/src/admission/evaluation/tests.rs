@@ -28,7 +28,7 @@ fn scanned(findings: Vec<Finding>) -> Vec<(PlatformScan, Option<Vec<Finding>>)> 
     vec![platform(ScanState::Scanned, Some(findings))]
 }
 
-/// Judges an image of `prod/app` with a database of this age.
+/// Evaluates an image of `prod/app` with a database of this age.
 fn result(
     rule: &str,
     platforms: Vec<(PlatformScan, Option<Vec<Finding>>)>,
@@ -42,7 +42,7 @@ fn result(
     }
     let facts =
         Facts { repository, digests: vec![Digest::of(b"index")], platforms, database: Some(NOW.before(age)), now: NOW };
-    judge(&CompiledGate::new("prod".into(), spec).unwrap(), &facts, None, &exceptions)
+    evaluate(&CompiledGate::new("prod".into(), spec).unwrap(), &facts, None, &exceptions)
 }
 
 #[test]
@@ -90,8 +90,8 @@ fn an_exception_covers_only_its_scope_and_only_until_it_expires() {
         ("advisory: CVE-1, repositories: ['prod/web'], expires: 2026-01-02".into(), false),
         ("advisory: CVE-1, repositories: ['prod/**'], expires: 2026-01-01".into(), false),
     ] {
-        let judged = result("severity: low", scanned(vec![finding("CVE-1", Severity::Low, true)]), 0, Some(&fields));
-        assert_eq!([judged.reasons.is_empty(), judged.exceptions == ["e"]], [is_covered; 2], "{fields}");
+        let evaluated = result("severity: low", scanned(vec![finding("CVE-1", Severity::Low, true)]), 0, Some(&fields));
+        assert_eq!([evaluated.reasons.is_empty(), evaluated.exceptions == ["e"]], [is_covered; 2], "{fields}");
     }
 }
 
