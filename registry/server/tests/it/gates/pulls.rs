@@ -125,10 +125,7 @@ async fn a_mirror_that_cannot_store_a_signed_image_refuses_it_and_names_that_cau
     let bundle = key.bundle(&image.digest.to_string(), COSIGN_PREDICATE);
     upstream.add_manifest("app", "", &bundle_manifest(&image.manifest, &bundle));
     upstream.add_blob("app", bundle.into());
-    eventually("the quota is in force", async || {
-        client.get("/api/v1/quotas").await.json()["quotas"][0]["counted"] == true
-    })
-    .await;
+    eventually("the quota is in force", async || !cli(&server, "quota list", "").unwrap().contains("counting")).await;
     eventually("the mirror is in force", async || client.head("/v2/prod/app/manifests/1").await.status == 200).await;
     assert_has(&refusal(pull(client, "prod/app", "1").await), &["not signed", "could not store it"]);
     cli(&server, "quota delete prod", "").unwrap();

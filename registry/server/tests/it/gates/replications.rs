@@ -43,6 +43,22 @@ async fn a_gated_follower_waits_for_its_scan_is_blocked_by_a_refusal_and_goes_on
 }
 
 #[tokio::test]
+async fn a_gated_follower_takes_back_an_admitted_image_that_the_primary_restores_after_a_new_advisory() {
+    let (primary, second) = tokio::join!(start(&[]), start(&[]));
+    gate(&second, CRITICAL);
+    let (digest, scanner) = (primary.client().push_image("prod/app", "1", "one").await, StandIn::start(&second).await);
+    follow(&second, &primary);
+    shows(&second, &["Waiting"]).await;
+    scanner.scan(&[]).await;
+    arrives(&second, "1").await;
+    scanner.scan(&[digest]).await;
+    cli(&primary, "image delete prod/app:1 --yes", "").unwrap();
+    eventually("the deletion", async || pull(second.client(), "prod/app", digest).await.status == 404).await;
+    cli(&primary, "tag restore prod/app:1", "").unwrap();
+    arrives(&second, "1").await;
+}
+
+#[tokio::test]
 async fn a_second_site_that_is_a_reader_copies_what_the_primary_refuses_to_others_and_admits_nothing() {
     let (primary, key, file) =
         (start(&["access.anonymous=nothing"]).await, Key::generate(), tempfile::NamedTempFile::new().unwrap());
