@@ -56,14 +56,14 @@ spec:
               pulls:
                 default: false
                 description: >-
-                  Also evaluates each image at its first pull, by any tag or by digest. In a mirror,
-                  a gate does nothing else.
+                  Also evaluates each image at its first pull, by any tag or by digest. In a
+                  mirror, a gate does nothing else.
                 nullable: true
                 type: boolean
               readers:
                 description: >-
-                  Accounts whose pulls it neither evaluates nor admits, such as `robot:second-site`.
-                  All gates on these pulls must name them.
+                  Accounts whose pulls it neither evaluates nor admits, such as
+                  `robot:second-site`. All gates on these pulls must name them.
                 items:
                   type: string
                 maxItems: 50
