@@ -15,7 +15,9 @@ use crate::state;
 use roadstead_protocol::rpc::messages::{BootstrapCluster, Fault, Member, MembershipChange, ReplaceNodeId};
 
 /// Entries that a learner may lag behind the leader when it becomes a voter.
-const PROMOTION_MAX_LAG: u64 = 100;
+pub const PROMOTION_MAX_LAG: u64 = 100;
+/// A part of the reason with which a leader refuses to promote any other learner. Commands wait for it to pass.
+pub const NOT_CAUGHT_UP: &str = "has not caught up yet";
 /// How long a membership change may take.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -167,7 +169,7 @@ impl Node {
             ));
         }
         if !member.voter && end.saturating_sub(matched_index) > PROMOTION_MAX_LAG {
-            return refused(format!("node {id} has not caught up yet: it has {matched_index} of {end} entries"));
+            return refused(format!("node {id} {NOT_CAUGHT_UP}: it has {matched_index} of {end} entries"));
         }
         let mut changes = vec![ChangeMembers::AddVoterIds(BTreeSet::from([id]))];
         if let Some(old) = replace {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::cli::admin::{AdminClient, find_member};
 use crate::cli::{ConfigArgs, Failure};
 use roadstead_config::Config;
+use roadstead_index::raft::membership::{NOT_CAUGHT_UP, PROMOTION_MAX_LAG};
 use roadstead_protocol::rpc::messages::{BootstrapCluster, JoinCluster, JoinReply, Member, MembershipChange};
 use roadstead_protocol::rpc::paths::{
     ACCEPT_TIME_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, JOIN_PATH, RAISE_LEVEL_PATH, TAKE_SNAPSHOT_PATH,
@@ -22,8 +23,6 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(30);
 /// How long the leader may take to send the first entry to a new learner.
 const FIRST_ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A learner that is at most this many entries behind the leader has caught up.
-const MAX_LEARNER_LAG: u64 = 100;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct IndexArgs {
@@ -299,14 +298,18 @@ async fn add(admin: &AdminClient, node: &str, replace: Option<String>, output: O
                 joined.id
             );
         }
-        if has > 0 && has + MAX_LEARNER_LAG >= leader.end {
+        if has > 0 && has + PROMOTION_MAX_LAG >= leader.end {
             let text = format!("it has caught up: at {has}, the leader at {}", leader.end);
-            if replace.is_some() {
-                output.progress(&text);
-                return promote(admin, &leader.members, joined.id, replace, output).await;
+            if replace.is_none() {
+                output.done(&text, &json!({ "id": joined.id, "name": joined.name, "role": "learner" }));
+                return Ok(());
             }
-            output.done(&text, &json!({ "id": joined.id, "name": joined.name, "role": "learner" }));
-            return Ok(());
+            output.progress(&text);
+            match promote(admin, &leader.members, joined.id, replace.clone(), output).await {
+                // It has fallen behind again since the status.
+                Err(error) if error.to_string().contains(NOT_CAUGHT_UP) => {}
+                result => return result,
+            }
         }
         if began.elapsed() > CATCH_UP_TIMEOUT {
             bail!(
