@@ -66,6 +66,9 @@ prints() {
     [ "$actual" = "$expected" ] || { echo "expected: $expected"; echo "actual:   $actual"; return 1; }
 }
 
+# Succeeds if a command fails and prints these words: says WORDS COMMAND…
+says() { ! "${@:2}" >"$work/said" 2>&1 && cat "$work/said" && grep -qF -- "$1" "$work/said"; }
+
 # Prints the digest of the only image in a layout.
 digest_of() { jq -r '.manifests[0].digest' "$1/index.json"; }
 
