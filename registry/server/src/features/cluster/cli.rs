@@ -1,6 +1,9 @@
 //! `roadstead index`: bootstraps a cluster of index nodes, shows its status and changes its members.
 
 mod status;
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests;
 
 use std::time::{Duration, Instant};
 

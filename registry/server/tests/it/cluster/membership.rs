@@ -1,21 +1,6 @@
 //! Administrators add and remove members one by one.
 
-use std::sync::{Arc, Mutex};
-
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
-use hyper::{Request, Response};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use roadstead_protocol::rpc::messages::{Fault, MembershipChange, decode, encode};
-use roadstead_protocol::rpc::paths::{JOIN_PATH, STATUS_PATH};
-use serde_json::{Value, json};
-use tokio::net::UnixListener;
-
 use super::{push, tag};
-use crate::support::cli::run;
 use crate::support::cluster::{Cluster, text};
 use crate::support::wait::{WAIT_TIMEOUT, within};
 
@@ -35,7 +20,7 @@ async fn members_are_removed_and_added_one_by_one() {
 
     cluster.admin_ok(&["remove", "index-3"]);
     let status = cluster.status();
-    let names = |status: &Value| -> Vec<String> {
+    let names = |status: &serde_json::Value| -> Vec<String> {
         let members = status["members"].as_array().unwrap().iter().filter(|member| member["role"] == "voter");
         members.map(|member| member["name"].as_str().unwrap().split(':').next().unwrap().to_owned()).collect()
     };
@@ -62,7 +47,8 @@ async fn members_are_removed_and_added_one_by_one() {
     let output = cluster.admin(&["transfer", "index-3"]);
     assert!(!output.status.success() && text(&output).contains("is not a voter"), "{}", text(&output));
     push(&client, "a/b", "beside-a-learner", "learner").await;
-    let promoted: Value = serde_json::from_str(&cluster.admin_ok(&["promote", "index-3", "--json"])).unwrap();
+    let promoted: serde_json::Value =
+        serde_json::from_str(&cluster.admin_ok(&["promote", "index-3", "--json"])).unwrap();
     assert_eq!((&promoted["name"], &promoted["role"]), (&removed.as_str().into(), &"voter".into()));
     cluster.wait_until_caught_up("index-3").await;
     let leader = cluster.leader().await;
@@ -80,7 +66,7 @@ async fn members_are_removed_and_added_one_by_one() {
     }
     for verb in ["init", "status", "snapshot", "raise", "transfer"] {
         let output = cluster.admin_ok(&[verb, "--json"]);
-        let object: Value = serde_json::from_str(&output).unwrap_or_else(|_| panic!("{verb}: {output}"));
+        let object: serde_json::Value = serde_json::from_str(&output).unwrap_or_else(|_| panic!("{verb}: {output}"));
         assert!(object.is_object(), "{verb}: {output}");
     }
 }
@@ -130,52 +116,4 @@ async fn a_registry_certificate_cannot_change_the_membership() {
     let output = command.args(["index", "remove", "index-1", "--config"]).arg(&config).output().unwrap();
     let message = crate::support::cluster::text(&output);
     assert!(!output.status.success() && message.contains("roadstead://admin"), "{message}");
-}
-
-/// The answers of a leader whose learner has caught up, but for which `refusals` are left. Both nodes are at one socket.
-fn scripted_leader(path: &str, body: &[u8], refusals: &Mutex<Vec<String>>) -> (u16, Bytes) {
-    let members = json!([{ "id": 1, "name": "self", "voter": true }]);
-    let answer = match path {
-        STATUS_PATH => json!({
-            "id": 1, "name": "self", "cluster": "c", "leader": 1, "term": 1, "end": 200, "applied": 200, "members": members,
-            "level": 1, "level_in_force": 1, "wall": 0, "version": "0", "matched": [[2, 100]],
-        }),
-        JOIN_PATH => json!({ "id": 2, "name": "new" }),
-        _ => Value::Null,
-    };
-    if let Ok(MembershipChange::Promote { .. }) = decode(body)
-        && let Some(reason) = refusals.lock().unwrap().pop()
-    {
-        return (409, encode(&Fault::Refused { reason }).unwrap());
-    }
-    (200, encode(&answer).unwrap())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn replacing_a_member_waits_for_a_learner_that_falls_behind_again_and_for_nothing_else() {
-    let (data, refusals) = (tempfile::tempdir().unwrap(), Arc::new(Mutex::default()));
-    let (listener, left) = (UnixListener::bind(data.path().join("admin.sock")).unwrap(), Arc::clone(&refusals));
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let left = Arc::clone(&left);
-            let service = service_fn(move |request: Request<Incoming>| {
-                let left = Arc::clone(&left);
-                async move {
-                    let (head, body) = request.into_parts();
-                    let (status, answer) =
-                        scripted_leader(head.uri.path(), &body.collect().await.unwrap().to_bytes(), &left);
-                    Response::builder().status(status).body(Full::new(answer))
-                }
-            });
-            tokio::spawn(http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service));
-        }
-    });
-    // The first text is that of all released leaders.
-    for (reason, code) in
-        [("node 2 has not caught up yet: it has 100 of 201 entries", 0), ("node 2 is not a member; add it first", 1)]
-    {
-        *refusals.lock().unwrap() = vec![reason.to_owned(); 2];
-        let output = run(&["index", "add", "new", "--replace", "1", "--data", data.path().to_str().unwrap()], b"", &[]);
-        assert_eq!((output.code, refusals.lock().unwrap().len()), (Some(code), code as usize), "{}", output.text);
-    }
 }
