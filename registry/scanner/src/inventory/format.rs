@@ -15,7 +15,8 @@ use super::{Advisory, Inventory, Outcome};
 use crate::package::{Origin, Package, SourcePackage};
 
 const MAGIC: [u8; 8] = *b"RSINVENT";
-const VERSION: u32 = 1;
+/// Processes discard an inventory of another format, so a new one needs a new feature level.
+const VERSION: u32 = 2;
 const HEADER_BYTES: usize = 16;
 
 #[derive(Debug, thiserror::Error)]

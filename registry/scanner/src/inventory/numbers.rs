@@ -1,4 +1,4 @@
-//! Gives numbers to distinct values, and stores sets of those numbers in about two bytes each.
+//! Gives numbers to distinct values, and stores sets of those numbers in two bytes each.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -66,27 +66,49 @@ impl<T: PartialEq> PartialEq for Table<T> {
 
 impl<T: Eq> Eq for Table<T> {}
 
-/// Ascending numbers, stored as the gaps between them in LEB128. It is the same in memory and in the stored format.
+/// A gap that only continues in the next one.
+const PART_OF_GAP: u16 = u16::MAX;
+/// A search adds up the gaps in so many bytes at once, which the processor does in parallel.
+const BLOCK_BYTES: usize = 32;
+
+/// Ascending numbers, stored as the gaps between them in 16 bits, little-endian. It is the same in memory and in the stored format.
+/// Damaged bytes give wrong numbers, but no panic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(super) struct NumberSet(Bytes);
 
 impl NumberSet {
-    /// Damaged bytes give wrong numbers, but no panic.
     pub fn iter(&self) -> impl Iterator<Item = u32> {
-        let (mut bytes, mut number) = (self.0.iter(), 0_u32);
-        std::iter::from_fn(move || {
-            let mut shift = 0_u32;
-            loop {
-                let byte = *bytes.next()?;
-                number = number.wrapping_add(u32::from(byte & 0x7f).wrapping_shl(shift));
-                if byte < 0x80 {
-                    return Some(number);
-                }
-                shift = shift.wrapping_add(7);
-            }
-        })
+        numbers(&self.0, 0)
     }
+
+    /// Those of `wanted` that the set has. `wanted` must be ascending.
+    pub fn among(&self, mut wanted: &[u32]) -> Vec<u32> {
+        let (mut found, mut start) = (Vec::new(), 0_u32);
+        for block in self.0.chunks(BLOCK_BYTES) {
+            let Some(first) = wanted.first() else { break };
+            let end = gaps(block).map(u32::from).fold(start, u32::wrapping_add);
+            if *first <= end {
+                let near = &wanted[..wanted.partition_point(|number| *number <= end)];
+                found.extend(numbers(block, start).filter(|number| near.binary_search(number).is_ok()));
+                // If the block ends with a part of a gap, the next one can begin with `end`.
+                wanted = &wanted[near.len() - usize::from(near.last() == Some(&end))..];
+            }
+            start = end;
+        }
+        found
+    }
+}
+
+fn gaps(bytes: &[u8]) -> impl Iterator<Item = u16> {
+    bytes.as_chunks().0.iter().map(|gap| u16::from_le_bytes(*gap))
+}
+
+fn numbers(bytes: &[u8], mut number: u32) -> impl Iterator<Item = u32> {
+    gaps(bytes).filter_map(move |gap| {
+        number = number.wrapping_add(gap.into());
+        (gap != PART_OF_GAP).then_some(number)
+    })
 }
 
 impl FromIterator<u32> for NumberSet {
@@ -94,14 +116,13 @@ impl FromIterator<u32> for NumberSet {
         let mut numbers: Vec<_> = numbers.into_iter().collect();
         numbers.sort_unstable();
         numbers.dedup();
-        let (mut bytes, mut previous) = (Vec::new(), 0);
+        let (mut bytes, mut previous) = (Vec::with_capacity(2 * numbers.len()), 0);
         for number in numbers {
-            let mut gap = number - std::mem::replace(&mut previous, number);
-            while gap >= 0x80 {
-                bytes.push(gap as u8 | 0x80);
-                gap >>= 7;
+            let (gap, part) = (number - std::mem::replace(&mut previous, number), u32::from(PART_OF_GAP));
+            for _ in 0..gap / part {
+                bytes.extend(PART_OF_GAP.to_le_bytes());
             }
-            bytes.push(gap as u8);
+            bytes.extend(((gap % part) as u16).to_le_bytes());
         }
         Self(bytes.into_boxed_slice().into())
     }

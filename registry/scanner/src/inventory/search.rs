@@ -60,17 +60,15 @@ impl Inventory {
     pub fn by_advisory(&self, id: &str) -> Vec<(Digest, Vec<Finding>)> {
         let wanted: Vec<_> = self.advisories.iter().map(|advisory| advisory.0.eq_ignore_ascii_case(id)).collect();
         let is_wanted = |hit: &Hit| wanted[hit.0 as usize];
-        let marks: Vec<_> = self.outcomes.iter().map(|outcome| outcome.hits().iter().any(is_wanted)).collect();
-        self.with_marked(&marks, |numbers| {
-            self.found(numbers, is_wanted).into_iter().map(Found::into_finding).collect()
-        })
+        let marks = self.outcomes.iter().map(|outcome| outcome.hits().iter().any(is_wanted));
+        self.with_marked(marks, |numbers| self.found(numbers, is_wanted).into_iter().map(Found::into_finding).collect())
     }
 
     /// The images with this package, by digest. `name` can also be that of a source package, or a Maven artifact
     /// without its group. Its case does not matter.
     pub fn by_package(&self, name: &str, version: Option<&str>) -> Vec<(Digest, Vec<PackageName>)> {
-        let marks: Vec<_> = self.packages.iter().map(|package| is_called(package, name, version)).collect();
-        self.with_marked(&marks, |numbers| {
+        let marks = self.packages.iter().map(|package| is_called(package, name, version));
+        self.with_marked(marks, |numbers| {
             let packages = numbers.into_iter().map(|number| self.package(number));
             let describe = |it: &Package| PackageName {
                 name: it.name().into(),
@@ -121,11 +119,10 @@ impl Inventory {
     }
 
     /// Describes the marked packages of each image that has some.
-    fn with_marked<T>(&self, marks: &[bool], describe: impl Fn(Vec<u32>) -> T) -> Vec<(Digest, T)> {
-        let Some(last) = marks.iter().rposition(|mark| *mark) else { return Vec::new() };
+    fn with_marked<T>(&self, marks: impl Iterator<Item = bool>, describe: impl Fn(Vec<u32>) -> T) -> Vec<(Digest, T)> {
+        let marked: Vec<_> = (0..).zip(marks).filter_map(|(number, mark)| mark.then_some(number)).collect();
         let images = self.images.iter().filter_map(|(image, set)| {
-            let candidates = set.iter().take_while(|number| *number as usize <= last);
-            let numbers: Vec<_> = candidates.filter(|number| marks[*number as usize]).collect();
+            let numbers = set.among(&marked);
             (!numbers.is_empty()).then(|| (*image, describe(numbers)))
         });
         images.collect()

@@ -91,18 +91,18 @@ fn the_database_is_the_oldest_that_has_findings_here() {
 }
 
 #[test]
-fn a_stored_inventory_of_format_1_stays_readable() {
+fn a_stored_inventory_of_format_2_stays_readable() {
     let mut expected = matched(&[(1, &[0, 10, 50]), (2, &[0])]);
     expected.insert(Fleet::digest(3), [20, 30].map(synthetic::package).into());
     expected.record(3, None);
-    assert_eq!(Inventory::decode(include_bytes!("../../testdata/inventory-v1.bin")).unwrap(), expected);
+    assert_eq!(Inventory::decode(include_bytes!("../../testdata/inventory-v2.bin")).unwrap(), expected);
 }
 
 #[test]
 fn a_later_format_asks_for_an_upgrade() {
     let mut bytes = Inventory::default().encode();
-    bytes[11] = 2;
-    assert!(matches!(Inventory::decode(&bytes), Err(InventoryError::Version(2))));
+    bytes[11] = 3;
+    assert!(matches!(Inventory::decode(&bytes), Err(InventoryError::Version(3))));
 }
 
 type Images = Vec<(u32, Vec<u32>)>;
@@ -201,8 +201,15 @@ proptest! {
     }
 
     #[test]
-    fn a_set_keeps_its_numbers(numbers: BTreeSet<u32>) {
-        prop_assert!(numbers.iter().copied().collect::<NumberSet>().iter().eq(numbers));
+    fn a_set_keeps_its_numbers_and_finds_the_wanted_ones(
+        gaps in prop::collection::vec((prop::sample::select(&[1, 2, 65_534, 65_535, 65_536, 131_070][..]), 0..3_u8), 0..60),
+    ) {
+        // Each number is in the set, wanted, or both.
+        let all: Vec<_> = gaps.iter().scan(0, |next, (gap, kind)| Some((std::mem::replace(next, *next + gap), *kind))).collect();
+        let of = |kinds: &[u8]| all.iter().filter(|(_, kind)| kinds.contains(kind)).map(|it| it.0).collect::<Vec<u32>>();
+        let set: NumberSet = of(&[0, 1]).into_iter().collect();
+        prop_assert_eq!(set.iter().collect::<Vec<_>>(), of(&[0, 1]));
+        prop_assert_eq!(set.among(&of(&[1, 2])), of(&[1]));
     }
 
     #[test]
