@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ActiveGate, GATES_KEY, PULL_GATES_KEY, active};
+use super::{ActiveGate, active};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::guard;
@@ -48,14 +48,14 @@ impl Admission {
     }
 }
 
-/// The admission of a manifest that is pushed, mounted or fetched. One that could be restored instead gets the same as by that.
+/// The admission of a manifest that is pushed, mounted or fetched. One that was deleted or evicted gets back what it had.
 pub fn arrive(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<Option<Admission>, RecordsError> {
-    if !active(transaction, GATES_KEY)?.is_some_and(|all| all.iter().any(|gate| gate.scope.covers(name))) {
+    if !active(transaction)?.is_some_and(|all| all.iter().any(|gate| gate.scope.covers(name))) {
         return Ok(None);
     }
     if let Some(deleted) = deleted::get(transaction, name, digest)? {
@@ -145,7 +145,7 @@ pub fn guard_tag(
     digest: &Digest,
     is_restoring: bool,
 ) -> Result<(), RecordsError> {
-    let Some(all) = active(transaction, GATES_KEY)? else { return Ok(()) };
+    let Some(all) = active(transaction)? else { return Ok(()) };
     let gates: Vec<_> = all.iter().filter(|gate| gate.scope.guards(name, tag)).collect();
     // The tags of a mirror are those of its upstream.
     if gates.is_empty()
@@ -189,8 +189,8 @@ fn record(
 
 /// The names of the gates on the pulls of a repository.
 fn pull_gates(records: &dyn Records, name: &RepositoryName) -> Result<Vec<String>, RecordsError> {
-    let all = active(records, PULL_GATES_KEY)?.unwrap_or_default();
-    Ok(all.iter().filter(|gate| gate.scope.covers(name)).map(|gate| gate.name.clone()).collect())
+    let all = active(records)?.unwrap_or_default();
+    Ok(all.iter().filter(|gate| gate.scope.pulls && gate.scope.covers(name)).map(|gate| gate.name.clone()).collect())
 }
 
 fn lacks_admission(
@@ -200,7 +200,7 @@ fn lacks_admission(
 ) -> Result<bool, RecordsError> {
     let Some(admission) = &manifest.admission else { return Ok(false) };
     let lacks = |gate: &ActiveGate| admission.is_needed(gate, |scope| scope.pulls && scope.covers(name));
-    Ok(active(records, PULL_GATES_KEY)?.is_some_and(|all| all.iter().any(lacks)))
+    Ok(active(records)?.is_some_and(|all| all.iter().any(lacks)))
 }
 
 /// Whether a gate must evaluate a manifest before it is pulled.
@@ -217,7 +217,7 @@ pub fn is_unadmitted(
     Ok(!(is_attached && can_be_attachment(records, name, digest)? || is_covered(records, name, digest)?))
 }
 
-/// Whether a manifest needs no scan, and is a part of an admitted image index: an inner index, or a statement such as BuildKit's provenance.
+/// Whether a manifest needs no scan, and is a part of an admitted image index: an inner index, or an attestation of BuildKit.
 fn is_covered(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
     let content = Content::of(&platforms::document(records, digest)?);
     if content == Content::Image {
@@ -282,7 +282,7 @@ impl Query for GetPullGuard {
         // A client must get an image to sign it. No client pushes to a mirror, whatever its permissions are.
         let may_push =
             definitions::push_refusal(records, name)?.is_none() && caller.could_push(records, &self.caller, name)?;
-        let all = active(records, GATES_KEY)?.unwrap_or_default();
+        let all = active(records)?.unwrap_or_default();
         let guards_tag = |gate: &&ActiveGate| {
             gate.scope.mode == GateMode::Enforce && self.tag.as_ref().is_some_and(|tag| gate.scope.guards(name, tag))
         };

@@ -18,9 +18,7 @@ use roadstead_protocol::gate::{GateMode, GateScope, Rule, SecurityEvent, Securit
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::{Time, rfc3339};
 
-const GATES_KEY: &str = "gates";
-/// Those of them that guard pulls.
-const PULL_GATES_KEY: &str = "pull_gates";
+const GATES_KEY: &[u8] = b"gates";
 /// What is older than so many changes of the scope of a gate counts as admitted.
 const MAX_REMEMBERED_SCOPES: usize = 32;
 /// How long before its end an exception causes an event.
@@ -46,16 +44,14 @@ impl ActiveGate {
 }
 
 /// Each pull needs the gates, so they are decoded again only if their bytes have changed. Settings are always in memory.
-fn active(records: &dyn Records, key: &str) -> Result<Option<Arc<Vec<ActiveGate>>>, RecordsError> {
-    type Decoded = ArcSwapOption<(Bytes, Arc<Vec<ActiveGate>>)>;
-    static DECODED: [Decoded; 2] = [const { Decoded::const_empty() }; 2];
-    let Some(bytes) = records.get(Table::Settings, key.as_bytes())? else { return Ok(None) };
-    let decoded = &DECODED[usize::from(key == PULL_GATES_KEY)];
-    if let Some((_, gates)) = decoded.load().as_deref().filter(|(known, _)| *known == bytes) {
+fn active(records: &dyn Records) -> Result<Option<Arc<Vec<ActiveGate>>>, RecordsError> {
+    static DECODED: ArcSwapOption<(Bytes, Arc<Vec<ActiveGate>>)> = ArcSwapOption::const_empty();
+    let Some(bytes) = records.get(Table::Settings, GATES_KEY)? else { return Ok(None) };
+    if let Some((_, gates)) = DECODED.load().as_deref().filter(|(known, _)| *known == bytes) {
         return Ok(Some(Arc::clone(gates)));
     }
     let gates = Arc::new(decode(Table::Settings, &bytes)?);
-    decoded.store(Some(Arc::new((bytes, Arc::clone(&gates)))));
+    DECODED.store(Some(Arc::new((bytes, Arc::clone(&gates)))));
     Ok(Some(gates))
 }
 
@@ -96,7 +92,7 @@ fn replace_gate(
     scope: Option<&GateScope>,
 ) -> Result<(), RecordsError> {
     let name = name.rsplit('/').next().unwrap_or(name);
-    let mut all = active(transaction, GATES_KEY)?.map(Arc::unwrap_or_clone).unwrap_or_default();
+    let mut all = active(transaction)?.map(Arc::unwrap_or_clone).unwrap_or_default();
     let before = all.iter().position(|gate| gate.name == name).map(|at| all.remove(at));
     if let Some(scope) = scope.filter(|scope| scope.mode != GateMode::Report) {
         let before = before.filter(|before| before.scope.mode == scope.mode);
@@ -104,14 +100,10 @@ fn replace_gate(
         earlier.truncate(MAX_REMEMBERED_SCOPES);
         all.push(ActiveGate { name: name.to_owned(), scope: scope.clone(), changed: entry.position, earlier });
     }
-    let on_pulls: Vec<_> = all.iter().filter(|gate| gate.scope.pulls).cloned().collect();
-    for (key, gates) in [(GATES_KEY, all), (PULL_GATES_KEY, on_pulls)] {
-        if gates.is_empty() {
-            transaction.remove_existing(Table::Settings, key.as_bytes())?;
-        } else {
-            transaction.save(Table::Settings, key.as_bytes(), &gates);
-        }
+    if all.is_empty() {
+        return transaction.remove_existing(Table::Settings, GATES_KEY);
     }
+    transaction.save(Table::Settings, GATES_KEY, &all);
     Ok(())
 }
 
