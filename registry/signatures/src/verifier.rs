@@ -14,7 +14,7 @@ use crate::{SignerError, SignerSpec, excerpt};
 pub enum Signature<'a> {
     /// The layer of a Sigstore bundle referrer.
     Bundle(&'a [u8]),
-    /// A layer under a `.sig` tag, and the base64 of its [`SIGNATURE_ANNOTATION`](crate::SIGNATURE_ANNOTATION).
+    /// A layer under a `.sig` tag, and the base64 of its annotation `dev.cosignproject.cosign/signature`.
     SimpleSigning { payload: &'a [u8], signature: &'a str },
 }
 

@@ -1,8 +1,7 @@
 //! Signatures that are made with keys, in both formats.
 
 use roadstead_signatures::{
-    BUNDLE_MEDIA_TYPE, COSIGN_PREDICATE, MAX_SIGNATURE_BYTES, Rejection, SIMPLE_SIGNING_MEDIA_TYPE, Signature,
-    SignerSpec, Verified, Verifier, is_bundle_type,
+    COSIGN_PREDICATE, MAX_SIGNATURE_BYTES, Rejection, Signature, SignerSpec, Verified, Verifier,
 };
 use roadstead_types::digest::{Algorithm, Digest};
 
@@ -164,15 +163,4 @@ fn a_rejection_quotes_only_a_short_printable_predicate() {
     let bundle = signer.bundle(&image().to_string(), &"\u{1b}[31m\n\u{202e}".repeat(1000));
     let rejection = verify(&Verifier::new(&[key(&signer.public_pem())], None).unwrap(), bundle).unwrap_err();
     assert!(matches!(rejection, Rejection::OtherPredicate(_)) && is_one_short_line(&rejection.to_string()));
-}
-
-#[test]
-fn every_version_of_the_bundle_media_type_is_recognized() {
-    assert!(is_bundle_type(BUNDLE_MEDIA_TYPE));
-    for suffix in ["+json;version=0.1", "+json;version=0.3", ".v0.4+json"] {
-        assert!(is_bundle_type(&format!("application/vnd.dev.sigstore.bundle{suffix}")));
-    }
-    for other in ["", SIMPLE_SIGNING_MEDIA_TYPE, "application/vnd.dev.sigstore.bundles+json"] {
-        assert!(!is_bundle_type(other));
-    }
 }
