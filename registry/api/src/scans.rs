@@ -27,6 +27,7 @@ endpoints! {
         name "api_get_scanned_sbom", needs Index, about image.repository, 404 "The image is not scanned";
 
     /// Lists the images that have an advisory or a package, and that the caller can pull. Running images come first.
+    /// A page can exceed `n`, since it has all repositories of its last image.
     ListAffected {
         /// Such as `CVE-2021-44228`
         advisory: Option<String>,
@@ -169,7 +170,10 @@ pub struct AffectedImage {
     /// Its tags and those of these indexes, at most 100.
     pub tags: Vec<String>,
     pub packages: Vec<AffectedPackage>,
+    /// At most 100.
     pub uses: Vec<ImageUseBody>,
+    /// Whether it may have further uses.
+    pub partial: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,6 +6,7 @@ mod empty_ranges;
 pub(crate) mod journal_repair;
 pub(crate) mod keys;
 pub(crate) mod memtable;
+pub(crate) mod prefixes;
 pub(crate) mod read_ahead;
 pub mod records;
 pub mod store;

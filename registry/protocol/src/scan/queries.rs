@@ -168,4 +168,6 @@ pub struct ImagePlace {
     /// Its first tags, and those of these indexes.
     pub tags: Vec<Tag>,
     pub uses: Vec<FoundUse>,
+    /// Whether it may have more uses than those.
+    pub is_partial: bool,
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::commands::{notify, too_many};
-use super::{Problem, Read, get, running, save};
+use super::{Problem, Read, get, places, save};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
@@ -122,14 +122,20 @@ fn set_counts(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &Imag
 
 fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFinding) -> Result<(), RecordsError> {
     let NewFinding { advisory, severity, package, repository, digests } = found;
-    let mut workloads = BTreeSet::new();
-    for digest in digests.iter().take(NewFinding::MAX_DIGESTS) {
-        for used in running::place(transaction, repository.clone(), *digest)?.uses {
+    let platforms = digests.iter().take(NewFinding::MAX_DIGESTS).map(|digest| (repository.clone(), *digest));
+    let (mut workloads, mut is_partial) = (BTreeSet::new(), digests.len() >= NewFinding::MAX_DIGESTS);
+    for place in places::describe(transaction, platforms)? {
+        is_partial |= place.is_partial || place.uses.iter().any(|used| used.image.more > 0);
+        for used in place.uses {
             workloads.extend(used.image.workloads.iter().map(|workload| format!("{}/{workload}", used.cluster)));
         }
     }
     let [advisory, package] = [advisory, package].map(|text| text.chars().take(200).collect::<String>());
-    let message = format!("is running, and has {advisory} ({severity}) in {package}");
+    let subject =
+        if digests.len() > 1 { "and other images there are running, and have" } else { "is running, and has" };
+    let is_partial = is_partial || workloads.len() > MAX_WORKLOADS_IN_EVENT;
+    let rest = if is_partial { " (not all workloads are named; see `roadstead affected`)" } else { "" };
+    let message = format!("{subject} {advisory} ({severity}) in {package}{rest}");
     let event = SecurityEvent {
         advisory: Some(advisory),
         severity: Some(*severity),

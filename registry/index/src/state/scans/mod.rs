@@ -4,6 +4,7 @@
 
 pub mod commands;
 mod inventory;
+mod places;
 pub mod platforms;
 mod queries;
 mod running;
@@ -18,6 +19,7 @@ use super::queue::{self, Item};
 use super::{Entry, objects, queries as lists};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan};
+pub use places::with_parents;
 use roadstead_protocol::scan::queries::StoredSbom;
 use roadstead_protocol::scan::{Lease, ScanState};
 use roadstead_protocol::uses::UsedImage;
@@ -29,7 +31,6 @@ use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::{Segment, SegmentLocation};
 use roadstead_types::time::Time;
-pub use running::with_parents;
 
 const SUMMARY_KEY: &[u8] = b"scans";
 const MANIFESTS_PER_SWEEP: usize = if cfg!(test) { 3 } else { 200 };
@@ -334,7 +335,7 @@ pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, from: &[u8]) 
             continue;
         };
         add_place(transaction, entry, (&name, &digest), manifest, true)?;
-        if running::has_uses(transaction)? && !running::place(transaction, name, digest)?.uses.is_empty() {
+        if places::has_uses(transaction)? && !places::describe(transaction, [(name, digest)])?[0].uses.is_empty() {
             prioritize(transaction, entry, &[digest], Priority::Running)?;
         }
     }

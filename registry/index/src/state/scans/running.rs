@@ -1,32 +1,26 @@
-//! From what clusters use to the platforms that are scanned, and from a platform to its tags and workloads.
+//! From what clusters use to the platforms that are scanned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use super::{get, places, platforms};
 use crate::db::keys;
-use crate::db::records::{
-    Records, RecordsError, Table, decode, exists, prefix_end, scan_prefix, scan_prefix_decoded, try_scan,
-};
+use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end, try_scan};
 use crate::state::access::guard::{self, ResolvedCaller};
 use crate::state::mirrors::definitions;
 use crate::state::query::Query;
-use crate::state::use_queries::names_without_host;
-use crate::state::uses::{self, IMAGE_KEY};
+use crate::state::uses::IMAGE_KEY;
 use crate::state::{manifests, tags};
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::scan::queries::{ImagePlace, ListRunning, LocateImages, RunningImage, RunningPage};
-use roadstead_protocol::uses::{FoundUse, ImageUse, UsedImage};
+use roadstead_protocol::scan::queries::{ListRunning, RunningImage, RunningPage};
+use roadstead_protocol::uses::{ImageUse, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
-/// The most repositories of an image, image indexes above it, tags of each, and clusters that use each name of it.
-const MAX_RELATED: usize = 1000;
-/// The most tags and uses that a place names.
-const MAX_NAMED: usize = 100;
+/// The most repositories of an image, image indexes above it, and tags of each.
+pub(super) const MAX_RELATED: usize = 1000;
 const USES_PER_PAGE: usize = if cfg!(test) { 3 } else { 2000 };
 
 /// Which repositories a caller can pull. `None` is an administrator on the host.
@@ -42,7 +36,7 @@ impl Pullable {
         self.0.as_ref().is_none_or(|caller| caller.check_administrator().is_ok())
     }
 
-    fn has(&self, name: &RepositoryName) -> bool {
+    pub fn has(&self, name: &RepositoryName) -> bool {
         self.0.as_ref().is_none_or(|caller| caller.check(Verb::Pull, name).is_ok())
     }
 
@@ -51,10 +45,6 @@ impl Pullable {
         all.retain(|name| self.has(name));
         Ok(all)
     }
-}
-
-pub(super) fn has_uses(records: &dyn Records) -> Result<bool, RecordsError> {
-    Ok(!scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty())
 }
 
 pub(super) struct Resolver<'r> {
@@ -104,54 +94,6 @@ impl<'r> Resolver<'r> {
     }
 }
 
-/// A platform in a repository, with what names it or an image index that lists it.
-pub(super) fn place(
-    records: &dyn Records,
-    repository: RepositoryName,
-    digest: Digest,
-) -> Result<ImagePlace, RecordsError> {
-    let above = with_parents(records, &repository, digest)?;
-    let mut found = Vec::new();
-    for digest in &above {
-        found.extend(tags::tags_of(records, &repository, digest, MAX_RELATED)?);
-    }
-    let mut uses = Vec::new();
-    if has_uses(records)? {
-        let names = names_without_host(records, &repository, DRAFT_LEVEL)?;
-        let by_tag = names
-            .iter()
-            .flat_map(|name| found.iter().map(|tag| UsedImage::Tag { repository: name.clone(), tag: tag.clone() }));
-        for image in above.iter().copied().map(UsedImage::Digest).chain(by_tag) {
-            let prefix = uses::key(IMAGE_KEY, &[&keys::used_image(&image)]);
-            for (key, image) in scan_prefix_decoded::<ImageUse>(records, Table::Uses, &prefix, MAX_NAMED - uses.len())?
-            {
-                let cluster = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
-                let reported = uses::cluster(records, &cluster)?.and_then(|record| record.reported);
-                uses.push(FoundUse { cluster, reported, image });
-            }
-        }
-    }
-    found.truncate(MAX_NAMED);
-    Ok(ImagePlace { digest, repository, indexes: above[1..].to_vec(), tags: found, uses })
-}
-
-/// A manifest, and then the image indexes above it.
-pub fn with_parents(records: &dyn Records, name: &RepositoryName, digest: Digest) -> Result<Vec<Digest>, RecordsError> {
-    let (mut all, mut seen, mut done) = (vec![digest], BTreeSet::new(), 0);
-    while let Some(next) = all.get(done) {
-        let prefix = keys::in_repository(name, next);
-        let parents = scan_prefix(records, Table::Parents, &prefix, MAX_RELATED.saturating_sub(all.len()))?;
-        all.extend(
-            parents
-                .iter()
-                .filter_map(|(key, _)| keys::digest_at(&key[prefix.len()..]))
-                .filter(|parent| seen.insert(*parent)),
-        );
-        done += 1;
-    }
-    Ok(all)
-}
-
 impl Query for ListRunning {
     type Answer = AuthorizedAnswer<RunningPage>;
     const NAME: &'static str = "list_running";
@@ -194,31 +136,5 @@ impl Query for ListRunning {
             }
         }
         Ok(Ok(page))
-    }
-}
-
-impl Query for LocateImages {
-    type Answer = AuthorizedAnswer<Vec<ImagePlace>>;
-    const NAME: &'static str = "locate_images";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
-
-    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let pullable = match Pullable::of(records, self.caller.as_ref())? {
-            Ok(pullable) => pullable,
-            Err(denial) => return Ok(Err(denial)),
-        };
-        let mut found = Vec::new();
-        for digest in &self.digests {
-            if found.len() >= self.limit {
-                break;
-            }
-            for name in pullable.places(records, digest)? {
-                found.push(place(records, name, *digest)?);
-            }
-        }
-        Ok(Ok(found))
     }
 }

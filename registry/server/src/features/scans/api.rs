@@ -5,6 +5,7 @@ mod scanner;
 
 use serde_json::value::RawValue;
 
+use crate::admission::Subject;
 use crate::admission::inventory::read_segments;
 use crate::admission::rules::{ExceptionScope, Rules};
 use crate::api::{ApiContext, ApiResult, Handler, missing};
@@ -136,8 +137,12 @@ impl Handler for api::GetVulnerabilities {
         let (digest, platforms) = context.scans(&self.image).await?;
         let (database, platforms) = context.admission().with_findings(platforms).await?;
         let (rules, now) = (Rules::current(context.index).await?, context.index.time());
+        // As for a gate, an exception for an image index covers its platforms.
+        let above =
+            context.admission().evidence(&Subject::new(self.image.repository.clone(), digest), false).await?.digests;
         let body = |(scan, findings): (PlatformScan, Option<Vec<_>>)| {
-            let scope = ExceptionScope { repository: &self.image.repository, digests: &[digest, scan.digest], now };
+            let digests = [above.as_slice(), &[scan.digest]].concat();
+            let scope = ExceptionScope { repository: &self.image.repository, digests: &digests, now };
             let body = |finding| FindingBody {
                 exception: rules.exceptions.of_finding(&finding, scope).map(str::to_owned),
                 finding,

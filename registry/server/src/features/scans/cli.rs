@@ -161,10 +161,15 @@ pub(crate) fn affected(
         api.print(&Affected { images, next: None, coverage: coverage.take() }, |found| {
             if found.images.is_empty() {
                 print_line(if *running { "no scanned running image has it" } else { "no scanned image has it" });
+                if advisory.as_deref().is_some_and(|id| !super::web::is_cve(id)) {
+                    print_line("if this advisory has a CVE, search for that: Trivy then knows it only by the CVE");
+                }
             } else {
+                // The platforms of an image index can have equal rows.
+                let mut seen = std::collections::BTreeSet::new();
                 print_rows(
                     ["IMAGE", "PACKAGE", "VERSION", "FIXED IN", "RUNS IN"],
-                    found.images.iter().flat_map(affected_rows),
+                    found.images.iter().flat_map(affected_rows).filter(|row| seen.insert(row.clone())),
                 );
                 println!();
             }
@@ -182,7 +187,7 @@ fn affected_rows(image: &AffectedImage) -> impl Iterator<Item = [String; 5]> {
     // A cluster reports the same workload by its tag and by its digest.
     let uses: std::collections::BTreeSet<_> =
         image.uses.iter().map(|used| format!("{}: {}", used.cluster, workloads(used))).collect();
-    let uses = Vec::from_iter(uses).join("; ");
+    let uses = Vec::from_iter(uses).join("; ") + if image.partial { "; … (the list is incomplete)" } else { "" };
     image.packages.iter().map(move |package| {
         let excepted = package.exception.as_ref().map(|name| format!(" (exception {name})")).unwrap_or_default();
         [

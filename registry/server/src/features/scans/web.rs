@@ -71,6 +71,11 @@ pub fn is_advisory(text: &str) -> bool {
     }
 }
 
+/// Trivy has an advisory under its CVE if there is one, so another ID can miss it: <https://github.com/aquasecurity/trivy-db/issues/597>
+pub fn is_cve(id: &str) -> bool {
+    id.trim().to_ascii_uppercase().starts_with("CVE-")
+}
+
 /// The address of the images with an advisory or a package.
 pub fn search_address(text: &str) -> String {
     format!("/-/security{}", query([("q", text)]))

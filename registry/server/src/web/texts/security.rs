@@ -85,6 +85,8 @@ texts! {
     images_with: "Images with {}", "含有 {} 的映像檔";
     none_affected: "No scanned image has it.", "已掃描的映像檔都沒有這個項目。";
     none_running_affected: "No scanned running image has it.", "已掃描的執行中映像檔都沒有這個項目。";
+    search_for_cve: "If this advisory has a CVE, search for that: Trivy then knows it only by the CVE.", "若此弱點公告有 CVE 編號，請改以該編號搜尋：Trivy 只以 CVE 編號收錄這類公告。";
+    more_uses: "The list is incomplete.", "清單不完整。";
     no_more: "There are no further images.", "沒有其他映像檔了。";
     incomplete: "Some images have no scan result, and may be affected too.", "部分映像檔沒有掃描結果，也可能受到影響。";
     coverage: "Coverage", "掃描範圍";

@@ -17,7 +17,8 @@ use roadstead_scanner::inventory::PackageName;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::Finding;
 
-const DIGESTS_PER_QUERY: usize = 2000;
+/// A query gets a whole page, since the index finds many digests at a lower cost each. For a small page it gets more, which may be hidden.
+const MIN_DIGESTS_PER_QUERY: usize = 1000;
 const MAX_NAMED_REPOSITORIES: usize = 5;
 
 enum Match {
@@ -76,7 +77,7 @@ impl Handler for api::ListAffected {
             matches.keys().map(position_of).filter(|it| Some(*it) > last && (it.0.0 || !only_running)).collect();
         order.sort();
         let (mut places, limit) = (Vec::<ImagePlace>::new(), self.limit.0);
-        for some in order.chunks(DIGESTS_PER_QUERY) {
+        for some in order.chunks(limit.max(MIN_DIGESTS_PER_QUERY)) {
             let digests = some.iter().map(|(_, digest)| *digest).collect();
             let query = LocateImages { caller: context.caller(), digests, limit: limit - places.len() };
             places.extend(context.index.query(query).await?.map_err(denied)?);
@@ -100,7 +101,7 @@ impl Handler for api::ListAffected {
 }
 
 fn body(context: ApiContext<'_>, rules: &Rules, found: &Match, place: ImagePlace) -> AffectedImage {
-    let ImagePlace { digest, repository, indexes, tags, uses } = place;
+    let ImagePlace { digest, repository, indexes, tags, uses, is_partial } = place;
     let digests = [indexes.as_slice(), &[digest]].concat();
     let scope = ExceptionScope { repository: &repository, digests: &digests, now: context.index.time() };
     let package = |name: &String, version: &String| AffectedPackage {
@@ -128,6 +129,7 @@ fn body(context: ApiContext<'_>, rules: &Rules, found: &Match, place: ImagePlace
         indexes: indexes.iter().map(ToString::to_string).collect(),
         tags: tags.iter().map(ToString::to_string).collect(),
         uses,
+        partial: is_partial,
     }
 }
 

@@ -86,6 +86,10 @@ impl SecurityPage {
         Some(query([("q", q), ("version", version), ("running", running), ("last", found.next.as_ref()?)]))
     }
 
+    fn may_have_cve(&self) -> bool {
+        is_advisory(self.search.q.trim()) && !super::is_cve(&self.search.q)
+    }
+
     /// Whether images without a result could belong in the list.
     fn is_incomplete(&self) -> bool {
         let only_running = self.search.running || matches!(self.found, Some(Found::Running(_)));
