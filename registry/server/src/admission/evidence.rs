@@ -1,5 +1,6 @@
 //! Gathers the facts about an image for its gates: its findings from the inventory, and its signatures, which are verified here.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use roadstead_protocol::command::Command;
 use roadstead_protocol::gate::{Evidence, GetEvidence, StoredSignature};
 use roadstead_protocol::scan::ScanCommand;
 use roadstead_protocol::scan::queries::PlatformScan;
-use roadstead_signatures::{Rejection, Signature, Verified};
+use roadstead_signatures::{Rejection, Signature, Verified, Verifier};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -55,7 +56,7 @@ impl Subject {
 }
 
 impl Admission<'_> {
-    async fn evidence(self, subject: &Subject, with_signatures: bool) -> Result<Evidence, IndexError> {
+    pub async fn evidence(self, subject: &Subject, with_signatures: bool) -> Result<Evidence, IndexError> {
         let Subject { repository, digest, sources, bytes, signature_tags, .. } = subject.clone();
         let repositories = [vec![repository], sources].concat();
         self.index.query(GetEvidence { repositories, digest, bytes, signature_tags, with_signatures }).await
@@ -88,11 +89,8 @@ impl Admission<'_> {
             }
             (facts.database, facts.platforms) = self.with_findings(platforms).await?;
         }
-        let mut results = Vec::new();
-        for gate in gates {
-            let signed = if gate.verifier.is_some() { Some(self.signed(gate, &signatures).await?) } else { None };
-            results.push(evaluate(gate, &facts, signed, &rules.exceptions));
-        }
+        let signed = gates.iter().zip(self.signed(gates, &signatures).await?);
+        let results = signed.map(|(gate, signed)| evaluate(gate, &facts, signed, &rules.exceptions)).collect();
         Ok((evaluated, results))
     }
 
@@ -107,10 +105,18 @@ impl Admission<'_> {
         }
     }
 
-    /// Verifies signatures until one is by a signer of the gate.
-    async fn signed(self, gate: &Arc<CompiledGate>, signatures: &[StoredSignature]) -> Result<Signed, IndexError> {
-        let (mut rejection, mut is_unreadable) = (None, false);
+    /// Reads each signature once, until each gate has one by a signer of its own. `None` for a gate without signers.
+    async fn signed(
+        self,
+        gates: &[&Arc<CompiledGate>],
+        signatures: &[StoredSignature],
+    ) -> Result<Vec<Option<Signed>>, IndexError> {
+        let mut attempts: Vec<_> = gates.iter().map(|gate| Attempt { gate: Arc::clone(gate), best: None }).collect();
+        let mut is_unreadable = false;
         for StoredSignature { subject, content, signature } in signatures.iter().cloned() {
+            if attempts.iter().all(|attempt| attempt.verifier().is_none()) {
+                break;
+            }
             let content = match tokio::time::timeout(READ_TIMEOUT, read_segments(self.store, content)).await {
                 Ok(Ok(content)) => content,
                 Ok(Err(error)) if error.damaged().is_some() => {
@@ -119,42 +125,68 @@ impl Admission<'_> {
                 }
                 _ => return Err(unavailable("could not read a signature from the store; try again")),
             };
-            let verifying = Arc::clone(gate);
             let verify = move || {
                 let signature = match &signature {
                     Some(signature) => Signature::SimpleSigning { payload: &content, signature },
                     None => Signature::Bundle(&content),
                 };
-                verifying
-                    .verifier
-                    .as_ref()
-                    .map_or(Err(Rejection::UnknownSigner), |verifier| verifier.verify(&subject, &signature))
+                for attempt in &mut attempts {
+                    attempt.verify(&subject, &signature);
+                }
+                attempts
             };
-            let result = tokio::task::spawn_blocking(verify).await.map_err(unavailable)?;
-            metrics::count_signature(result.is_ok());
-            match result {
-                Ok(verified) => return Ok(Ok(signer_name(gate, verified))),
-                // Any other reason tells more.
-                Err(other) if matches!(rejection, None | Some(Rejection::UnknownSigner)) => rejection = Some(other),
-                Err(_) => {}
-            }
+            attempts = tokio::task::spawn_blocking(verify).await.map_err(unavailable)?;
         }
-        Ok(Err(match rejection {
-            _ if is_unreadable => "not signed (a signature is damaged in the store; sign it again)".to_owned(),
-            Some(rejection) => format!("not signed by a named signer ({rejection})"),
-            None => "not signed".to_owned(),
-        }))
+        Ok(attempts.into_iter().map(|attempt| attempt.finish(is_unreadable)).collect())
     }
 
     /// The signers of all gates who have signed an image.
     pub async fn signers(self, subject: &Subject) -> Result<Signers, IndexError> {
-        let (signatures, mut verified) = (self.evidence(subject, true).await?.signatures, Vec::new());
-        for gate in Rules::current(self.index).await?.gates.iter().filter(|gate| gate.verifier.is_some()) {
-            verified.extend(self.signed(gate, &signatures).await?);
+        let (signatures, rules) = (self.evidence(subject, true).await?.signatures, Rules::current(self.index).await?);
+        let gates: Vec<_> = rules.gates.iter().collect();
+        let results: Vec<_> = gates.iter().zip(self.signed(&gates, &signatures).await?).collect();
+        let unsatisfied = results.iter().filter(|(_, signed)| matches!(signed, Some(Err(_))));
+        let absent: Vec<_> = unsatisfied.flat_map(|(gate, _)| &gate.spec.signed_by).flat_map(|it| &it.name).collect();
+        let mut verified = BTreeSet::new();
+        for (gate, signed) in &results {
+            let Some(Ok(name)) = signed else { continue };
+            // Two gates can have the same name for different keys.
+            let is_ambiguous = absent.iter().any(|other| name == *other || name.starts_with(&format!("{other} (")));
+            verified.insert(if is_ambiguous { format!("{name} of gate {}", gate.name) } else { name.clone() });
         }
-        verified.sort();
-        verified.dedup();
-        Ok(Signers { verified, signatures: signatures.len() as u64 })
+        Ok(Signers { verified: verified.into_iter().collect(), signatures: signatures.len() as u64 })
+    }
+}
+
+/// The search for a signature that satisfies a gate.
+struct Attempt {
+    gate: Arc<CompiledGate>,
+    best: Option<Result<Verified, Rejection>>,
+}
+
+impl Attempt {
+    /// `None` if the gate needs no further signature.
+    fn verifier(&self) -> Option<&Verifier> {
+        self.gate.verifier.as_ref().filter(|_| !matches!(self.best, Some(Ok(_))))
+    }
+
+    fn verify(&mut self, subject: &Digest, signature: &Signature<'_>) {
+        let Some(result) = self.verifier().map(|verifier| verifier.verify(subject, signature)) else { return };
+        metrics::count_signature(result.is_ok());
+        // Any other reason tells more.
+        if result.is_ok() || matches!(self.best, None | Some(Err(Rejection::UnknownSigner))) {
+            self.best = Some(result);
+        }
+    }
+
+    fn finish(self, is_unreadable: bool) -> Option<Signed> {
+        self.gate.verifier.as_ref()?;
+        Some(match self.best {
+            Some(Ok(verified)) => Ok(signer_name(&self.gate, verified)),
+            _ if is_unreadable => Err("not signed (a signature is damaged in the store; sign it again)".to_owned()),
+            Some(Err(rejection)) => Err(format!("not signed by a named signer ({rejection})")),
+            None => Err("not signed".to_owned()),
+        })
     }
 }
 

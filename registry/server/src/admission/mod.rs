@@ -167,7 +167,13 @@ impl Admission<'_> {
             return Err(self.refuse(who, subject, tag, &result).await);
         }
         Ok(match self.evaluate(rules, &warning, subject).await {
-            Ok((more, results)) => (platforms.max(more), failed(results).as_ref().map(evaluation::one_line)),
+            Ok((later, results)) => {
+                // A platform may have arrived since the enforced gates saw the image.
+                (
+                    if enforced.is_empty() { later } else { platforms },
+                    failed(results).as_ref().map(evaluation::one_line),
+                )
+            }
             // A gate that only warns stops nothing.
             Err(IndexError::Refused { refusal, .. }) => {
                 (platforms, warning.first().map(|gate| format!("gate {}: {refusal}", gate.name)))

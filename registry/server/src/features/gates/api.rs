@@ -38,30 +38,34 @@ impl ApiContext<'_> {
 
 impl Handler for api::CheckImage {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Check> {
-        let (source, digest) = (self.image.repository.clone(), context.existing(&self.image).await?);
-        let parse = |text: &String| {
-            context.without_own_host(text).parse().map_err(|why| bad_request(format!("{text:?}: {why}")))
-        };
-        let target = self.target.as_ref().map(parse).transpose()?;
-        let (repository, tag) =
-            target.map_or((source.clone(), None), |ImageName { repository, tag, .. }| (repository, tag));
-        // The gates of a repository, and the signatures in it, are for those who may use it.
-        if context.precheck(Verb::Pull, &repository).await.is_err() {
-            context.precheck(Verb::Push, &repository).await?;
-        }
-        let (rules, is_pull) = (Rules::current(context.index).await?, context.is_mirrored(&repository).await);
-        let applies = |gate: &&Arc<CompiledGate>| match &tag {
-            _ if is_pull => gate.scope.pulls && gate.scope.covers(&repository),
-            Some(tag) if !gate.scope.pulls => gate.scope.guards(&repository, tag),
-            _ => gate.scope.covers(&repository),
-        };
-        let gates: Vec<_> = rules.gates.iter().filter(applies).collect();
-        let sources = Vec::from_iter(Some(source).filter(|source| *source != repository));
-        let subject = Subject { sources, is_pull, ..Subject::new(repository.clone(), digest) };
-        let (_, gates) = context.admission().evaluate(&rules, &gates, &subject).await?;
-        let admitted = gates.iter().all(|result| result.mode != GateMode::Enforce || result.reasons.is_empty());
-        Ok(Check { digest: digest.to_string(), admitted, gates })
+        check(context, &self, true).await
     }
+}
+
+/// See [`Subject::is_awaited`].
+pub(super) async fn check(context: ApiContext<'_>, request: &api::CheckImage, is_awaited: bool) -> ApiResult<Check> {
+    let (source, digest) = (request.image.repository.clone(), context.existing(&request.image).await?);
+    let parse =
+        |text: &String| context.without_own_host(text).parse().map_err(|why| bad_request(format!("{text:?}: {why}")));
+    let target = request.target.as_ref().map(parse).transpose()?;
+    let (repository, tag) =
+        target.map_or((source.clone(), None), |ImageName { repository, tag, .. }| (repository, tag));
+    // The gates of a repository, and the signatures in it, are for those who may use it.
+    if context.precheck(Verb::Pull, &repository).await.is_err() {
+        context.precheck(Verb::Push, &repository).await?;
+    }
+    let (rules, is_pull) = (Rules::current(context.index).await?, context.is_mirrored(&repository).await);
+    let applies = |gate: &&Arc<CompiledGate>| match &tag {
+        _ if is_pull => gate.scope.pulls && gate.scope.covers(&repository),
+        Some(tag) if !gate.scope.pulls => gate.scope.guards(&repository, tag),
+        _ => gate.scope.covers(&repository),
+    };
+    let gates: Vec<_> = rules.gates.iter().filter(applies).collect();
+    let sources = Vec::from_iter(Some(source).filter(|source| *source != repository));
+    let subject = Subject { sources, is_pull, is_awaited, ..Subject::new(repository.clone(), digest) };
+    let (_, gates) = context.admission().evaluate(&rules, &gates, &subject).await?;
+    let admitted = gates.iter().all(|result| result.mode != GateMode::Enforce || result.reasons.is_empty());
+    Ok(Check { digest: digest.to_string(), admitted, gates })
 }
 
 impl Handler for api::ReportGate {

@@ -172,13 +172,13 @@ impl ResultsPart<'_> {
 }
 
 impl GateResults {
-    /// It never fails, so that the page of the image opens.
+    /// It never fails, so that the page of the image opens. A reader of pages moves no scan forward.
     pub async fn of(context: &PageContext, image: &ImageName) -> Self {
-        match context.call(CheckImage { image: image.clone(), target: None }).await {
+        match super::api::check(context.api(), &CheckImage { image: image.clone(), target: None }, false).await {
             Ok(check) => Self { gates: check.gates, problem: None },
             // Below their feature level there are none.
-            Err(PageError(error)) if error.status == StatusCode::NOT_IMPLEMENTED => Self::default(),
-            Err(PageError(error)) => Self { gates: Vec::new(), problem: Some(error.message.clone()) },
+            Err(error) if error.status == StatusCode::NOT_IMPLEMENTED => Self::default(),
+            Err(error) => Self { gates: Vec::new(), problem: Some(error.message.clone()) },
         }
     }
 

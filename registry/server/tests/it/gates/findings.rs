@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::*;
 use crate::access::Team;
+use crate::web::Browser;
 
 async fn affected(client: &Client, query: &str) -> Vec<String> {
     let found = client.get(&format!("/api/v1/affected?{query}")).await.expect(200).json();
@@ -80,6 +81,105 @@ async fn pages_of_affected_images_have_each_once() {
     }
     all.sort();
     assert_eq!(all, (0..7).map(|number| format!("\"team/{number}\"")).collect::<Vec<_>>());
+}
+
+#[tokio::test]
+async fn a_platform_has_the_tags_the_uses_and_the_exceptions_of_all_image_indexes_above_it() {
+    let server = start(&[]).await;
+    let (client, scanner) = (server.client(), StandIn::start(&server).await);
+    let (inner, [_, arm]) = push_platforms(client, "shop/app").await;
+    let outer = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [descriptor_of(&inner)] });
+    client.put_manifest("shop/app", "outer", &outer).await.expect(201);
+    client.push_image("shop/copy", "alone", "arm64").await;
+    scanner.scan(&[arm]).await;
+    let uses =
+        json!({ "images": [{ "image": "registry.test/shop/app:outer", "workloads": ["shop/Deployment/cart"] }] });
+    assert!(
+        api(&robot(&server, "reporter", "--allow **=pull"), "PUT", "clusters/main/uses", &uses)
+            .await
+            .status
+            .is_success()
+    );
+    let except = format!(
+        "exception add {CVE} --repository shop/app --digest {} --reason unused --expires 1d",
+        digest_of(&outer)
+    );
+    cli(&server, &except, "").unwrap();
+
+    let found = client.get(&format!("/api/v1/affected?advisory={CVE}")).await.expect(200).json();
+    let [app, copy] = found["images"].as_array().unwrap().as_slice() else { panic!("{found}") };
+    assert_eq!(app["indexes"], json!([digest_of(&inner), digest_of(&outer)]));
+    assert_eq!([&app["tags"], &copy["tags"]], [&json!(["multi", "outer"]), &json!(["alone"])]);
+    for (image, is_above) in [(app, true), (copy, false)] {
+        let shown =
+            cli(&server, &format!("vulnerabilities {}@{arm}", image["repository"].as_str().unwrap()), "").unwrap();
+        let facts = [
+            image["uses"][0]["image"] == "shop/app:outer",
+            image.to_string().contains("cve-2099-1-"),
+            shown.contains("cve-2099-1-"),
+        ];
+        assert_eq!(facts, [is_above; 3], "{image} {shown}");
+    }
+}
+
+#[tokio::test]
+async fn a_list_of_workloads_that_is_cut_says_so() {
+    let server = start(&[]).await;
+    let (client, scanner) = (server.client(), StandIn::start(&server).await);
+    let (manifest, mut images) = (client.image("shop/app", "one").await, Vec::new());
+    for tag in 0..101 {
+        client.put_manifest("shop/app", &tag.to_string(), &manifest).await.expect(201);
+        images.push(json!({ "image": format!("shop/app:{tag}"), "workloads": [format!("shop/Job/{tag}")] }));
+    }
+    scanner.scan(&[digest_of(&manifest)]).await;
+    let reporter = robot(&server, "reporter", "--allow **=pull");
+    for (count, is_cut) in [(100, false), (101, true)] {
+        assert!(
+            api(&reporter, "PUT", "clusters/main/uses", &json!({ "images": images[..count] }))
+                .await
+                .status
+                .is_success()
+        );
+        let page = Browser::new(client).read(&format!("/-/security?q={CVE}")).await;
+        for text in [cli(&server, &format!("affected {CVE} --running"), "").unwrap(), page] {
+            assert_eq!(text.contains("list is incomplete"), is_cut, "{text}");
+        }
+    }
+    let other = client.push_image("shop/app", "other", "other").await;
+    let found = |digests: &[Digest]| json!({ "advisory": CVE, "severity": "high", "package": "a", "repository": "shop/app", "digests": digests });
+    scanner.scan_and_announce(&[], json!([found(&[other]), found(&[other, digest_of(&manifest)])])).await;
+    let events = cli(&server, "events --security", "").unwrap();
+    let lines = events.lines().filter(|line| line.contains(CVE));
+    let mut facts: Vec<_> =
+        lines.map(|line| ["and other images", "not all workloads"].map(|words| line.contains(words))).collect();
+    facts.sort_unstable();
+    assert_eq!(facts, [[false; 2], [true; 2]], "{events}");
+}
+
+#[tokio::test]
+async fn a_search_that_finds_nothing_under_another_id_points_to_the_cve() {
+    let server = start(&[]).await;
+    StandIn::start(&server).await;
+    for (id, has_hint) in [("GHSA-jfh8-c2jp-5v3q", true), ("cve-2021-44228", false)] {
+        let page = server.client().get(&format!("/-/security?q={id}")).await.expect(200).body;
+        for text in [cli(&server, &format!("affected {id}"), "").unwrap(), String::from_utf8(page).unwrap()] {
+            assert_eq!(text.contains("has a CVE"), has_hint, "{text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_check_moves_an_image_to_the_front_of_the_queue_and_its_page_does_not() {
+    let server = start(&[]).await;
+    let (client, scanner) = (server.client(), StandIn::start(&server).await);
+    let mut digests = Vec::new();
+    for tag in ["viewed", "checked"] {
+        digests.push(client.push_image("prod/app", tag, tag).await.to_string());
+    }
+    gate(&server, CRITICAL);
+    assert_has(&Browser::new(client).read("/prod/app:viewed").await, &["scan is under way"]);
+    cli(&server, "check prod/app:checked", "").unwrap_err();
+    assert_eq!(scanner.claim().await.unwrap().1, digests[1]);
 }
 
 #[tokio::test]

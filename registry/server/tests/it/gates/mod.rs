@@ -155,6 +155,11 @@ impl StandIn {
 
     /// Reads all queued images, and matches all with a new database in which these have [`CVE`].
     async fn scan(&self, vulnerable: &[Digest]) {
+        self.scan_and_announce(vulnerable, json!([])).await;
+    }
+
+    /// `found` are the new findings in running images.
+    async fn scan_and_announce(&self, vulnerable: &[Digest], found: Value) {
         while let Some((path, digest)) = self.claim().await {
             let sbom = json!({ "base64": STANDARD.encode(Self::sbom(&digest)) });
             assert!(self.post(&path, json!({ "read": { "sbom": sbom, "engine": "test" } })).await.status.is_success());
@@ -181,7 +186,7 @@ impl StandIn {
         for step in [
             json!("claim"),
             json!({ "stage": { "base64": STANDARD.encode(inventory.encode()) } }),
-            json!({ "switchBase": { "database": { "built": now.0, "digest": null }, "disagreements": 0, "found": [] } }),
+            json!({ "switchBase": { "database": { "built": now.0, "digest": null }, "disagreements": 0, "found": found } }),
             json!({ "count": { "counts": images, "last": true } }),
             json!("release"),
         ] {

@@ -86,3 +86,19 @@ async fn a_gate_with_a_malformed_key_or_root_is_not_applied() {
     }
     cli(&server, "gate show prod", "").unwrap_err();
 }
+
+#[tokio::test]
+async fn a_name_that_two_gates_have_for_different_keys_is_shown_with_its_gate() {
+    let (server, [key, other]) = (start(&[]).await, [Key::generate(), Key::generate()]);
+    let apply =
+        |key| cli(&server, "gate apply test -", &format!("{{repositories: ['test/**'], {}}}", signed_by(key))).unwrap();
+    let signers =
+        async || server.client().get("/api/v1/signers?repository=build/app&tag=1").await.json()["verified"].take();
+    gate(&server, &signed_by(&key));
+    apply(&other);
+    server.client().push_image("build/app", "1", "one").await;
+    sign(server.client(), "build/app", &image("one"), &other).await;
+    assert_eq!(signers().await, json!(["CI of gate test"]));
+    sign(server.client(), "build/app", &image("one"), &key).await;
+    assert_eq!(signers().await, json!(["CI"]));
+}
