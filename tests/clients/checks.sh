@@ -55,6 +55,13 @@ push_random() {
     crane append --oci-empty-base --new_layer "$files/layer.tar" --new_tag "$1" >/dev/null && crane digest "$1"
 }
 
+# Pushes the image or database that a script of tests/scanning writes: push_generated IMAGE SCRIPT ARGUMENT…
+scanning=$(cd "$(dirname "$0")/../scanning" && pwd)
+push_generated() {
+    rm -rf "$work/layout"
+    python3 "$scanning/$2" "${@:3:$#-3}" "$work/layout" "${@: -1}" >/dev/null && crane push "$work/layout" "$1" >/dev/null 2>&1
+}
+
 # Succeeds if an image has this digest, and all its layers have theirs: is_intact IMAGE DIGEST
 is_intact() { prints "$2" crane digest "$1" && crane validate --remote "$1"; }
 
