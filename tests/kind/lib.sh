@@ -21,12 +21,13 @@ begin() { began=$SECONDS; say "$*…"; }
 done_in() { say "$*: $((SECONDS - began)) s"; }
 
 # Waits until a command succeeds: wait_for SECONDS COMMAND…
+# A call of kubectl costs about 0.1 s of processor time, so a long wait asks only once a second.
 wait_for() {
-    local deadline=$((SECONDS + $1))
+    local deadline=$((SECONDS + $1)) waiting_since=$SECONDS
     shift
     until "$@" >/dev/null 2>&1; do
         [ $SECONDS -lt $deadline ] || { say "timed out waiting for: $*"; return 1; }
-        sleep 0.2
+        if [ $((SECONDS - waiting_since)) -lt 3 ]; then sleep 0.2; else sleep 1; fi
     done
 }
 

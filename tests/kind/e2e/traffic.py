@@ -14,6 +14,7 @@ import hashlib
 import http.client
 import json
 import os
+import random
 import signal
 import ssl
 import sys
@@ -21,6 +22,8 @@ import threading
 import time
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
+# The mean pause of a writer between two pushes, in seconds. Without one, the traffic takes all the processor time of a small machine.
+PAUSE = 0 if os.environ.get("TORTURE") == "1" else 0.4
 
 
 def sha256(data):
@@ -97,8 +100,8 @@ def push(options):
                     figures["last_failure"] = failure
                     # A push without an acknowledgment may still have succeeded.
                     log.write(json.dumps({"tag": tag, "maybe": step}) + "\n")
-            if not digest:
-                stop.wait(0.1)
+            # At random, so that the writers do not push in step.
+            stop.wait(random.uniform(0, 2 * PAUSE) if digest else 0.1)
 
     def read():
         nonlocal last_pull
