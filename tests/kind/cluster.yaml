@@ -44,8 +44,14 @@ kubeadmConfigPatches:
       extraArgs:
         node-monitor-period: 1s
         node-monitor-grace-period: 10s
+        # There is only one of each. On a busy machine it would lose its lease, exit, and stay away for minutes.
+        leader-elect: "false"
+    scheduler:
+      extraArgs:
+        leader-elect: "false"
   - |
     kind: KubeletConfiguration
-    nodeStatusUpdateFrequency: 2s
+    # kubelet renews its lease after a quarter of this. That costs much less than an update of the node's status.
+    nodeLeaseDurationSeconds: 8
     # By default, kubelet does not start on machines with cgroup v1.
     failCgroupV1: false
