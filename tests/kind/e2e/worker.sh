@@ -35,7 +35,7 @@ namespace_is_gone() {
     return 1
 }
 
-# Prints the output of a test in one piece, and writes its result to $results/NAME/result.
+# Prints the output of a test in one piece, and writes its result to $results/NAME/result. All names in $work belong to the test.
 run_test() { # NAME
     local began=$SECONDS result=ok
     ns=e2e-$(tr _ - <<<"$1")
@@ -46,16 +46,16 @@ run_test() { # NAME
     kubectl label namespace "$ns" pod-security.kubernetes.io/enforce=restricted >/dev/null
     # In a subshell that stops at the first failure.
     # shellcheck source=/dev/null
-    (. "$e2e/$1.test") >"$work/output" 2>&1 &
+    (. "$e2e/$1.test") >"$results/$1/output" 2>&1 &
     running_test=$!
     wait "$running_test" || result=FAILED
     running_test=''
     stop_clients
     {
         echo "-- $1, on $name: $(sed -n '1s/^# //p' "$e2e/$1.test")"
-        if [ $result = ok ]; then sed -n '/^    /p' "$work/output"; else sed 's/^/  | /' "$work/output" && echo "FAILED: $1"; fi
-    } >"$work/report"
-    cat "$work/report"
+        if [ $result = ok ]; then sed -n '/^    /p' "$results/$1/output"; else sed 's/^/  | /' "$results/$1/output" && echo "FAILED: $1"; fi
+    } >"$results/$1/report"
+    cat "$results/$1/report"
     echo "$result, $((SECONDS - began)) s" >"$results/$1/result"
     [ $result = ok ] || [ -z "${KEEP_FAILED:-}" ] || return 0
     remove_namespace || true
