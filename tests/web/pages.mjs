@@ -301,11 +301,12 @@ if (process.env.IS_LOCAL) {
 const looks = [
   { width: 1280, colorScheme: "light", locale: "en-US" },
   { width: 360, colorScheme: "dark", locale: "zh-TW" },
-  { width: 768, colorScheme: "dark", locale: "en-US" },
+  // The narrowest window in which tables keep their columns.
+  { width: 641, colorScheme: "dark", locale: "en-US" },
   { width: 360, colorScheme: "light", locale: "en-US" },
   { width: 1280, colorScheme: "dark", locale: "zh-TW" },
 ];
-for (const { width, colorScheme, locale } of isWhole ? looks : looks.slice(0, 2)) {
+for (const { width, colorScheme, locale } of isWhole ? looks : looks.slice(0, 3)) {
   await test(`all pages at ${width} px, ${colorScheme}, ${locale}`, async () => {
     const page = await open({ viewport: { width, height: 800 }, colorScheme, locale });
     await logIn(page);
