@@ -44,7 +44,7 @@ kubeadmConfigPatches:
       extraArgs:
         node-monitor-period: 1s
         node-monitor-grace-period: 10s
-        # There is only one of each. On a busy machine it would lose its lease, exit, and stay away for minutes.
+        # The controller manager and the scheduler have one replica each. On a busy machine they would lose their leases and crash-loop.
         leader-elect: "false"
     scheduler:
       extraArgs:

@@ -43,7 +43,7 @@ export async function open(options = {}) {
     if (!request.url().startsWith(url)) problems.push(`request to ${request.url()}`);
   });
   page.problems = problems;
-  // Chromium aborts its requests when a network interface of the machine changes, as when another test kills a node of kind.
+  // Chromium aborts its requests when a network interface of the machine changes, as when another test kills a kind node.
   const goto = page.goto.bind(page);
   page.goto = (...target) => goto(...target).catch((error) => (/ERR_NETWORK_CHANGED/.test(error.message) ? goto(...target) : Promise.reject(error)));
   return page;

@@ -100,7 +100,7 @@ def push(options):
                     figures["last_failure"] = failure
                     # A push without an acknowledgment may still have succeeded.
                     log.write(json.dumps({"tag": tag, "maybe": step}) + "\n")
-            # At random, so that the writers do not push in step.
+            # With jitter, so that the writers do not synchronize.
             stop.wait(random.uniform(0, 2 * PAUSE) if digest else 0.1)
 
     def read():
