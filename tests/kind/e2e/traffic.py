@@ -5,8 +5,10 @@
   traffic.py check --proxy PORT --host HOST --ca FILE --log FILE
 
 `push` runs until SIGTERM. It writes a line of JSON for each acknowledged tag, and a last line with statistics: `longest` and `longest_pull`
-are the longest times in seconds without a successful push and pull. `check` reads everything back, by tag and by digest, and fails if
-something is missing or different. Each tag has one writer, which pushes it repeatedly, so `check` also detects a tag that was rolled back.
+are the longest times in seconds without a successful push and pull. `longest_ended` is the time in UTC to look for in the logs of the Pods.
+
+`check` reads everything back, by tag and by digest, and fails if something is missing or different. Each tag has one writer, which pushes
+it repeatedly, so `check` also detects a tag that was rolled back.
 """
 
 import argparse
@@ -81,8 +83,13 @@ def push(options):
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
     log = open(options.log, "w", buffering=1)  # noqa: SIM115 (open until the process ends)
 
-    def write(writer):
+    def end_gap(now: float) -> None:
         nonlocal last
+        if now - last > figures["longest"]:
+            figures.update(longest=round(now - last, 2), longest_ended=time.strftime("%H:%M:%S", time.gmtime()))
+        last = now
+
+    def write(writer):
         client, step = Client(options), 0
         while not stop.is_set():
             step += 1
@@ -91,8 +98,7 @@ def push(options):
             now = time.monotonic()
             with lock:
                 if digest:
-                    figures["longest"] = max(figures["longest"], now - last)
-                    last = now
+                    end_gap(now)
                     figures["acknowledged"] += 1
                     log.write(json.dumps({"tag": tag, "digest": digest, "step": step, "at": round(now - began, 3)}) + "\n")
                 else:
@@ -131,7 +137,7 @@ def push(options):
         writer.start()
     for writer in writers:
         writer.join()
-    figures["longest"] = round(max(figures["longest"], time.monotonic() - last), 2)
+    end_gap(time.monotonic())
     if options.readers:
         figures["longest_pull"] = round(max(figures["longest_pull"], time.monotonic() - last_pull), 2)
     figures["seconds"] = round(time.monotonic() - began, 1)
