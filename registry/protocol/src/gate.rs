@@ -147,10 +147,12 @@ pub struct GetPullGuard {
     pub tag: Option<Tag>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PullGuard {
     /// A gate guards pulls here, and the caller is not exempt.
     pub guards_pull: bool,
+    /// `readers` of a gate can exempt the caller. They do not if a repository administrator has made its robot or its token.
+    pub can_be_reader: bool,
     /// A gate in the mode `Enforce` that guards the tag.
     pub tag_gate: Option<String>,
 }

@@ -72,6 +72,14 @@ pub struct GroupRoute {
     pub into: Option<RepositoryName>,
 }
 
+impl GroupRoute {
+    /// The name that clients use for a repository, if this route gives it a prefix.
+    pub fn client_name(&self, repository: &RepositoryName) -> Option<RepositoryName> {
+        let name = repository.as_str().strip_prefix(self.into.as_ref()?.as_str())?.strip_prefix('/')?;
+        name.parse().ok().filter(|_| matches_any(&self.repositories, name))
+    }
+}
+
 /// An address of the upstream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorSource {

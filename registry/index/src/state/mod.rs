@@ -50,6 +50,7 @@ mod tags;
 mod tests;
 mod undo;
 mod uploads;
+mod use_names;
 mod use_queries;
 mod uses;
 mod webhooks;
@@ -164,6 +165,7 @@ pub fn begin_restored_epoch(
     found_backups: &[backups::AdoptedBackup],
 ) -> Result<(), RecordsError> {
     settings::begin_epoch(transaction, cluster);
+    replications::record_restore(transaction)?;
     if cluster.claim.is_some() {
         return backups::remove_all(transaction);
     }

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::mirrors::definitions;
 use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::query::Query;
 use super::retention::{self, knowledge};
+use super::use_names::{names_in_mirror, names_without_host};
 use super::uses::{self, ClusterRecord, IMAGE_KEY};
 use super::{deleted, images, manifests, pulls, repositories, settings, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::mirror::split_mirror;
 use roadstead_protocol::query::Page;
 use roadstead_protocol::retention::Rules;
 use roadstead_protocol::uses::{
@@ -49,6 +48,26 @@ pub fn related(
     Ok(all)
 }
 
+/// Adds all that is deleted with some manifests, by the rules of a feature level: their attachments, and what those and they list. An
+/// attachment can be an image that runs, such as one converted for lazy loading.
+pub fn add_attachments(
+    records: &dyn Records,
+    name: &RepositoryName,
+    parts: &mut BTreeSet<Digest>,
+    level: u32,
+) -> Result<(), RecordsError> {
+    let mut left: Vec<Digest> = parts.iter().copied().collect();
+    while let Some(next) = left.pop() {
+        let mut below = images::attached(records, Table::Referrers, name, &next)?;
+        if level >= DRAFT_LEVEL {
+            below.extend(images::attached_tags(records, name, &next)?.into_iter().map(|(_, attached)| attached));
+        }
+        below.extend(manifests::get(records, name, &next)?.into_iter().flat_map(|manifest| manifest.children));
+        left.extend(below.into_iter().filter(|part| parts.insert(*part)));
+    }
+    Ok(())
+}
+
 /// Whether a cluster uses a manifest without a tag, or one that belongs to it.
 pub fn is_used_by_clusters(
     records: &dyn Records,
@@ -65,33 +84,6 @@ pub fn is_used_by_clusters(
         }
     }
     Ok(false)
-}
-
-/// The names under which workloads may know a repository, without the host, by the rules of a feature level. A mirrored repository begins
-/// with the host that it mirrors or with the name of its mirror, and `nginx` is short for `library/nginx`.
-pub fn names_without_host(
-    records: &dyn Records,
-    name: &RepositoryName,
-    level: u32,
-) -> Result<Vec<RepositoryName>, RecordsError> {
-    let without = name.as_str().split_once('/').filter(|(first, _)| first.contains('.') || *first == "localhost");
-    let without = without.map(|(_, rest)| rest);
-    let short = without.unwrap_or(name.as_str()).strip_prefix("library/").filter(|rest| !rest.contains('/'));
-    let mut names = vec![name.clone()];
-    names.extend(without.into_iter().chain(short).filter_map(|text| text.parse().ok()));
-    if level >= DRAFT_LEVEL && definitions::is_in_mirror(records, name)? {
-        let mut more = names_in_mirror(name);
-        more.retain(|other| !names.contains(other));
-        names.extend(more);
-    }
-    Ok(names)
-}
-
-/// The names under which a mirror serves one of its repositories.
-fn names_in_mirror(name: &RepositoryName) -> BTreeSet<RepositoryName> {
-    let Some((mirror, rest)) = split_mirror(name) else { return BTreeSet::new() };
-    let short = rest.strip_prefix("library/").unwrap_or(rest);
-    [name.as_str(), rest, short, &format!("{mirror}/{short}")].iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Like [`related`], and for a signature under a tag also the image that it signs.
@@ -111,7 +103,7 @@ pub fn is_run_from_mirror(records: &dyn Records, name: &RepositoryName, digest: 
         let prefix = uses::key(IMAGE_KEY, &[&image.as_ref().map(keys::used_image).unwrap_or_default()]);
         Ok::<_, RecordsError>(!scan_prefix(records, Table::Uses, &prefix, 1)?.is_empty())
     };
-    let names = names_in_mirror(name);
+    let names = names_in_mirror(records, name)?;
     if names.is_empty() || !is_used(None)? {
         return Ok(false);
     }
@@ -180,6 +172,16 @@ impl UseCollector<'_> {
         self.found.pulled = self.found.pulled.max(pulls::last(records, name, digest, &self.readers)?);
         Ok(())
     }
+
+    /// The pull of a signature is no pull of its image.
+    fn add_attachments_of(&mut self, image: BTreeSet<Digest>) -> Result<(), RecordsError> {
+        let (mut all, pulled) = (image.clone(), self.found.pulled);
+        add_attachments(self.records, &self.query.repository, &mut all, DRAFT_LEVEL)?;
+        self.found.more |= all.len() - image.len() > MAX_RELATED_MANIFESTS;
+        all.difference(&image).take(MAX_RELATED_MANIFESTS).try_for_each(|digest| self.add_manifest(digest))?;
+        self.found.pulled = pulled;
+        Ok(())
+    }
 }
 
 impl Query for GetImageUsage {
@@ -216,7 +218,11 @@ impl Query for GetImageUsage {
         collector.found.pulls_since.take_if(|_| digests.len() >= most);
         digests.iter().try_for_each(|digest| collector.add_manifest(digest))?;
         // While no cluster uses anything, the rest need not be examined.
-        collector.found.more &= !scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty();
+        if scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty() {
+            collector.found.more = false;
+        } else if self.digest.is_some() {
+            collector.add_attachments_of(BTreeSet::from_iter(digests))?;
+        }
         Ok(collector.found)
     }
 }

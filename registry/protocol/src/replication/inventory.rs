@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::caller::Caller;
 use crate::access::pattern::Pattern;
+use crate::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
@@ -77,6 +78,12 @@ pub struct InventoryItem {
     pub pushed: Option<Time>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleted: bool,
+    /// The deleted tag is that of an attachment, and the source no longer has its subject either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub subject_deleted: bool,
+    /// A mirror has fetched the repository with its account. Anonymous clients cannot pull it, but they could pull a copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restricted: bool,
     /// The replication in [`ListInventory`] has not copied it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(skip)]
@@ -102,7 +109,16 @@ impl ItemName {
 
 impl InventoryItem {
     pub const fn new(repository: RepositoryName, tag: Option<Tag>, digest: Digest) -> Self {
-        Self { repository, tag, digest, pushed: None, deleted: false, is_own: false }
+        Self {
+            repository,
+            tag,
+            digest,
+            pushed: None,
+            deleted: false,
+            subject_deleted: false,
+            restricted: false,
+            is_own: false,
+        }
     }
 
     pub fn key(&self) -> ItemKey {
@@ -111,6 +127,11 @@ impl InventoryItem {
 
     pub fn manifest_key(&self) -> ItemKey {
         ItemKey(self.repository.clone(), ItemName::Manifest(self.digest))
+    }
+
+    /// The manifest to which its tag attaches something.
+    pub fn subject(&self) -> Option<Digest> {
+        self.tag.as_ref().and_then(attached_to).filter(|subject| *subject != self.digest)
     }
 
     pub fn reference(&self) -> Reference {

@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Checkpoint, Replication};
 use crate::gate::GateRefusal;
+use crate::query::TagChange;
 use crate::statistics::day_of;
 use roadstead_types::backoff::backoff;
+use roadstead_types::digest::Digest;
 use roadstead_types::time::Time;
 
 /// The most that a report names.
@@ -42,6 +44,9 @@ pub struct ReplicationRecord {
     /// The time of that change, and the epoch of the cluster then.
     pub changed: Time,
     pub epoch: u64,
+    /// The time of the state that was last restored. The target can have later changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored: Option<Time>,
     pub finished: Option<Time>,
     pub lease: Option<Lease>,
     /// The log position of the last request for each task that no report has answered.
@@ -153,6 +158,7 @@ impl ReplicationRecord {
             epoch,
             accepts_source: false,
             following: None,
+            restored: None,
             finished: None,
             lease: None,
             requests: BTreeMap::new(),
@@ -201,6 +207,21 @@ impl ReplicationRecord {
     pub fn waits_for_events(&self, now: Time) -> bool {
         self.phase() == Some(Phase::Following)
             && (self.replication.is_outbound || !(self.is_due(Task::Sync, now) || self.is_due(Task::Finish, now)))
+    }
+
+    /// Why a push must leave a tag alone that has another image at the target. `history` is that of the tag here, the latest change first.
+    pub fn push_conflict(&self, history: &[TagChange], at_target: Digest) -> Option<&'static str> {
+        let has_had_it = history.iter().any(|change| [change.digest, change.before].contains(&Some(at_target)));
+        match history.first().filter(|_| has_had_it) {
+            None => Some("the target has an image that this tag never had here"),
+            Some(last) if Some(last.time) <= self.restored => {
+                Some("this registry was restored, and the target may have a later state of the tag")
+            }
+            Some(last) if last.digest.is_none() && last.position < self.created => {
+                Some("it was deleted here before the replication began")
+            }
+            Some(_) => None,
+        }
     }
 
     pub fn has_misses(&self) -> bool {

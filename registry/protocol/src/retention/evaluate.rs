@@ -32,6 +32,8 @@ pub struct Usage {
     pub is_unknown: bool,
     /// It is attached to an image that only other repositories have.
     pub is_attached_elsewhere: bool,
+    /// A replication may still have to push the tag to a registry that keeps it.
+    pub is_unreplicated: bool,
     /// Earlier uses are unknown, so the image counts as used then.
     pub known_since: Time,
     /// When a restore or lost uses have made all waiting periods begin again.
@@ -51,6 +53,7 @@ impl Usage {
             Self { is_mirrored: true, .. } => Some(KeepReason::Mirrored),
             Self { is_attached_elsewhere: true, .. } => Some(KeepReason::Attachment),
             Self { is_unknown: true, .. } => Some(KeepReason::Unknown),
+            Self { is_unreplicated: true, .. } => Some(KeepReason::Unreplicated),
             _ => None,
         }
     }
@@ -123,6 +126,7 @@ pub enum KeepReason {
     },
     Unknown,
     NoPushTime,
+    Unreplicated,
 }
 
 impl fmt::Display for KeepReason {
@@ -137,6 +141,7 @@ impl fmt::Display for KeepReason {
             Self::Newest { by, pattern, count } => write!(f, "{by} keeps the newest {count} of {pattern}"),
             Self::NoVersion { by, pattern } => write!(f, "{by} orders {pattern} by version, and this tag has none"),
             Self::NoPushTime => write!(f, "it was copied here, and the time of its push is unknown"),
+            Self::Unreplicated => write!(f, "a replication has not caught up with it"),
             Self::Unknown => write!(f, "it has too many manifests or tags to tell whether it is used"),
         }
     }

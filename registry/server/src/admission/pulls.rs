@@ -8,7 +8,7 @@ use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::AuthorizedQuery;
 use roadstead_protocol::changes::MountManifest;
 use roadstead_protocol::command::{Command, Refusal};
-use roadstead_protocol::gate::{GateCommand, GetPullGuard};
+use roadstead_protocol::gate::{GateCommand, GetPullGuard, PullGuard};
 use roadstead_protocol::query::GetManifest;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
@@ -19,15 +19,17 @@ impl Admission<'_> {
     pub async fn pull(
         self,
         who: Option<&str>,
+        guard: &PullGuard,
         (repository, digest): (&RepositoryName, Digest),
         bytes: Option<Bytes>,
     ) -> Result<Option<String>, IndexError> {
         let subject = Subject { bytes, is_pull: true, ..Subject::new(repository.clone(), digest) };
+        let reader = who.filter(|_| guard.can_be_reader);
         for _ in 0..MAX_ROUNDS {
             let rules = Rules::current(self.index).await?;
             let gates: Vec<_> =
                 rules.active().filter(|gate| gate.scope.pulls && gate.scope.covers(repository)).collect();
-            if gates.iter().all(|gate| gate.spec.readers.iter().any(|reader| Some(reader.as_str()) == who)) {
+            if gates.iter().all(|gate| gate.spec.readers.iter().any(|named| Some(named.as_str()) == reader)) {
                 return Ok(None);
             }
             let (platforms, warning) = self.decide(who, (&rules, gates), &subject, None).await?;
@@ -65,9 +67,9 @@ impl Admission<'_> {
             let query = GetManifest { repository, reference, bytes: true, cached_digest: None, allow_stale: false };
             let manifest = self.index.query(AuthorizedQuery { caller, is_strict: true, query }).await?;
             if manifest.is_ok_and(|found| found.into_option().is_some_and(|manifest| manifest.is_unadmitted))
-                && self.index.query(guard).await?.is_ok_and(|guard| guard.guards_pull)
+                && let Ok(guard @ PullGuard { guards_pull: true, .. }) = self.index.query(guard).await?
             {
-                self.pull(who, (from, *digest), None).await?;
+                self.pull(who, &guard, (from, *digest), None).await?;
             }
         }
         Ok(())

@@ -21,7 +21,7 @@ async fn guard(call: &HandlerContext, repository: &RepositoryName, tag: Option<&
     let query = GetPullGuard { caller: call.context.caller.clone(), repository: repository.clone(), tag: tag.cloned() };
     match call.context.query_authorized(query).await {
         // An index of an older version has no gates.
-        Err(IndexError::Unsupported { .. }) => Ok(PullGuard { guards_pull: false, tag_gate: None }),
+        Err(IndexError::Unsupported { .. }) => Ok(PullGuard::default()),
         answer => answer,
     }
 }
@@ -40,7 +40,8 @@ pub async fn admit(
     manifest: &Manifest,
     tag: Option<&Tag>,
 ) -> Result<Option<String>, ApiError> {
-    if !guard(call, repository, None).await?.guards_pull || is_attachment(manifest, tag) {
+    let guard = guard(call, repository, None).await?;
+    if !guard.guards_pull || is_attachment(manifest, tag) {
         return Ok(None);
     }
     let (app, digest) = (&call.context.app, manifest.digest);
@@ -49,7 +50,7 @@ pub async fn admit(
     if let Some(mirrored) = mirrored {
         mirrored.fetch_signatures(manifest).await;
     }
-    match app.admission().pull(call.context.subject(), (repository, digest), manifest.bytes.clone()).await {
+    match app.admission().pull(call.context.subject(), &guard, (repository, digest), manifest.bytes.clone()).await {
         Err(IndexError::Refused { refusal: Refusal::Gate(refusal), .. }) => {
             let details = match app.config.server.public_url.first() {
                 _ if call.headers.contains_key(REPLICATION_HEADER) => {

@@ -7,6 +7,7 @@ use crate::db::records::{Records, RecordsError, Transaction};
 use crate::state::access::policies::{self, PoliciesInForce};
 use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::query::Query;
+use crate::state::replications::local_changes;
 use crate::state::retention::usage::{self, UsageReader};
 use crate::state::statistics::space;
 use crate::state::{Entry, images, manifests, mirrors, repositories, tags, trial};
@@ -92,6 +93,11 @@ impl<'d> Deleter<'d> {
         let (entry, name) = (self.entry, self.name);
         let Some(Selected { digest, .. }) = image.first() else { return Ok(Ok(())) };
         let tags: BTreeSet<_> = image.iter().filter_map(|selected| Some(&selected.tag.as_ref()?.0)).collect();
+        if tags.is_empty()
+            && let Some(refusal) = local_changes::prune_refusal(transaction, name)?
+        {
+            return Ok(Err(refusal));
+        }
         for tag in &tags {
             tags::remove(transaction, entry, name, tag, digest)?;
             self.changed.tags += 1;

@@ -10,10 +10,13 @@ use super::{Kind, pins, restrictions, usage};
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror};
+use roadstead_protocol::mirror::{
+    DefinedMirror, GroupRoute, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror,
+};
 use roadstead_types::repository_name::RepositoryName;
 
 const SUMMARY_KEY: &[u8] = b"mirrors";
+const ROUTES_KEY: &[u8] = b"routes";
 /// The most repositories that a new definition examines for pushed content.
 const MAX_EXAMINED_REPOSITORIES: usize = 20_000;
 
@@ -60,6 +63,21 @@ pub fn names(records: &dyn Records) -> Result<Vec<String>, RecordsError> {
 pub fn all(records: &dyn Records) -> Result<Vec<DefinedMirror>, RecordsError> {
     let found = scan_prefix_decoded(records, Table::Mirrors, &Kind::Definition.key(&[]), usize::MAX)?;
     Ok(found.into_iter().map(|(_, defined)| defined).collect())
+}
+
+/// The routes of all groups that have a prefix. They are a setting, so reading them costs no lookup.
+pub fn renaming_routes(records: &dyn Records) -> Result<Vec<GroupRoute>, RecordsError> {
+    Ok(load(records, Table::Settings, ROUTES_KEY)?.unwrap_or_default())
+}
+
+/// Writes nothing until there is a group, which needs [`DRAFT_LEVEL`].
+fn update_routes(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
+    let routes = all(transaction)?.into_iter().filter(|found| !found.is_deleted).flat_map(|found| found.mirror.routes);
+    let routes: Vec<_> = routes.filter(|route| route.into.is_some()).collect();
+    if routes != renaming_routes(transaction)? {
+        transaction.save(Table::Settings, ROUTES_KEY, &routes);
+    }
+    Ok(())
 }
 
 /// The mirror that fetches a repository.
@@ -125,6 +143,7 @@ pub fn put(
         return Ok(Err(Refusal::MirrorHasPushed { repository }));
     }
     let reply = save(transaction, &defined)?;
+    update_routes(transaction)?;
     pins::begin(transaction, entry, &defined.name)?;
     Ok(reply)
 }
@@ -161,6 +180,7 @@ pub fn delete(
         return Ok(Err(refusal));
     }
     let reply = save(transaction, &DefinedMirror { is_deleted: true, ..defined })?;
+    update_routes(transaction)?;
     pins::begin(transaction, entry, name)?;
     remove_if_empty(transaction, name)?;
     Ok(reply)

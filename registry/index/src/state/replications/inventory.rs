@@ -52,6 +52,10 @@ impl Reader<'_> {
             && mirrors::definitions::push_refusal(self.records, name)?.is_none())
     }
 
+    fn is_restricted(&self, name: &RepositoryName) -> Result<bool, RecordsError> {
+        Ok(mirrors::restrictions::in_force(self.records)?.is_some_and(|names| names.contains(name.as_str())))
+    }
+
     /// Its time is 0 if the entry has no events.
     fn checkpoint(&self, position: u64) -> Result<Checkpoint, RecordsError> {
         let (registry, epoch) =
@@ -65,7 +69,9 @@ impl Reader<'_> {
         try_scan(self.records, Table::Repositories, (from.as_bytes(), &[]), false, |key, _| {
             let name = parse_key_text(Table::Repositories, key)?;
             if self.shows(&name)? {
+                let (first, restricted) = (items.len(), self.is_restricted(&name)?);
                 self.add_repository(query, &name, &mut items)?;
+                items[first..].iter_mut().for_each(|item| item.restricted = restricted);
             }
             Ok(go_on_if(items.len() < PAGE_ITEMS))
         })?;
@@ -174,7 +180,9 @@ impl Reader<'_> {
             Change::TagDeleted { .. } => (before, true, None),
             Change::Security(_) => return Ok(None),
         };
+        let restricted = self.is_restricted(&repository)?;
         Ok(digest.map(|digest| InventoryItem {
+            restricted,
             pushed,
             deleted,
             ..InventoryItem::new(repository, change.tag().cloned(), digest)

@@ -1,5 +1,6 @@
 //! Makes the changes of another registry in one entry: those that a replication commits, and those of an export.
 
+use super::attachments::without_kept_attachments;
 use super::commands::set_copy;
 use super::{EXPORT_KIND, key, local_changes, scope_of};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
@@ -101,13 +102,20 @@ pub fn import(
             return Ok(Err(refusal));
         }
         let key = key(EXPORT_KIND, name.as_str());
-        if !export.force
-            && load::<Checkpoint>(transaction, Table::Replications, &key)?
-                .is_some_and(|last| export.checkpoint.is_before(&last))
-        {
-            return Ok(invalid(format!(
-                "{name} has a newer export of this registry already; make a new export, or add --force to go back"
-            )));
+        let (last, new) = (load::<Checkpoint>(transaction, Table::Replications, &key)?, &export.checkpoint);
+        match last.filter(|last| !export.force && last.registry == new.registry) {
+            // Nothing tells which of two epochs has the later state.
+            Some(last) if last.epoch != new.epoch => {
+                return Ok(invalid(format!(
+                    "this export or the last one of {name} is from a restored registry, so tags could go back; add --force to accept that"
+                )));
+            }
+            Some(last) if new.is_before(&last) => {
+                return Ok(invalid(format!(
+                    "{name} has a newer export of this registry already; make a new export, or add --force to go back"
+                )));
+            }
+            _ => {}
         }
         if !export.dry_run && repositories::exists(transaction, name)? {
             transaction.save(Table::Replications, &key, &export.checkpoint);
@@ -131,6 +139,9 @@ fn apply(
     // An entry has one event for each tag.
     items.sort_by_cached_key(|item| item.key());
     items.dedup_by_key(|item| item.key());
+    let items_by_repository = items.chunk_by(|one, next| one.repository == next.repository);
+    let spared = items_by_repository.map(|items| without_kept_attachments(transaction, items));
+    let mut items = spared.collect::<Result<Vec<_>, _>>()?.concat();
     // Deletions make room in a quota.
     items.sort_by_key(|item| !item.deleted);
     for InventoryItem { repository, tag, digest, pushed, deleted, .. } in &items {

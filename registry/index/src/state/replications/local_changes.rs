@@ -81,6 +81,11 @@ pub fn remove_tag(
     Ok(())
 }
 
+/// A second site does not know which of its untagged images are used.
+pub fn prune_refusal(records: &dyn Records, name: &RepositoryName) -> Result<Option<Refusal>, RecordsError> {
+    Ok(if follows_events(records, name)? { scope_of(records, name)?.and_then(Scope::refusal) } else { None })
+}
+
 /// What only expires may come again: it can be a part of an image whose copy takes long.
 pub fn remove_manifest(
     transaction: &mut Transaction<'_>,

@@ -1,5 +1,6 @@
 //! The table of replications, and the changes that administrators make to it.
 
+mod attachments;
 pub mod commands;
 mod inventory;
 pub mod items;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::invalid;
 use super::queue::{self, Item};
+use super::retention::knowledge;
 use super::{Entry, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix, scan_prefix_decoded};
@@ -101,6 +103,25 @@ pub fn follows_events(records: &dyn Records, name: &RepositoryName) -> Result<bo
     Ok(get(records, &scope.name)?.is_some_and(|record| record.following.is_some()))
 }
 
+/// The unfinished replications whose targets keep the tags of a repository after they are deleted here.
+pub fn keeping_targets(records: &dyn Records, name: &RepositoryName) -> Result<Vec<ReplicationRecord>, RecordsError> {
+    let keeps = |ReplicationRecord { replication, finished, .. }: &ReplicationRecord| {
+        replication.is_outbound
+            && !replication.follows_deletions
+            && finished.is_none()
+            && matches_any(&replication.repositories, name.as_str())
+    };
+    Ok(all(records)?.into_iter().map(|(_, record)| record).filter(keeps).collect())
+}
+
+pub fn record_restore(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
+    let restored = Some(settings::clock(transaction)?.time);
+    for (name, record) in all(transaction)? {
+        save(transaction, &name, &ReplicationRecord { restored, ..record });
+    }
+    Ok(())
+}
+
 pub fn change(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
@@ -109,8 +130,7 @@ pub fn change(
 ) -> Result<Reply, RecordsError> {
     match (change, get(transaction, name)?) {
         (ReplicationChange::Put(new), Some(before))
-            if before.replication == **new
-                && (before.epoch == epoch(transaction)? || !new.is_outbound || before.finished.is_some()) => {}
+            if before.replication == **new && (before.epoch == epoch(transaction)? || before.finished.is_some()) => {}
         (ReplicationChange::Delete, Some(record)) => {
             detach(transaction, entry, name, record.created)?;
             for task in [Task::Sync, Task::Diff, Task::Finish] {
@@ -178,7 +198,7 @@ fn put(
     }
     // The lease and the reports were for the earlier definition.
     let mut record = ReplicationRecord::new(replication.clone(), entry.position, entry.time, epoch(transaction)?);
-    if let Some(ReplicationRecord { created, misses, mut following, replication: earlier, .. }) = before {
+    if let Some(ReplicationRecord { created, restored, misses, mut following, replication: earlier, .. }) = before {
         // Without its checkpoint, a follower would not notice that its source has gone back.
         if earlier.is_outbound != replication.is_outbound
             || (following.is_some() && earlier.is_exact() != replication.is_exact())
@@ -192,21 +212,12 @@ fn put(
             Some(following) if following.phase == Phase::Following => following.phase = Phase::Comparing,
             _ => {}
         }
-        record = ReplicationRecord { created, following, misses, ..record };
+        record = ReplicationRecord { created, restored, following, misses, ..record };
     }
-    let mut scopes = scopes(transaction)?;
-    scopes.retain(|scope| scope.name != name);
     let Replication { allows_pushes, follows_deletions, is_outbound, .. } = *replication;
-    if !is_outbound {
-        scopes.push(Scope {
-            name: name.to_owned(),
-            created: record.created,
-            repositories,
-            allows_pushes,
-            follows_deletions,
-        });
-    }
-    transaction.save(Table::Settings, SCOPES_KEY, &scopes);
+    let scope =
+        Scope { name: name.to_owned(), created: record.created, repositories, allows_pushes, follows_deletions };
+    set_scope(transaction, entry, name, (!is_outbound).then_some(scope))?;
     save(transaction, name, &record);
     Ok(Ok(Outcome::Done))
 }
@@ -222,11 +233,26 @@ fn finish(
     detach(transaction, entry, name, record.created)
 }
 
+/// While the source decides what is retained, it gets the pulls and the reports. So uses are unknown here when that ends.
+fn set_scope(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    new: Option<Scope>,
+) -> Result<(), RecordsError> {
+    let (before, mut others): (Vec<_>, Vec<_>) = scopes(transaction)?.into_iter().partition(|scope| scope.name == name);
+    let is_still_followed = |pattern| new.iter().any(|new| new.follows_deletions && new.repositories.contains(pattern));
+    if before.iter().any(|before| before.follows_deletions && !before.repositories.iter().all(is_still_followed)) {
+        knowledge::record_gap(transaction, entry.time).map(drop)?;
+    }
+    others.extend(new);
+    transaction.save(Table::Settings, SCOPES_KEY, &others);
+    Ok(())
+}
+
 /// Makes its repositories ordinary ones.
 fn detach(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str, created: u64) -> Result<(), RecordsError> {
-    let mut scopes = scopes(transaction)?;
-    scopes.retain(|scope| scope.name != name);
-    transaction.save(Table::Settings, SCOPES_KEY, &scopes);
+    set_scope(transaction, entry, name, None)?;
     transaction.remove_existing(Table::Replications, &key(UPLOADS_KIND, name))?;
     forget(transaction, entry.time, created)
 }

@@ -11,11 +11,12 @@ use super::super::queries::parse_key_text;
 use super::super::retention::{self, RepositoryState, Retentions};
 use super::super::tags::{self, TagRecord};
 use super::super::use_queries::MAX_RELATED_MANIFESTS;
-use super::super::{repositories, settings};
+use super::super::{replications, repositories, settings};
 use super::usage::{self, UsageReader};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::replication::ReplicationRecord;
 use roadstead_protocol::retention::{
     Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
 };
@@ -32,6 +33,8 @@ pub struct Evaluator<'j> {
     now: Time,
     policies: PoliciesInForce,
     can_undo: bool,
+    /// See [`replications::keeping_targets`].
+    replications: Vec<ReplicationRecord>,
     /// See [`Self::for_query`].
     draft_usage: Option<UsageReader>,
     /// The tags of the images that were evaluated, if a rule counts images.
@@ -53,6 +56,7 @@ impl<'j> Evaluator<'j> {
         let mut usage = UsageReader::new(records, now, settings::level(records)?)?;
         usage.readers = rules.readers();
         Ok(Self {
+            replications: if rules.is_empty() { Vec::new() } else { replications::keeping_targets(records, name)? },
             rules,
             usage,
             draft_usage: None,
@@ -195,6 +199,8 @@ impl<'j> Evaluator<'j> {
             let mut usage =
                 if is_named { reader.read(records, self.name, &record.digest, Some(tag))? } else { Usage::default() };
             usage.is_unknown |= siblings.len() >= MAX_RELATED_MANIFESTS;
+            usage.is_unreplicated =
+                self.replications.iter().any(|found| found.synced <= Some(pushed) && found.replication.selects(tag));
             Ok(self.rules.evaluate(
                 newest,
                 &TagFacts { push, siblings, pushed, is_write_once, usage, notice },

@@ -5,14 +5,14 @@ use std::sync::OnceLock;
 
 use super::super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
 use super::super::retention::RAN_KIND;
+use super::super::use_names::{meant_by, names_without_host};
 use super::super::use_queries::{self, MAX_RELATED_MANIFESTS};
 use super::super::uses::{self, CLUSTER_KEY, ClusterRecord, IMAGE_KEY};
-use super::super::{Entry, images, manifests, mirrors, pulls, referrers, tags};
+use super::super::{Entry, manifests, mirrors, pulls, referrers, tags};
 use super::knowledge::{self, Silences};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
-use roadstead_protocol::mirror::split_mirror;
 use roadstead_protocol::retention::{FRESH_REPORT_MS, Usage};
 use roadstead_protocol::uses::UsedImage;
 use roadstead_types::digest::Digest;
@@ -46,23 +46,6 @@ pub fn record_end(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &
     Ok(())
 }
 
-/// The repositories that a name in a report can mean, which has no host: the inverse of [`use_queries::names_without_host`].
-fn meant_by(records: &dyn Records, reported: &RepositoryName) -> Result<Vec<RepositoryName>, RecordsError> {
-    let hosts = mirrors::definitions::names(records)?.into_iter().map(|host| format!("{host}/"));
-    let in_mirror = split_mirror(reported).map(|(mirror, short)| format!("{mirror}/library/{short}"));
-    let names = std::iter::once(String::new())
-        .chain(hosts)
-        .flat_map(|host| [format!("{host}{reported}"), format!("{host}library/{reported}")])
-        .chain(in_mirror);
-    let mut meant = Vec::new();
-    for name in names.filter_map(|name| name.parse().ok()) {
-        if use_queries::names_without_host(records, &name, DRAFT_LEVEL)?.contains(reported) {
-            meant.push(name);
-        }
-    }
-    Ok(meant)
-}
-
 /// Called when a tag leaves an image. If a workload names the tag, the image was used until now.
 pub fn record_untagging(
     transaction: &mut Transaction<'_>,
@@ -83,7 +66,7 @@ fn is_listed(records: &dyn Records, image: &UsedImage) -> Result<bool, RecordsEr
 
 /// Whether a workload names a tag.
 fn is_named(records: &dyn Records, name: &RepositoryName, tag: &Tag, level: u32) -> Result<bool, RecordsError> {
-    for repository in use_queries::names_without_host(records, name, level)? {
+    for repository in names_without_host(records, name, level)? {
         if is_listed(records, &UsedImage::Tag { repository, tag: tag.clone() })? {
             return Ok(true);
         }
@@ -94,7 +77,7 @@ fn is_named(records: &dyn Records, name: &RepositoryName, tag: &Tag, level: u32)
 /// The manifests of a repository that workloads name by any of their tags. `None` if there are too many to tell.
 fn named_manifests(records: &dyn Records, name: &RepositoryName) -> Result<Option<BTreeSet<Digest>>, RecordsError> {
     let mut named = BTreeSet::new();
-    for known in use_queries::names_without_host(records, name, DRAFT_LEVEL)? {
+    for known in names_without_host(records, name, DRAFT_LEVEL)? {
         let prefix = uses::key(IMAGE_KEY, &[b"t", &keys::repository(&known)]);
         let listed = scan_prefix(records, Table::Uses, &prefix, MAX_SCANNED_RECORDS)?;
         if listed.len() == MAX_SCANNED_RECORDS {
@@ -161,7 +144,7 @@ pub fn is_used_by(
     level: u32,
 ) -> Result<bool, RecordsError> {
     let list = uses::list_prefix(cluster);
-    for known in use_queries::names_without_host(records, name, level)? {
+    for known in names_without_host(records, name, level)? {
         if !scan_prefix(records, Table::Uses, &[&list, b"t".as_slice(), &keys::repository(&known)].concat(), 1)?
             .is_empty()
         {
@@ -240,15 +223,8 @@ impl UsageReader {
             is_mirrored: mirrors::fetched::is_copy(records, name, digest)?,
             ..Usage::default()
         };
-        // An attachment can be an image that runs, such as one converted for lazy loading. It is deleted with its untagged subject.
-        let mut left: Vec<Digest> = if tag.is_none() { parts.iter().copied().collect() } else { Vec::new() };
-        while let Some(next) = left.pop() {
-            let mut below = images::attached(records, Table::Referrers, name, &next)?;
-            if is_draft {
-                below.extend(images::attached_tags(records, name, &next)?.into_iter().map(|(_, attached)| attached));
-            }
-            below.extend(manifests::get(records, name, &next)?.into_iter().flat_map(|manifest| manifest.children));
-            left.extend(below.into_iter().filter(|part| parts.insert(*part)));
+        if tag.is_none() {
+            use_queries::add_attachments(records, name, &mut parts, self.level)?;
         }
         for part in &parts {
             let pulled = pulls::last(records, name, part, &self.readers)?;

@@ -317,7 +317,7 @@ pub fn add_use(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &Use
     if !Summary::load(transaction)?.is_some_and(|summary| summary.has_pending()) {
         return Ok(());
     }
-    let used = running::Resolver::new(transaction)?.platforms(image)?;
+    let used = running::running_platforms(transaction, image)?;
     prioritize(transaction, entry, &used.into_keys().collect::<Vec<_>>(), Priority::Running)
 }
 

@@ -9,7 +9,7 @@ use crate::db::prefixes::scan_prefixes;
 use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix};
 use crate::state::queries::parse_key_text;
 use crate::state::query::Query;
-use crate::state::use_queries::names_without_host;
+use crate::state::use_names::names_without_host;
 use crate::state::uses::{self, IMAGE_KEY};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;

@@ -7,8 +7,8 @@ use super::{get, places, platforms};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end, try_scan};
 use crate::state::access::guard::{self, ResolvedCaller};
-use crate::state::mirrors::definitions;
 use crate::state::query::Query;
+use crate::state::use_names::meant_by;
 use crate::state::uses::IMAGE_KEY;
 use crate::state::{manifests, tags};
 use roadstead_protocol::access::caller::Caller;
@@ -47,51 +47,40 @@ impl Pullable {
     }
 }
 
-pub(super) struct Resolver<'r> {
-    records: &'r dyn Records,
-    mirrors: Vec<String>,
-}
-
-impl<'r> Resolver<'r> {
-    pub fn new(records: &'r dyn Records) -> Result<Self, RecordsError> {
-        Ok(Self { records, mirrors: definitions::names(records)? })
-    }
-
-    /// The platforms that a workload may run, without their counts. A tag can be in any mirror, since workloads name no host.
-    pub fn platforms(&self, image: &UsedImage) -> Result<BTreeMap<Digest, RunningImage>, RecordsError> {
-        let mut left = Vec::new();
-        match image {
-            UsedImage::Digest(digest) => left.push((*digest, None, None)),
-            UsedImage::Tag { repository, tag } => {
-                let prefixes = std::iter::once(String::new()).chain(self.mirrors.iter().map(|name| format!("{name}/")));
-                let names = prefixes
-                    .flat_map(|prefix| [format!("{prefix}{repository}"), format!("{prefix}library/{repository}")]);
-                for name in names.filter_map(|name| name.parse::<RepositoryName>().ok()) {
-                    left.extend(tags::get(self.records, &name, tag)?.map(|record| (record.digest, Some(name), None)));
-                }
+/// The platforms that a workload may run, without their counts.
+pub(super) fn running_platforms(
+    records: &dyn Records,
+    image: &UsedImage,
+) -> Result<BTreeMap<Digest, RunningImage>, RecordsError> {
+    let mut left = Vec::new();
+    match image {
+        UsedImage::Digest(digest) => left.push((*digest, None, None)),
+        UsedImage::Tag { repository, tag } => {
+            for name in meant_by(records, repository)? {
+                left.extend(tags::get(records, &name, tag)?.map(|record| (record.digest, Some(name), None)));
             }
         }
-        let (mut found, mut visits) = (RunningPage::default(), 0);
-        // With each the only repository that counts, and the image index that lists it.
-        while let Some((digest, only, parent)) = left.pop().filter(|_| visits < MAX_RELATED) {
-            visits += 1;
-            let names = places(self.records, &digest, MAX_RELATED)?;
-            if names.is_empty() {
-                let children = platforms::document(self.records, &digest)?.manifests;
-                left.extend(children.into_iter().map(|child| (child.digest, only.clone(), Some(digest))));
-            }
-            for name in names.into_iter().filter(|name| only.as_ref().is_none_or(|only| only == name)) {
-                let is_listed = |parent| exists(self.records, Table::Parents, &keys::pair(&name, &digest, &parent));
-                if parent.map_or(Ok(true), is_listed)? {
-                    found.add(
-                        digest,
-                        RunningImage { repositories: vec![name], indexes: Vec::from_iter(parent), counts: None },
-                    );
-                }
+    }
+    let (mut found, mut visits) = (RunningPage::default(), 0);
+    // With each the only repository that counts, and the image index that lists it.
+    while let Some((digest, only, parent)) = left.pop().filter(|_| visits < MAX_RELATED) {
+        visits += 1;
+        let names = places(records, &digest, MAX_RELATED)?;
+        if names.is_empty() {
+            let children = platforms::document(records, &digest)?.manifests;
+            left.extend(children.into_iter().map(|child| (child.digest, only.clone(), Some(digest))));
+        }
+        for name in names.into_iter().filter(|name| only.as_ref().is_none_or(|only| only == name)) {
+            let is_listed = |parent| exists(records, Table::Parents, &keys::pair(&name, &digest, &parent));
+            if parent.map_or(Ok(true), is_listed)? {
+                found.add(
+                    digest,
+                    RunningImage { repositories: vec![name], indexes: Vec::from_iter(parent), counts: None },
+                );
             }
         }
-        Ok(found.images)
     }
+    Ok(found.images)
 }
 
 impl Query for ListRunning {
@@ -118,9 +107,8 @@ impl Query for ListRunning {
             images.insert(image);
             Ok(ControlFlow::Continue(()))
         })?;
-        let resolver = Resolver::new(records)?;
         for image in &images {
-            let platforms = resolver.platforms(image)?;
+            let platforms = running_platforms(records, image)?;
             match image {
                 UsedImage::Digest(digest) => page.foreign_digests += u64::from(!manifests::is_stored(records, digest)?),
                 UsedImage::Tag { .. } => page.foreign_tags += u64::from(platforms.is_empty()),

@@ -1,6 +1,7 @@
 //! Replications: their leases, local changes, and the order of copied tags.
 
 mod following;
+mod keeping;
 
 use std::collections::BTreeMap;
 

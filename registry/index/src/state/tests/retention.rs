@@ -112,7 +112,7 @@ impl World {
     }
 
     /// Pushes an image index with one platform. Returns both.
-    fn push_index(&mut self, repository: &str, tag: &str) -> (Digest, Digest) {
+    pub(super) fn push_index(&mut self, repository: &str, tag: &str) -> (Digest, Digest) {
         let platform = self.push_image(repository, tag.as_bytes(), &[]);
         let size = crate::state::manifests::get(&self.records, &name(repository), &platform).unwrap().unwrap().size;
         let index = manifest(repository, b"index", &[], &[(platform, size as usize)], &[tag]);
@@ -135,7 +135,7 @@ impl World {
     }
 
     /// Replaces the list of the cluster `prod`, as the operator.
-    fn report(&mut self, images: &[UsedImage]) {
+    pub(super) fn report(&mut self, images: &[UsedImage]) {
         self.apply(&Proposal { who: Some("machine".into()), ..self.proposal(self.report_of(images)) }).unwrap();
     }
 

@@ -53,6 +53,20 @@ fn a_running_platform_protects_its_image_index_and_their_attachments() {
 }
 
 #[test]
+fn an_image_is_in_use_while_an_attachment_runs_that_would_be_deleted_with_it() {
+    let mut world = world();
+    let image = world.push_image("a", b"image", &["t"]);
+    let by_tag = world.push_image("a", b"by tag", &[&format!("sha256-{}.lazy", image.hex())]);
+    let referrer = PutManifest { subject: Some(image), ..manifest("a", b"referrer", &[], &[], &[]) };
+    let running = [by_tag, referrer.digest].map(|digest| used(UsedImage::Digest(digest), "cart"));
+    world.ok(put(referrer));
+    world.ok(report("prod", 0, running.to_vec(), Vec::new()));
+    world.ok(Command::RecordPulls(RecordPulls { manifests: vec![(name("a"), by_tag)], reader: None }));
+    let found = uses(&world, "a", Some(image));
+    assert_eq!((workloads(&found), found.pulled), (vec!["cart"; 2], None));
+}
+
+#[test]
 fn a_named_tag_counts_whatever_host_it_was_named_with() {
     let mut world = world();
     let mirrored = world.push_image("docker.io/library/nginx", b"1", &["1.27"]);

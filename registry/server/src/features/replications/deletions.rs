@@ -8,7 +8,7 @@ use crate::upstream::UpstreamError;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::replication::{Commit, InventoryItem, MAX_COMMITTED_ITEMS};
 use roadstead_protocol::retention::Allowance;
-use roadstead_types::reference::Tag;
+use roadstead_types::reference::{Reference, Tag};
 
 impl Pass {
     /// Returns the deletions that may be made, and reports the others. The repository has `total` items here.
@@ -57,7 +57,15 @@ impl Pass {
         let is_unlisted = |tag: &Tag| listed.binary_search(tag).is_err() && self.active.may_copy(tag);
         let unlisted =
             tags.values().filter(|item| !item.is_own && item.tag.as_ref().is_some_and(is_unlisted)).cloned().collect();
-        for items in self.confirm_deletions(repository, unlisted, tags.len()).await?.chunks(MAX_COMMITTED_ITEMS) {
+        let mut gone = self.confirm_deletions(repository, unlisted, tags.len()).await?;
+        for item in &mut gone {
+            let Some(subject) = item.subject() else { continue };
+            match repository.source_digest(&Reference::Digest(subject)).await {
+                Err(CopyError::Lost(_)) => item.subject_deleted = true,
+                found => found.map(drop)?,
+            }
+        }
+        for items in gone.chunks(MAX_COMMITTED_ITEMS) {
             self.commit(Commit { items: items.to_vec(), ..self.step(None, None) }).await?;
         }
         Ok(())

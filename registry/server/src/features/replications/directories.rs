@@ -49,7 +49,8 @@ pub(crate) struct ImportArgs {
     /// Where to write what the registry has of an export, for `roadstead export --since`.
     #[arg(long, value_name = "FILE", default_value = "roadstead-receipt.json")]
     receipt: PathBuf,
-    /// Also read an export that is older than the last one, or a storage that seems to be Harbor's.
+    /// Also read an export that is older than the last one, is from a restored registry or has private images of a mirror, or a storage
+    /// that seems to be Harbor's.
     #[arg(long)]
     force: bool,
     #[command(flatten)]

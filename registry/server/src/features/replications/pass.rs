@@ -13,7 +13,9 @@ use super::tags::RepositoryPass;
 use super::tally::Tally;
 use super::target::IndexTarget;
 use super::{ActiveReplication, ReplicatedRepository, source};
-use roadstead_protocol::replication::{Commit, CopyState, Following, Holder, ListMisses, Miss, ReplicationCommand};
+use roadstead_protocol::replication::{
+    Commit, CopyState, Following, Holder, InventoryItem, ListMisses, Miss, ReplicationCommand, ReplicationRecord,
+};
 use roadstead_protocol::uses::{ListClusters, ListUsedImages, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
@@ -64,6 +66,15 @@ impl Pass {
 
     pub async fn commit(&self, commit: Commit) -> CopyResult {
         Ok(self.active.submit(ReplicationCommand::Commit(commit)).await.map(drop)?)
+    }
+
+    /// A copy that was restored beside its original would undo the pushes of that, or delete what it was restored for.
+    pub fn check_original(&self, record: &ReplicationRecord) -> CopyResult {
+        let cluster = self.active.index().cluster();
+        if self.is_dry || cluster.claim.is_none() || cluster.epoch == record.epoch {
+            return Ok(());
+        }
+        Err(CopyError::Stopped("this registry is a restored copy; to go on here, apply the replication again".into()))
     }
 
     /// Goes through all that the source lists, and all misses. It can also search for the untagged images that clusters use.
@@ -137,6 +148,15 @@ impl Pass {
 
     pub const fn target<'t>(&self, repository: &'t ReplicatedRepository) -> IndexTarget<'t> {
         IndexTarget { repository, is_dry: self.is_dry }
+    }
+
+    /// Whether an item must not be copied, because the copy would lose its restriction. Reports its repository.
+    pub fn withholds(&self, item: &InventoryItem) -> bool {
+        if item.restricted {
+            let why = "a mirror has fetched it with its account, and a copy could be public; promote its images to another repository";
+            self.tally.conflict(item.repository.as_str(), why);
+        }
+        item.restricted
     }
 
     /// Counts a failure as missing, unless it is about more than this image.

@@ -14,7 +14,7 @@ use super::tags::MAX_ATTACHMENT_DEPTH;
 use crate::upstream::Identity::Account;
 use crate::upstream::referrers_tag;
 use ends::PushedRepository;
-use roadstead_protocol::query::{ListTags, TagHistory};
+use roadstead_protocol::query::{ListTags, TagChange, TagHistory};
 use roadstead_protocol::replication::{Commit, Following, InventoryItem, Phase, ReplicationRecord};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
@@ -29,7 +29,7 @@ const MAX_ATTACHED_TAGS: usize = 32;
 pub async fn compare(pass: &Pass) -> CopyResult {
     let (active, mut last, mut listed) = (&pass.active, None, None);
     let record = active.record().await?;
-    check_original(pass, &record).await?;
+    diverge_if_copy(pass, &record).await?;
     if !pass.is_dry && record.following.is_none() {
         pass.commit(pass.step(None, Some(present(pass).await?))).await?;
     }
@@ -48,16 +48,11 @@ pub async fn compare(pass: &Pass) -> CopyResult {
     }
 }
 
-/// A copy that was restored beside its original would undo the pushes of that.
-async fn check_original(pass: &Pass, record: &ReplicationRecord) -> CopyResult {
-    let cluster = pass.active.index().cluster();
-    if cluster.claim.is_none() || cluster.epoch == record.epoch {
-        return Ok(());
-    }
-    let why = "this registry is a restored copy; to push from it, apply the replication again";
-    let stopped = Following { phase: Phase::Diverged, problem: Some(why.into()), ..present(pass).await? };
+async fn diverge_if_copy(pass: &Pass, record: &ReplicationRecord) -> CopyResult {
+    let Err(error) = pass.check_original(record) else { return Ok(()) };
+    let stopped = Following { phase: Phase::Diverged, problem: Some(error.to_string()), ..present(pass).await? };
     pass.commit(pass.step(record.following.clone(), Some(stopped))).await?;
-    Err(CopyError::Stopped(why.into()))
+    Err(error)
 }
 
 async fn present(pass: &Pass) -> CopyResult<Following> {
@@ -66,7 +61,7 @@ async fn present(pass: &Pass) -> CopyResult<Following> {
 }
 
 pub async fn follow(pass: &Pass) -> CopyResult {
-    check_original(pass, &pass.active.record().await?).await?;
+    diverge_if_copy(pass, &pass.active.record().await?).await?;
     while let Some(before) = pass.active.record().await?.following {
         let reached = Box::pin(events::push_until_lost(pass, before)).await?;
         pass.commit(Commit { needs_sync: true, ..pass.step(Some(reached), Some(present(pass).await?)) }).await?;
@@ -74,7 +69,8 @@ pub async fn follow(pass: &Pass) -> CopyResult {
     Ok(())
 }
 
-fn push_all(pass: &Pass, items: Vec<InventoryItem>) -> BoxFuture<'_, CopyResult> {
+fn push_all(pass: &Pass, mut items: Vec<InventoryItem>) -> BoxFuture<'_, CopyResult> {
+    items.retain(|item| !pass.withholds(item));
     for_each(items, MAX_TRANSFERS, move |item: InventoryItem| {
         Box::pin(async move {
             let _permit = pass.images.acquire().await;
@@ -117,11 +113,9 @@ impl PushedRepository<'_> {
         }
     }
 
-    /// The images that the tag has had here.
-    async fn history(&self, tag: &Tag) -> CopyResult<Vec<Digest>> {
+    async fn history(&self, tag: &Tag) -> CopyResult<Vec<TagChange>> {
         let query = TagHistory { repository: self.name.clone(), tag: tag.clone(), limit: MAX_HISTORY };
-        let changes = self.pass.active.context.query(query).await?.into_option().unwrap_or_default();
-        Ok(changes.iter().flat_map(|change| [change.digest, change.before]).flatten().collect())
+        Ok(self.pass.active.context.query(query).await?.into_option().unwrap_or_default())
     }
 
     fn tag<'t>(&'t self, tag: &'t Tag, depth: usize) -> BoxFuture<'t, CopyResult> {
@@ -142,9 +136,9 @@ impl PushedRepository<'_> {
                 let (digest, theirs) = (ours.as_ref().map(|ours| ours.digest), self.remote_digest(&reference).await?);
                 if let Some(theirs) = theirs
                     && Some(theirs) != digest
-                    && !self.history(tag).await?.contains(&theirs)
+                    && let Some(why) = active.record().await?.push_conflict(&self.history(tag).await?, theirs)
                 {
-                    tally.conflict(&image, "the target has an image that this tag never had here");
+                    tally.conflict(&image, why);
                     return Ok(());
                 }
                 match ours {

@@ -40,8 +40,9 @@ pub async fn follow(pass: &Pass) -> CopyResult {
     loop {
         let record = pass.active.record().await?;
         let is_wanted = record.waits_for_events(pass.active.index().time());
-        let Some(state) = record.following.filter(|_| is_wanted) else { return Ok(()) };
+        let Some(state) = record.following.clone().filter(|_| is_wanted) else { return Ok(()) };
         let mut follower = Follower { pass, state, compared: None };
+        follower.explain(pass.check_original(&record)).await?;
         let result = Box::pin(follower.advance(WAIT_SECONDS)).await;
         follower.explain(result.map(drop)).await?;
     }
@@ -153,6 +154,7 @@ impl Follower<'_> {
             due.retain(|key, item| {
                 item.deleted || self.state.phase == Phase::Following || Some(key) <= self.compared.as_ref()
             });
+            due.retain(|_, item| !self.pass.withholds(item));
             // What blocks a comparison is not among its events.
             let problem = self.state.problem.clone().filter(|_| self.state.phase == Phase::Comparing);
             let after = Following { checkpoint, problem, ..self.state.clone() };

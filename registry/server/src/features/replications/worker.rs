@@ -189,8 +189,10 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
 
 async fn compare(pass: &Pass, is_requested: bool) -> CopyResult {
     if pass.active.replication.is_outbound {
-        Box::pin(pushing::compare(pass)).await
-    } else if pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await? {
+        return Box::pin(pushing::compare(pass)).await;
+    }
+    pass.check_original(&pass.active.record().await?)?;
+    if pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await? {
         Ok(())
     } else {
         Box::pin(pass.all(is_requested)).await

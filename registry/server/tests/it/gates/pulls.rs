@@ -163,3 +163,21 @@ async fn the_first_pull_of_an_image_index_admits_its_inner_indexes_and_statement
         pull(&node, "prod/app", digest).await.expect(status);
     }
 }
+
+#[tokio::test]
+async fn a_robot_or_a_token_of_a_repository_administrator_is_no_reader() {
+    let server = start(&["access.anonymous=nothing"]).await;
+    gate(&server, &format!("pulls: true, readers: ['robot:deleted', 'robot:site'], {}", signed_by(&Key::generate())));
+    let digest = push_untagged(&robot(&server, "ci", "--allow **=push"), "prod/app", "unsigned").await;
+    cli(&server, "policy apply all -", "rules: [{subjects: [authenticated], repositories: ['prod/**'], role: pull}]")
+        .unwrap();
+    pull(&robot(&server, "site", "--allow team/**=push"), "prod/app", digest).await.expect(200);
+    let owner = robot(&server, "owner", "--allow team/**=admin");
+    let new_robot = json!({ "name": "deleted", "grants": [{ "repositories": "team/**", "role": "push" }] });
+    api(&owner, "POST", "robots", &new_robot).await.expect(201);
+    for name in ["deleted", "site"] {
+        let made = api(&owner, "POST", &format!("robots/{name}/tokens"), &json!({})).await.expect(201).json();
+        let client = server.client().as_user(name, made["token"].as_str().unwrap());
+        assert_has(&refusal(pull(&client, "prod/app", digest).await), &["not signed"]);
+    }
+}

@@ -7,7 +7,7 @@ use super::*;
 use crate::support::cli::finish;
 use crate::support::server::roadstead;
 
-fn run(server: &Server, directory: &Path, words: &str) -> Result<String, String> {
+pub fn run(server: &Server, directory: &Path, words: &str) -> Result<String, String> {
     let mut command = roadstead();
     command.current_dir(directory).args(words.split(' ')).args(["--url", server.url()]);
     let output = finish(command, b"");

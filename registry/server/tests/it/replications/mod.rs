@@ -3,6 +3,7 @@
 mod air_gaps;
 mod copying;
 mod imports;
+mod keeping;
 mod moving_in;
 mod pushing;
 mod second_site;

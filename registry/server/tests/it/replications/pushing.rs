@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use super::*;
 use crate::support::upstream::FixedAnswer;
 
-fn push_to(server: &Server, url: &str, more: &str) {
+pub fn push_to(server: &Server, url: &str, more: &str) {
     cli(server, "replication apply old -", &format!("{{to: {{url: '{url}'}}, {more}}}")).unwrap();
 }
 

@@ -4,10 +4,10 @@ use super::*;
 use crate::support::archive;
 use crate::support::upstream::FixedAnswer;
 
-const FOLLOW: &str = "deletions: follow";
+pub const FOLLOW: &str = "deletions: follow";
 
 /// The primary has `app:1`.
-async fn pair() -> (Server, Server) {
+pub async fn pair() -> (Server, Server) {
     let (primary, second) = tokio::join!(site(&[]), site(&[]));
     primary.client().push_image("app", "1", "one").await;
     sign(&primary, "app", "one").await;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::state::retention::usage::UsageReader;
+use roadstead_api::mirrors::MirrorBody;
 use roadstead_protocol::retention::{KeepReason, RetentionDecision};
 use roadstead_protocol::uses::{ForgetImageUsage, GetImageUsage};
 
@@ -114,8 +115,12 @@ fn an_image_is_idle_from_when_its_use_ends_in_any_way() {
 fn a_use_and_its_end_count_under_every_name_of_a_tag() {
     let of_mirrors =
         [("a.io/a", "a"), ("a.io/library/a", "a"), ("a.io/library/a", "a.io/a"), ("corp/team/a", "team/a")];
-    for (repository, reported) in [("a", "a"), ("library/a", "a")].into_iter().chain(of_mirrors) {
+    let of_groups = [("hosted/team/a", "team/a"), ("a.io/vendor/a", "a")];
+    for (repository, reported) in [("a", "a"), ("library/a", "a")].into_iter().chain(of_mirrors).chain(of_groups) {
         let mut world = world_at(DRAFT_LEVEL);
+        let routes = "[{repositories: ['team/*'], into: hosted}, {repositories: ['*'], into: a.io/vendor}]";
+        let group: MirrorBody = document::read(&format!("{{hosts: [all.test], routes: {routes}}}")).unwrap();
+        world.ok(crate::state::tests::mirrors::define_as("all", |mirror| *mirror = group.parse("all").unwrap()));
         for mirror in ["a.io", "corp"] {
             world.ok(crate::state::tests::mirrors::define_as(mirror, |mirror| mirror.from.clear()));
         }

@@ -22,7 +22,7 @@ use crate::display_size::display_size;
 use crate::upstream::api::DownloadedManifest;
 use roadstead_api::inventory::ImportExport;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
-use roadstead_protocol::replication::{ExportedTags, InventoryItem};
+use roadstead_protocol::replication::{ExportedTags, InventoryItem, ItemKey, ItemName};
 use roadstead_protocol::retention::matches_any;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -59,7 +59,18 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
             && names.contains(&own.repository)
             && !wanted.contains_key(&own.key())
     };
-    tags.extend(before.values().filter(is_gone).map(|own| InventoryItem { deleted: true, ..own.clone() }));
+    tags.extend(before.values().filter(is_gone).map(|own| {
+        let subject = own.subject().map(|subject| ItemKey(own.repository.clone(), ItemName::Manifest(subject)));
+        let subject_deleted = subject.is_some_and(|subject| !wanted.contains_key(&subject));
+        InventoryItem { deleted: true, subject_deleted, ..own.clone() }
+    }));
+    if let Some(InventoryItem { repository, .. }) = manifests.iter().find(|item| item.restricted) {
+        ensure!(
+            arguments.force,
+            "a mirror has fetched {repository} with its account, and here only policies decide who may pull it; check them and add \
+             --force, or leave it out with --repository"
+        );
+    }
 
     import.commit(&names, &tags, true).await.map_err(|error| {
         if error.to_string().contains("permission denied") { anyhow!("{error} ({NEEDED_VERBS})") } else { error }

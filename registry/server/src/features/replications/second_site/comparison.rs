@@ -92,6 +92,7 @@ impl Pass {
             let mut manifests = Vec::new();
             for (key, item) in theirs {
                 match ours.remove(&key) {
+                    _ if self.withholds(&item) => {}
                     _ if item.tag.is_none() => manifests.push(item),
                     Some(own) if own.digest == item.digest => self.tally.add(1, 0),
                     Some(_) => self
@@ -190,6 +191,7 @@ impl Follower<'_> {
         let (mut wanted, mut equal, mut copied) = (Items::new(), 0, 0);
         for (key, item) in &theirs {
             let is_wanted = match ours.get(key) {
+                _ if pass.withholds(item) => false,
                 own if item.tag.is_none() => own.is_none() || pass.is_thorough,
                 // An equal tag of this registry follows from now on.
                 Some(own) if own.digest == item.digest => {

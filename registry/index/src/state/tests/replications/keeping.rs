@@ -1,0 +1,106 @@
+//! Deleting fails closed where replications and imports meet retention, restores and signatures.
+
+use super::super::changes::has_manifest;
+use super::*;
+use roadstead_protocol::replication::{Checkpoint, ExportedTags, InventoryItem};
+use roadstead_protocol::retention::DAY_MS as DAY;
+use roadstead_protocol::uses::UsedImage;
+
+fn import(epoch: u64, force: bool, tags: Vec<InventoryItem>) -> Command {
+    let checkpoint = Checkpoint { registry: "outside".into(), epoch, position: 1, time: Time(1) };
+    let repositories = vec![name("a")];
+    work(ReplicationCommand::ImportExport(ExportedTags { checkpoint, tags, repositories, dry_run: false, force }))
+}
+
+#[test]
+fn an_export_of_another_epoch_than_the_last_one_needs_force() {
+    let mut world = world("into: other");
+    world.push_tags("a", "v1");
+    world.ok(import(1, false, Vec::new()));
+    for epoch in [2, 1] {
+        assert!(world.refused(import(epoch, false, Vec::new())).to_string().contains("restored"));
+        world.ok(import(epoch, true, Vec::new()));
+        world.ok(import(epoch, false, Vec::new()));
+    }
+}
+
+#[test]
+fn a_signature_stays_with_a_needed_image_unless_the_source_has_deleted_it_alone() {
+    for (need, subject_deleted, stays) in
+        [("tag", true, true), ("workload", true, true), ("none", true, false), ("tag", false, false)]
+    {
+        let mut world = world("into: other");
+        let ((index, platform), signature) = (world.push_index("a", "own"), world.push_image("a", b"sig", &[]));
+        let attached = format!("sha256-{}.sig", platform.hex());
+        let items = [("v1", index), (&attached, signature)]
+            .map(|(text, digest)| InventoryItem::new(name("a"), Some(tag(text)), digest));
+        world.ok(import(1, false, items.to_vec()));
+        if need != "tag" {
+            world.ok(delete_tag("a", "own", None));
+        }
+        if need == "workload" {
+            world.report(&[UsedImage::Digest(index)]);
+        }
+        world.ok(import(1, false, items.map(|item| InventoryItem { deleted: true, subject_deleted, ..item }).to_vec()));
+        assert_eq!(world.tags("a").contains(&attached), stays, "{need}, {subject_deleted}");
+        assert_eq!(state(&world, "v1"), CopyState::Absent);
+    }
+}
+
+#[test]
+fn retention_keeps_a_tag_until_a_target_that_would_keep_it_has_caught_up() {
+    for (more, waiting) in
+        [("", "pr v2 v3"), ("tags: ['v*']", "v2 v3"), ("deletions: follow", "v3"), ("repositories: [b]", "v3")]
+    {
+        let mut world = world("");
+        world.ok(manage("old", ReplicationChange::Delete));
+        let body: ReplicationBody = document::read(&format!("{{to: {{url: old.test}}, {more}}}")).unwrap();
+        world.ok(manage("old", ReplicationChange::Put(Box::new(body.parse().unwrap()))));
+        world.ok(claim(&world, 1));
+        world.ok(put_retention("all", retention("remove: [{tags: ['*'], beyondNewest: 1}]")));
+        let sync = |world: &mut World| {
+            world.later(1);
+            let report = Report { began: world.now, ..Report::default() };
+            world.ok(work(ReplicationCommand::Report {
+                holder: holder(1),
+                task: Task::Sync,
+                report,
+                differences: Vec::new(),
+            }));
+        };
+        world.push_tags("a", "v1");
+        sync(&mut world);
+        world.push_tags("a", "pr v2 v3");
+        for expected in [waiting, "v3"] {
+            world.pass();
+            assert_eq!(world.tags("a").join(" "), expected, "{more}");
+            sync(&mut world);
+        }
+    }
+}
+
+#[test]
+fn waiting_periods_begin_again_when_the_source_no_longer_decides_what_is_retained() {
+    let endings = [
+        manage("old", ReplicationChange::Detach),
+        manage("old", ReplicationChange::Delete),
+        define("old", "deletions: keep"),
+        define("old", "deletions: follow, repositories: [b]"),
+    ];
+    for ending in endings {
+        let mut world = world("deletions: follow");
+        world.ok(Command::SetGcSettings(GcSettings { untagged: Some(DAY), ..GcSettings::default() }));
+        world.expire();
+        world.ok(put_retention("all", retention("remove: [{tags: ['*'], idleFor: 1d}]")));
+        copy(&mut world, "v1", None);
+        let untagged = world.push_image("a", b"untagged", &[]);
+        world.later(2 * DAY);
+        world.ok(ending);
+        for is_there in [true, false] {
+            world.expire();
+            world.pass();
+            assert_eq!([has_manifest(&world, "a", untagged), world.tags("a") == ["v1"]], [is_there; 2]);
+            world.later(DAY);
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! No copy loses an image or a signature, or makes a private image public.
+
+use super::air_gaps::run;
+use super::pushing::push_to;
+use super::second_site::{FOLLOW, pair};
+use super::*;
+use crate::support::archive;
+use crate::support::upstream::Login;
+
+/// Restores the backup `before` of a server into a directory.
+async fn restore(original: &Server, flags: &[&str], data: &std::path::Path) -> Server {
+    let set = vec![format!("storage.directory={}", original.data().display()), "mirrors.private=127.0.0.1".into()];
+    archive::succeed(&[&["restore", "--backup", "before"], flags].concat(), &set, data).await;
+    archive::serve(set, data).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_registry_replaces_a_tag_at_its_target_only_after_it_has_changed_again() {
+    let ((mut here, there), data) = (tokio::join!(site(&[]), site(&[])), tempfile::tempdir().unwrap());
+    push_to(&here, there.url(), FOLLOW);
+    for (tag, content) in [("moved", "good"), ("moved", "withdrawn"), ("deleted", "good")] {
+        here.client().push_image("app", tag, content).await;
+    }
+    here.client().delete("/v2/app/manifests/deleted").await.expect(202);
+    cli(&here, "backup now --name before", "").unwrap();
+    for tag in ["moved", "deleted"] {
+        here.client().push_image("app", tag, "good").await;
+    }
+    task(&here, "sync").unwrap();
+    here.kill();
+    let (before, restored) = (inventory(&there).await, restore(&here, &["--take-over", "--force"], data.path()).await);
+    assert_has(&task(&restored, "sync").unwrap(), &["2 in conflict", "was restored"]);
+    assert_eq!(inventory(&there).await, before);
+    arrives(&there, "app", "moved", Some(restored.client().push_image("app", "moved", "next").await)).await;
+}
+
+#[tokio::test]
+async fn a_deletion_from_before_the_replication_is_not_pushed() {
+    let (here, there) = tokio::join!(site(&[]), site(&[]));
+    for server in [&here, &there] {
+        server.client().push_image("app", "1", "one").await;
+    }
+    here.client().delete("/v2/app/manifests/1").await.expect(202);
+    push_to(&here, there.url(), FOLLOW);
+    assert_has(&task(&here, "sync").unwrap(), &["app:1", "before the replication began"]);
+    assert!(digest(&there, "app", "1").await.is_some());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_copy_of_a_second_site_deletes_nothing_until_it_is_told_to_follow() {
+    let ((primary, second), data) = (pair().await, tempfile::tempdir().unwrap());
+    cli(&second, "backup now --name before", "").unwrap();
+    primary.client().delete("/v2/app/manifests/1").await.expect(202);
+    let copy = restore(&second, &[], data.path()).await;
+    shows(&copy, "a restored copy").await;
+    assert_has(&task(&copy, "sync").unwrap_err(), &["a restored copy"]);
+    assert!(digest(&copy, "app", "1").await.is_some());
+    apply(&copy, primary.url(), FOLLOW).unwrap();
+    arrives(&copy, "app", "1", None).await;
+}
+
+#[tokio::test]
+async fn a_second_site_prunes_nothing() {
+    let (primary, second) = pair().await;
+    primary.client().delete("/v2/app/manifests/1").await.expect(202);
+    arrives(&second, "app", "1", None).await;
+    assert_has(&cli(&second, "image prune app", "").unwrap_err(), &["at its source"]);
+    assert_eq!(inventory(&second).await, inventory(&primary).await);
+}
+
+#[tokio::test]
+async fn an_image_that_stays_after_its_source_deleted_it_keeps_the_signatures_that_were_not_revoked() {
+    let ((primary, second), polling, importing) = tokio::join!(pair(), site(&[]), site(&[]));
+    let (root, subject) = (tempfile::tempdir().unwrap(), digest(&primary, "app", "1").await.unwrap());
+    let [signature, revoked] = ["sig", "att"].map(|suffix| format!("sha256-{}.{suffix}", subject.hex()));
+    for tag in ["2", &signature, &revoked] {
+        primary.client().push_image("app", tag, tag).await;
+    }
+    let referrer = sign(&primary, "app", "one").await.to_string();
+    apply(&polling, primary.url(), "deletions: follow, pushes: allow").unwrap();
+    let copy_all = |export: &str| {
+        task(&second, "sync").and_then(|_| task(&polling, "sync")).unwrap();
+        run(&primary, root.path(), &format!("export {export}")).unwrap();
+        run(&importing, root.path(), &format!("import {export} --deletions follow")).unwrap();
+    };
+    copy_all("first");
+    cli(&polling, "tag move app:own app:1", "").unwrap();
+    cli(&importing, "policy apply once -", "writeOnce: [{repositories: [app], tags: ['1']}]").unwrap();
+    for tag in ["1", &revoked] {
+        primary.client().delete(&format!("/v2/app/manifests/{tag}")).await.expect(202);
+    }
+    copy_all("second");
+    cli(&second, "tag restore app:1", "").unwrap();
+    cli(&primary, &format!("image delete app@{subject} --yes"), "").unwrap();
+    copy_all("third");
+    for (way, server) in [("events", &second), ("polling", &polling), ("import", &importing)] {
+        for (reference, stays) in [(&signature, true), (&referrer, true), (&revoked, false)] {
+            assert_eq!(digest(server, "app", reference).await.is_some(), stays, "{way}: {reference}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_private_repository_of_a_mirror_is_named_and_not_copied() {
+    let (root, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let credentials = format!("mirrors.credentials={}", file.path().display());
+    let settings = [credentials.as_str(), "access.anonymous=nothing"];
+    let ((primary, upstream), second, target) = tokio::join!(start(&settings), site(&settings[..1]), site(&[]));
+    upstream.change(|habits| {
+        (habits.login, habits.password) = (Login::Bearer, "correct horse".into());
+        habits.private.insert("private".into());
+    });
+    let login = serde_json::json!({ "username": "mirror", "password": "correct horse" });
+    let logins = serde_json::json!({ "auths": { primary.address(): login, &upstream.host: login } });
+    std::fs::write(&file, logins.to_string()).unwrap();
+    cli(&primary, "user create mirror --administrator", "correct horse").unwrap();
+    cli(&primary, "mirror apply up -", &format!("from: {}", upstream.url())).unwrap();
+    let (image, user) = (add(&upstream, "private:1", "private"), primary.client().as_user("mirror", "correct horse"));
+    eventually("it is fetched", async || user.get("/v2/up/private/manifests/1").await.status == 200).await;
+    cli(&primary, "mirror apply up -", "from: []").unwrap();
+    user.push_image("up/private", "1", "private").await;
+    apply(&second, primary.url(), FOLLOW).unwrap();
+    push_to(&primary, target.url(), "");
+    for server in [&primary, &second] {
+        assert_has(&task(server, "sync").unwrap(), &["up/private", "with its account"]);
+    }
+    user.push_image("up/private", "2", "later").await;
+    let public = user.push_image("up/public", "1", "public").await;
+    for server in [&target, &second] {
+        arrives(server, "up/public", "1", Some(public)).await;
+        assert!(!inventory(server).await.to_string().contains("up/private"));
+    }
+
+    let export = ["export", root.path().to_str().unwrap(), "--url", primary.url()];
+    let output = crate::support::cli::run(
+        &export,
+        b"",
+        &[("ROADSTEAD_USER", "mirror"), ("ROADSTEAD_PASSWORD", "correct horse")],
+    );
+    assert_eq!(output.code, Some(0), "{}", output.text);
+    assert_has(&run(&target, root.path(), "import .").unwrap_err(), &["up/private", "--force"]);
+    assert_eq!(digest(&target, "up/private", image.digest).await, None);
+    run(&target, root.path(), "import . --force").unwrap();
+}
