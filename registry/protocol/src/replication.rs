@@ -221,6 +221,13 @@ pub struct ListUploads {
     pub name: String,
 }
 
+/// Returns those of some deletions in one repository that a [`Commit`] would leave out.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListSpared {
+    /// At most [`MAX_COMMITTED_ITEMS`].
+    pub deletions: Vec<InventoryItem>,
+}
+
 /// Returns [`Copies`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetCopies {

@@ -108,6 +108,7 @@ queries! {
         replication::ListInventoryChanges,
         replication::ListMisses,
         replication::ListReplications,
+        replication::ListSpared,
         replication::ListUploads,
         resource::GetStored,
         resource::GetStoredRevision,

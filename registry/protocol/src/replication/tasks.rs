@@ -217,8 +217,8 @@ impl ReplicationRecord {
             Some(last) if Some(last.time) <= self.restored => {
                 Some("this registry was restored, and the target may have a later state of the tag")
             }
-            Some(last) if last.digest.is_none() && last.position < self.created => {
-                Some("it was deleted here before the replication began")
+            Some(last) if last.digest.is_none() && last.position < self.revision => {
+                Some("it was deleted here before the replication was last changed")
             }
             Some(_) => None,
         }

@@ -141,7 +141,7 @@ impl fmt::Display for KeepReason {
             Self::Newest { by, pattern, count } => write!(f, "{by} keeps the newest {count} of {pattern}"),
             Self::NoVersion { by, pattern } => write!(f, "{by} orders {pattern} by version, and this tag has none"),
             Self::NoPushTime => write!(f, "it was copied here, and the time of its push is unknown"),
-            Self::Unreplicated => write!(f, "a replication has not caught up with it"),
+            Self::Unreplicated => write!(f, "the target of a replication may lack it"),
             Self::Unknown => write!(f, "it has too many manifests or tags to tell whether it is used"),
         }
     }

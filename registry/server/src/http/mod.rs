@@ -368,6 +368,7 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
     // A replication gets only what is stored, so that no request can go in a circle.
     if let Some(sender) = call.headers.get(REPLICATION_HEADER) {
         replicated::refuse_own(call, sender)?;
+        Box::pin(replicated::refuse_restricted(call, sender, &action)).await?;
     } else if let Some(repository) = mirrored::repository(call, &action) {
         return Box::pin(mirrored::answer(call, repository, action)).await;
     } else if let Some(repository) = replicated::repository(call, &action) {

@@ -13,9 +13,11 @@ use super::{
 };
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::features::mirrors::blobs::BlobBody;
-use crate::features::replications::{CopyError, ReplicatedRepository, own_mark};
+use crate::features::replications::{COMMAND_MARK, CopyError, RESTRICTED_REASON, ReplicatedRepository, own_mark};
 use crate::upstream::Identity::Account;
 use crate::upstream::UpstreamError;
+use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::mirror::{GetRestriction, split_mirror};
 use roadstead_protocol::query::{ListReferrers, ListTags, Page};
 use roadstead_protocol::replication::{CopyState, GetCopies};
 use roadstead_types::digest::Digest;
@@ -34,6 +36,23 @@ pub fn refuse_own(call: &HandlerContext, sender: &HeaderValue) -> Result<(), Api
     }
     let text = "this address leads to the registry of the replication itself; give the source a host name of its own";
     Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text))
+}
+
+/// A replication gets nothing of a restricted repository, since its registry would not know of the restriction.
+pub async fn refuse_restricted(call: &HandlerContext, sender: &HeaderValue, action: &Action) -> Result<(), ApiError> {
+    let (Action::GetManifest { repository, head: false, .. }
+    | Action::GetBlob { repository, head: false, .. }
+    | Action::ListTags { repository, .. }
+    | Action::ListReferrers { repository, .. }) = action
+    else {
+        return Ok(());
+    };
+    let (index, query) = (&call.context.app.index, GetRestriction { repository: repository.clone() });
+    if sender == COMMAND_MARK || split_mirror(repository).is_none() || index.query(query).await?.is_none() {
+        return Ok(());
+    }
+    call.context.precheck(Verb::Pull, repository).await?;
+    Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, RESTRICTED_REASON))
 }
 
 /// The repository of a request that may need the source. HEAD of a blob does not, since a client that sees it would not push it.

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use super::follows_events;
 use crate::db::records::{Records, RecordsError};
+use crate::state::access::policies;
+use crate::state::query::Query;
 use crate::state::scans::with_parents;
 use crate::state::{tags, use_queries};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::replication::InventoryItem;
+use roadstead_protocol::replication::{InventoryItem, ItemKey, ListSpared};
 use roadstead_types::digest::Digest;
 
 /// Leaves out the deletions of what belongs to such images. The items are those of one repository, and are not applied yet.
@@ -44,4 +47,26 @@ pub fn without_kept_attachments<'i>(
         item.deleted && manifest.is_some_and(|manifest| kept.contains(&manifest))
     };
     Ok(items.iter().copied().filter(|item| !is_kept(item)).collect())
+}
+
+impl Query for ListSpared {
+    type Answer = BTreeSet<ItemKey>;
+    const NAME: &'static str = "list_spared";
+
+    fn is_scan(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let Some(InventoryItem { repository, .. }) = self.deletions.first() else { return Ok(BTreeSet::new()) };
+        let (mut made, policies) = (Vec::from_iter(&self.deletions), policies::in_force(records)?);
+        // A second site is blocked by a write-once tag instead.
+        if !follows_events(records, repository)? {
+            made.retain(|item| {
+                !item.tag.iter().any(|tag| policies.rules.is_write_once(repository.as_str(), tag.as_str()))
+            });
+        }
+        let made: BTreeSet<_> = without_kept_attachments(records, &made)?.into_iter().map(InventoryItem::key).collect();
+        Ok(self.deletions.iter().map(InventoryItem::key).filter(|key| !made.contains(key)).collect())
+    }
 }

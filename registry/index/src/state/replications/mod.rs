@@ -6,6 +6,7 @@ mod inventory;
 pub mod items;
 pub mod local_changes;
 mod queries;
+pub mod targets;
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_p
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
 use roadstead_protocol::retention::matches_any;
@@ -38,6 +40,8 @@ const MISS_KIND: u8 = b'm';
 const FORGOTTEN_PER_STEP: usize = if cfg!(test) { 2 } else { 1000 };
 /// The key in [`Table::Settings`] of the list of [`Scope`]s.
 const SCOPES_KEY: &[u8] = b"replications";
+/// The key there of [`ReplicationRecord::restored`], for replications that are applied later.
+const RESTORED_KEY: &[u8] = b"restored";
 
 /// What pushes and deletions must know of an unfinished replication. It is a setting, so reading it costs no lookup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -103,21 +107,14 @@ pub fn follows_events(records: &dyn Records, name: &RepositoryName) -> Result<bo
     Ok(get(records, &scope.name)?.is_some_and(|record| record.following.is_some()))
 }
 
-/// The unfinished replications whose targets keep the tags of a repository after they are deleted here.
-pub fn keeping_targets(records: &dyn Records, name: &RepositoryName) -> Result<Vec<ReplicationRecord>, RecordsError> {
-    let keeps = |ReplicationRecord { replication, finished, .. }: &ReplicationRecord| {
-        replication.is_outbound
-            && !replication.follows_deletions
-            && finished.is_none()
-            && matches_any(&replication.repositories, name.as_str())
-    };
-    Ok(all(records)?.into_iter().map(|(_, record)| record).filter(keeps).collect())
-}
-
 pub fn record_restore(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
-    let restored = Some(settings::clock(transaction)?.time);
+    if settings::level(transaction)? < DRAFT_LEVEL {
+        return Ok(());
+    }
+    let time = settings::clock(transaction)?.time;
+    transaction.save(Table::Settings, RESTORED_KEY, &time);
     for (name, record) in all(transaction)? {
-        save(transaction, &name, &ReplicationRecord { restored, ..record });
+        save(transaction, &name, &ReplicationRecord { restored: Some(time), ..record });
     }
     Ok(())
 }
@@ -198,7 +195,8 @@ fn put(
     }
     // The lease and the reports were for the earlier definition.
     let mut record = ReplicationRecord::new(replication.clone(), entry.position, entry.time, epoch(transaction)?);
-    if let Some(ReplicationRecord { created, restored, misses, mut following, replication: earlier, .. }) = before {
+    record.restored = load(transaction, Table::Settings, RESTORED_KEY)?;
+    if let Some(ReplicationRecord { created, misses, mut following, replication: earlier, .. }) = before {
         // Without its checkpoint, a follower would not notice that its source has gone back.
         if earlier.is_outbound != replication.is_outbound
             || (following.is_some() && earlier.is_exact() != replication.is_exact())
@@ -212,7 +210,7 @@ fn put(
             Some(following) if following.phase == Phase::Following => following.phase = Phase::Comparing,
             _ => {}
         }
-        record = ReplicationRecord { created, restored, following, misses, ..record };
+        record = ReplicationRecord { created, following, misses, ..record };
     }
     let Replication { allows_pushes, follows_deletions, is_outbound, .. } = *replication;
     let scope =

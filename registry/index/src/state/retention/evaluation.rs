@@ -8,15 +8,15 @@ use std::rc::Rc;
 use super::super::access::policies::{self, PoliciesInForce};
 use super::super::manifests::{self, ManifestRecord};
 use super::super::queries::parse_key_text;
+use super::super::replications::targets::KeepingTarget;
 use super::super::retention::{self, RepositoryState, Retentions};
 use super::super::tags::{self, TagRecord};
 use super::super::use_queries::MAX_RELATED_MANIFESTS;
-use super::super::{replications, repositories, settings};
+use super::super::{repositories, settings};
 use super::usage::{self, UsageReader};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::replication::ReplicationRecord;
 use roadstead_protocol::retention::{
     Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
 };
@@ -33,8 +33,7 @@ pub struct Evaluator<'j> {
     now: Time,
     policies: PoliciesInForce,
     can_undo: bool,
-    /// See [`replications::keeping_targets`].
-    replications: Vec<ReplicationRecord>,
+    targets: Vec<KeepingTarget>,
     /// See [`Self::for_query`].
     draft_usage: Option<UsageReader>,
     /// The tags of the images that were evaluated, if a rule counts images.
@@ -56,7 +55,7 @@ impl<'j> Evaluator<'j> {
         let mut usage = UsageReader::new(records, now, settings::level(records)?)?;
         usage.readers = rules.readers();
         Ok(Self {
-            replications: if rules.is_empty() { Vec::new() } else { replications::keeping_targets(records, name)? },
+            targets: if rules.is_empty() { Vec::new() } else { KeepingTarget::all(records, name)? },
             rules,
             usage,
             draft_usage: None,
@@ -199,8 +198,7 @@ impl<'j> Evaluator<'j> {
             let mut usage =
                 if is_named { reader.read(records, self.name, &record.digest, Some(tag))? } else { Usage::default() };
             usage.is_unknown |= siblings.len() >= MAX_RELATED_MANIFESTS;
-            usage.is_unreplicated =
-                self.replications.iter().any(|found| found.synced <= Some(pushed) && found.replication.selects(tag));
+            usage.is_unreplicated = self.targets.iter().any(|target| target.may_lack(tag, pushed));
             Ok(self.rules.evaluate(
                 newest,
                 &TagFacts { push, siblings, pushed, is_write_once, usage, notice },

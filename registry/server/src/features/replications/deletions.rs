@@ -1,16 +1,34 @@
 //! Deletions that a comparison finds. That a list lacks something proves nothing: it can be cut, or the account can have lost its access.
 
+use std::collections::BTreeSet;
+
 use super::ReplicatedRepository;
 use super::copier::{CopyError, CopyResult};
 use super::pass::Pass;
 use crate::upstream::Identity::Account;
 use crate::upstream::UpstreamError;
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::replication::{Commit, InventoryItem, MAX_COMMITTED_ITEMS};
+use roadstead_protocol::replication::{Commit, InventoryItem, ListSpared, MAX_COMMITTED_ITEMS};
 use roadstead_protocol::retention::Allowance;
 use roadstead_types::reference::{Reference, Tag};
 
 impl Pass {
+    /// Turns items into deletions. What stays anyway is found by each comparison, so it must not count toward the limit.
+    async fn without_spared(&self, mut items: Vec<InventoryItem>) -> CopyResult<Vec<InventoryItem>> {
+        let mut spared = BTreeSet::new();
+        for part in items.chunks_mut(MAX_COMMITTED_ITEMS) {
+            for item in &mut *part {
+                item.deleted = true;
+            }
+            spared.extend(self.active.index().query(ListSpared { deletions: part.to_vec() }).await?);
+        }
+        for item in items.extract_if(.., |item| spared.contains(&item.key())).filter(|item| item.tag.is_some()) {
+            let why = "the source has deleted it, but it is write-once or is attached to an image that stays";
+            self.tally.conflict(&item.key().to_string(), why);
+        }
+        Ok(items)
+    }
+
     /// Returns the deletions that may be made, and reports the others. The repository has `total` items here.
     pub async fn confirm_deletions(
         &self,
@@ -21,6 +39,7 @@ impl Pass {
         let (active, path, name) = (&self.active, &repository.path, repository.name.as_str());
         let failed =
             |error| CopyError::Failed(format!("could not ask the source for its deletions in {path}: {error}"));
+        let unlisted = self.without_spared(unlisted).await?;
         let (mut gone, count) = (Vec::new(), unlisted.len() as u64);
         if count == 0 {
             return Ok(gone);
@@ -30,7 +49,7 @@ impl Pass {
         for item in unlisted.into_iter().filter(|_| !is_limited) {
             let reference = item.reference();
             match active.limits.patiently(|| active.remote.head_manifest(path, &reference, Account)).await {
-                Err(UpstreamError::NotFound { is_certain: true }) => gone.push(InventoryItem { deleted: true, ..item }),
+                Err(UpstreamError::NotFound { is_certain: true }) => gone.push(item),
                 Ok(_) | Err(UpstreamError::NotFound { .. } | UpstreamError::Denied(_)) => {}
                 Err(error) => return Err(failed(error)),
             }
@@ -55,17 +74,16 @@ impl Pass {
         let mut tags = self.active.local_items(vec![Pattern::exactly(&repository.name)], None, None).await?;
         tags.retain(|_, item| item.tag.is_some());
         let is_unlisted = |tag: &Tag| listed.binary_search(tag).is_err() && self.active.may_copy(tag);
-        let unlisted =
+        let mut unlisted: Vec<_> =
             tags.values().filter(|item| !item.is_own && item.tag.as_ref().is_some_and(is_unlisted)).cloned().collect();
-        let mut gone = self.confirm_deletions(repository, unlisted, tags.len()).await?;
-        for item in &mut gone {
+        for item in &mut unlisted {
             let Some(subject) = item.subject() else { continue };
             match repository.source_digest(&Reference::Digest(subject)).await {
                 Err(CopyError::Lost(_)) => item.subject_deleted = true,
                 found => found.map(drop)?,
             }
         }
-        for items in gone.chunks(MAX_COMMITTED_ITEMS) {
+        for items in self.confirm_deletions(repository, unlisted, tags.len()).await?.chunks(MAX_COMMITTED_ITEMS) {
             self.commit(Commit { items: items.to_vec(), ..self.step(None, None) }).await?;
         }
         Ok(())

@@ -49,10 +49,12 @@ pub(crate) struct ImportArgs {
     /// Where to write what the registry has of an export, for `roadstead export --since`.
     #[arg(long, value_name = "FILE", default_value = "roadstead-receipt.json")]
     receipt: PathBuf,
-    /// Also read an export that is older than the last one, is from a restored registry or has private images of a mirror, or a storage
-    /// that seems to be Harbor's.
+    /// Also read an export that is older than the last one or is from a restored registry, or a storage that seems to be Harbor's.
     #[arg(long)]
     force: bool,
+    /// Also import what a mirror has fetched with its account. Only the policies of this registry protect it.
+    #[arg(long)]
+    allow_private: bool,
     #[command(flatten)]
     api: ApiArgs,
 }

@@ -103,6 +103,12 @@ pub struct ReplicatedRepository {
     has_referrers_api: Arc<OnceLock<bool>>,
 }
 
+/// Why no replication copies a restricted repository.
+pub const RESTRICTED_REASON: &str = "a mirror has fetched it with its account, and a copy could be public";
+
+/// What exports and imports send in place of [`own_mark`].
+pub const COMMAND_MARK: &str = "command";
+
 /// The value of [`crate::upstream::REPLICATION_HEADER`]. A restored copy of a registry has another epoch.
 pub fn own_mark(index: &Index) -> String {
     format!("{}.{}", index.cluster().id, index.cluster().epoch)

@@ -12,7 +12,7 @@ use super::limits::MAX_TRANSFERS;
 use super::tags::RepositoryPass;
 use super::tally::Tally;
 use super::target::IndexTarget;
-use super::{ActiveReplication, ReplicatedRepository, source};
+use super::{ActiveReplication, RESTRICTED_REASON, ReplicatedRepository, source};
 use roadstead_protocol::replication::{
     Commit, CopyState, Following, Holder, InventoryItem, ListMisses, Miss, ReplicationCommand, ReplicationRecord,
 };
@@ -152,9 +152,11 @@ impl Pass {
 
     /// Whether an item must not be copied, because the copy would lose its restriction. Reports its repository.
     pub fn withholds(&self, item: &InventoryItem) -> bool {
-        if item.restricted {
-            let why = "a mirror has fetched it with its account, and a copy could be public; promote its images to another repository";
-            self.tally.conflict(item.repository.as_str(), why);
+        match item.restricted {
+            // So `diff` and `finish` fail, but the lag of all other repositories stays true.
+            true if self.is_dry => self.tally.missing(item.repository.as_str(), &RESTRICTED_REASON),
+            true => self.tally.conflict(item.repository.as_str(), RESTRICTED_REASON),
+            false => {}
         }
         item.restricted
     }

@@ -113,6 +113,12 @@ impl PushedRepository<'_> {
         }
     }
 
+    /// Such an image keeps its attachments there.
+    async fn is_only_at_target(&self, digest: Digest) -> CopyResult<bool> {
+        let reference = Reference::Digest(digest);
+        Ok(self.local(reference.clone()).await?.is_none() && self.remote_digest(&reference).await?.is_some())
+    }
+
     async fn history(&self, tag: &Tag) -> CopyResult<Vec<TagChange>> {
         let query = TagHistory { repository: self.name.clone(), tag: tag.clone(), limit: MAX_HISTORY };
         Ok(self.pass.active.context.query(query).await?.into_option().unwrap_or_default())
@@ -134,6 +140,11 @@ impl PushedRepository<'_> {
                     return Ok(());
                 }
                 let (digest, theirs) = (ours.as_ref().map(|ours| ours.digest), self.remote_digest(&reference).await?);
+                if let Some(subject) = attached_to(tag).filter(|subject| ours.is_none() && theirs != Some(*subject))
+                    && self.is_only_at_target(subject).await?
+                {
+                    return Ok(());
+                }
                 if let Some(theirs) = theirs
                     && Some(theirs) != digest
                     && let Some(why) = active.record().await?.push_conflict(&self.history(tag).await?, theirs)

@@ -30,19 +30,21 @@ async fn a_restored_registry_replaces_a_tag_at_its_target_only_after_it_has_chan
     here.kill();
     let (before, restored) = (inventory(&there).await, restore(&here, &["--take-over", "--force"], data.path()).await);
     assert_has(&task(&restored, "sync").unwrap(), &["2 in conflict", "was restored"]);
+    task(&restored, "delete").unwrap();
+    push_to(&restored, there.url(), FOLLOW);
+    assert_has(&task(&restored, "sync").unwrap(), &["2 in conflict"]);
     assert_eq!(inventory(&there).await, before);
     arrives(&there, "app", "moved", Some(restored.client().push_image("app", "moved", "next").await)).await;
 }
 
 #[tokio::test]
-async fn a_deletion_from_before_the_replication_is_not_pushed() {
+async fn a_deletion_from_before_the_replication_followed_it_is_not_pushed() {
     let (here, there) = tokio::join!(site(&[]), site(&[]));
-    for server in [&here, &there] {
-        server.client().push_image("app", "1", "one").await;
-    }
+    push_to(&here, there.url(), "deletions: keep");
+    arrives(&there, "app", "1", Some(here.client().push_image("app", "1", "one").await)).await;
     here.client().delete("/v2/app/manifests/1").await.expect(202);
     push_to(&here, there.url(), FOLLOW);
-    assert_has(&task(&here, "sync").unwrap(), &["app:1", "before the replication began"]);
+    assert_has(&task(&here, "sync").unwrap(), &["app:1", "before the replication was last changed"]);
     assert!(digest(&there, "app", "1").await.is_some());
 }
 
@@ -70,7 +72,7 @@ async fn a_second_site_prunes_nothing() {
 
 #[tokio::test]
 async fn an_image_that_stays_after_its_source_deleted_it_keeps_the_signatures_that_were_not_revoked() {
-    let ((primary, second), polling, importing) = tokio::join!(pair(), site(&[]), site(&[]));
+    let ((primary, second), polling, importing, target) = tokio::join!(pair(), site(&[]), site(&[]), site(&[]));
     let (root, subject) = (tempfile::tempdir().unwrap(), digest(&primary, "app", "1").await.unwrap());
     let [signature, revoked] = ["sig", "att"].map(|suffix| format!("sha256-{}.{suffix}", subject.hex()));
     for tag in ["2", &signature, &revoked] {
@@ -79,10 +81,13 @@ async fn an_image_that_stays_after_its_source_deleted_it_keeps_the_signatures_th
     let referrer = sign(&primary, "app", "one").await.to_string();
     apply(&polling, primary.url(), "deletions: follow, pushes: allow").unwrap();
     let copy_all = |export: &str| {
-        task(&second, "sync").and_then(|_| task(&polling, "sync")).unwrap();
+        for server in [&primary, &second, &polling] {
+            task(server, "sync").unwrap();
+        }
         run(&primary, root.path(), &format!("export {export}")).unwrap();
         run(&importing, root.path(), &format!("import {export} --deletions follow")).unwrap();
     };
+    push_to(&primary, target.url(), FOLLOW);
     copy_all("first");
     cli(&polling, "tag move app:own app:1", "").unwrap();
     cli(&importing, "policy apply once -", "writeOnce: [{repositories: [app], tags: ['1']}]").unwrap();
@@ -93,7 +98,7 @@ async fn an_image_that_stays_after_its_source_deleted_it_keeps_the_signatures_th
     cli(&second, "tag restore app:1", "").unwrap();
     cli(&primary, &format!("image delete app@{subject} --yes"), "").unwrap();
     copy_all("third");
-    for (way, server) in [("events", &second), ("polling", &polling), ("import", &importing)] {
+    for (way, server) in [("events", &second), ("polling", &polling), ("import", &importing), ("pushing", &target)] {
         for (reference, stays) in [(&signature, true), (&referrer, true), (&revoked, false)] {
             assert_eq!(digest(server, "app", reference).await.is_some(), stays, "{way}: {reference}");
         }
@@ -119,10 +124,15 @@ async fn a_private_repository_of_a_mirror_is_named_and_not_copied() {
     eventually("it is fetched", async || user.get("/v2/up/private/manifests/1").await.status == 200).await;
     cli(&primary, "mirror apply up -", "from: []").unwrap();
     user.push_image("up/private", "1", "private").await;
-    apply(&second, primary.url(), FOLLOW).unwrap();
+    apply(&second, primary.url(), "deletions: follow, onMiss: fetch").unwrap();
     push_to(&primary, target.url(), "");
     for server in [&primary, &second] {
         assert_has(&task(server, "sync").unwrap(), &["up/private", "with its account"]);
+        assert_has(&task(server, "finish").unwrap_err(), &["up/private", "1 missing"]);
+    }
+    let blob = format!("blobs/{}", Digest::of(b"private"));
+    for (method, path) in [("GET", "manifests/1"), ("HEAD", "manifests/1"), ("GET", "tags/list"), ("GET", &blob)] {
+        second.client().request(method, &format!("/v2/up/private/{path}")).send().await.expect(404);
     }
     user.push_image("up/private", "2", "later").await;
     let public = user.push_image("up/public", "1", "public").await;
@@ -138,7 +148,26 @@ async fn a_private_repository_of_a_mirror_is_named_and_not_copied() {
         &[("ROADSTEAD_USER", "mirror"), ("ROADSTEAD_PASSWORD", "correct horse")],
     );
     assert_eq!(output.code, Some(0), "{}", output.text);
-    assert_has(&run(&target, root.path(), "import .").unwrap_err(), &["up/private", "--force"]);
+    assert_has(&run(&target, root.path(), "import . --force").unwrap_err(), &["up/private", "--allow-private"]);
     assert_eq!(digest(&target, "up/private", image.digest).await, None);
-    run(&target, root.path(), "import . --force").unwrap();
+    run(&target, root.path(), "import . --allow-private").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_stays_anyway_is_named_and_does_not_count_toward_the_limit_of_deletions() {
+    let (primary, polling) = tokio::join!(site(&[]), site(&[]));
+    let subject = primary.client().push_image("app", "release", "one").await;
+    for number in 0..11 {
+        primary.client().push_image("app", &format!("sha256-{}.sig{number}", subject.hex()), "signature").await;
+    }
+    for tag in ["old", "new"] {
+        primary.client().push_image("app", tag, tag).await;
+    }
+    cli(&polling, "policy apply once -", "writeOnce: [{repositories: [app], tags: [release]}]").unwrap();
+    copy(&polling, primary.url(), "deletions: follow, pushes: allow").await;
+    for tag in ["release", "old"] {
+        cli(&primary, &format!("image delete app:{tag} --yes"), "").unwrap();
+    }
+    assert_has(&task(&polling, "sync").unwrap(), &["12 in conflict", "an image that stays"]);
+    assert_eq!(digest(&polling, "app", "old").await, None);
 }

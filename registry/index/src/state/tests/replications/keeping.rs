@@ -2,7 +2,7 @@
 
 use super::super::changes::has_manifest;
 use super::*;
-use roadstead_protocol::replication::{Checkpoint, ExportedTags, InventoryItem};
+use roadstead_protocol::replication::{Checkpoint, Difference, ExportedTags, InventoryItem};
 use roadstead_protocol::retention::DAY_MS as DAY;
 use roadstead_protocol::uses::UsedImage;
 
@@ -47,35 +47,57 @@ fn a_signature_stays_with_a_needed_image_unless_the_source_has_deleted_it_alone(
     }
 }
 
+/// It pushes, and retention keeps only the newest tag.
+fn pushing(more: &str) -> World {
+    let mut world = world("");
+    world.ok(manage("old", ReplicationChange::Delete));
+    let body: ReplicationBody = document::read(&format!("{{to: {{url: old.test}}, {more}}}")).unwrap();
+    world.ok(manage("old", ReplicationChange::Put(Box::new(body.parse().unwrap()))));
+    world.ok(claim(&world, 1));
+    world.ok(put_retention("all", retention("remove: [{tags: ['*'], beyondNewest: 1}]")));
+    world
+}
+
+fn sync(world: &mut World, conflict: Option<&str>, error: Option<&str>) {
+    world.later(1);
+    let report = Report { began: world.now, error: error.map(str::to_owned), ..Report::default() };
+    let differences =
+        Vec::from_iter(conflict.map(|image| Difference { conflict: true, image: image.into(), reason: String::new() }));
+    world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
+}
+
+fn retained(world: &mut World) -> String {
+    world.pass();
+    world.tags("a").join(" ")
+}
+
 #[test]
 fn retention_keeps_a_tag_until_a_target_that_would_keep_it_has_caught_up() {
     for (more, waiting) in
         [("", "pr v2 v3"), ("tags: ['v*']", "v2 v3"), ("deletions: follow", "v3"), ("repositories: [b]", "v3")]
     {
-        let mut world = world("");
-        world.ok(manage("old", ReplicationChange::Delete));
-        let body: ReplicationBody = document::read(&format!("{{to: {{url: old.test}}, {more}}}")).unwrap();
-        world.ok(manage("old", ReplicationChange::Put(Box::new(body.parse().unwrap()))));
-        world.ok(claim(&world, 1));
-        world.ok(put_retention("all", retention("remove: [{tags: ['*'], beyondNewest: 1}]")));
-        let sync = |world: &mut World| {
-            world.later(1);
-            let report = Report { began: world.now, ..Report::default() };
-            world.ok(work(ReplicationCommand::Report {
-                holder: holder(1),
-                task: Task::Sync,
-                report,
-                differences: Vec::new(),
-            }));
-        };
+        let mut world = pushing(more);
         world.push_tags("a", "v1");
-        sync(&mut world);
+        sync(&mut world, None, None);
         world.push_tags("a", "pr v2 v3");
-        for expected in [waiting, "v3"] {
-            world.pass();
-            assert_eq!(world.tags("a").join(" "), expected, "{more}");
-            sync(&mut world);
-        }
+        assert_eq!(retained(&mut world), waiting, "{more}");
+        sync(&mut world, None, None);
+        assert_eq!(retained(&mut world), "v3", "{more}");
+    }
+}
+
+#[test]
+fn retention_keeps_a_tag_that_is_or_may_be_in_conflict_at_such_a_target() {
+    let mut world = pushing("");
+    world.push_tags("a", "v1 v2 v3");
+    for (conflict, error, expected) in [
+        (Some("a"), None, "v1 v2 v3"),
+        (Some("a:v1"), None, "v1 v3"),
+        (None, Some("down"), "v1 v3"),
+        (Some("ab:v1"), None, "v3"),
+    ] {
+        sync(&mut world, conflict, error);
+        assert_eq!(retained(&mut world), expected);
     }
 }
 

@@ -7,6 +7,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 
+use super::super::RESTRICTED_REASON;
 use super::super::cli::print_differences;
 use super::super::copier::{BlobStream, Copier, CopyError, CopyResult, Source, Target};
 use super::super::inventory::Items;
@@ -42,6 +43,11 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
     let (import, mut wanted) = (Import { arguments, export, client, registry: Registry::new(client)? }, Items::new());
     for item in &export.contents.items {
         if arguments.repository.is_empty() || matches_any(&arguments.repository, item.repository.as_str()) {
+            ensure!(
+                arguments.allow_private || !item.restricted,
+                "could not import {}: {RESTRICTED_REASON}; check the policies here and add --allow-private, or select others with --repository",
+                item.repository
+            );
             let item = import.local_item(item)?;
             wanted.insert(item.key(), item);
         }
@@ -64,13 +70,6 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
         let subject_deleted = subject.is_some_and(|subject| !wanted.contains_key(&subject));
         InventoryItem { deleted: true, subject_deleted, ..own.clone() }
     }));
-    if let Some(InventoryItem { repository, .. }) = manifests.iter().find(|item| item.restricted) {
-        ensure!(
-            arguments.force,
-            "a mirror has fetched {repository} with its account, and here only policies decide who may pull it; check them and add \
-             --force, or leave it out with --repository"
-        );
-    }
 
     import.commit(&names, &tags, true).await.map_err(|error| {
         if error.to_string().contains("permission denied") { anyhow!("{error} ({NEEDED_VERBS})") } else { error }

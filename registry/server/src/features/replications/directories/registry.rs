@@ -13,6 +13,7 @@ use http::{Method, StatusCode};
 use moka::sync::Cache;
 use reqwest::{Body, RequestBuilder, Response};
 
+use super::super::COMMAND_MARK;
 use super::super::REMEMBERED_BLOBS;
 use super::super::copier::{BlobStream, CopyError, CopyResult, Source, Target};
 use super::super::inventory::{Items, by_key, merge};
@@ -117,7 +118,7 @@ impl RemoteRepository<'_> {
         let remote = self.registry.remote;
         remote
             .request(method, &format!("{}/v2/{}/{rest}", remote.url.trim_end_matches('/'), self.repository))
-            .header(REPLICATION_HEADER, "command")
+            .header(REPLICATION_HEADER, COMMAND_MARK)
     }
 
     /// `None` if the blob is missing or damaged.
