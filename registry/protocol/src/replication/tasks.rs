@@ -124,6 +124,9 @@ pub struct Report {
     /// The request that was open when the task began.
     pub request: Option<u64>,
     pub began: Time,
+    /// If it pushes, the log position up to which it has seen all tags. An entry can appear later than its time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<u64>,
     pub ended: Time,
     pub counts: TagCounts,
     /// Why it has not seen all of the source.

@@ -32,7 +32,7 @@ pub struct Usage {
     pub is_unknown: bool,
     /// It is attached to an image that only other repositories have.
     pub is_attached_elsewhere: bool,
-    /// A replication may still have to push the tag to a registry that keeps it.
+    /// A replication may still have to push it to a registry that keeps it.
     pub is_unreplicated: bool,
     /// Earlier uses are unknown, so the image counts as used then.
     pub known_since: Time,

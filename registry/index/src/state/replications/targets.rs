@@ -5,19 +5,20 @@ use std::collections::BTreeSet;
 use super::all;
 use crate::db::records::{Records, RecordsError};
 use crate::state::query::Query;
-use roadstead_protocol::replication::{ListDifferences, MAX_DIFFERENCES, Replication, Task};
+use roadstead_protocol::replication::{ATTACHMENT_PREFIX, ListDifferences, MAX_DIFFERENCES, Replication, Task};
 use roadstead_protocol::retention::matches_any;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
-use roadstead_types::time::Time;
 
 /// What a target has of one repository.
 #[derive(Debug)]
 pub struct KeepingTarget {
     replication: Replication,
-    /// It has the tags from before this time, except the differing ones. `None` if that is unknown.
-    synced: Option<Time>,
+    /// It has the tags up to this log position, except the differing ones. `None` if that is unknown.
+    synced: Option<u64>,
     differing: BTreeSet<String>,
+    /// A push may have failed since, which the next sync will name.
+    needs_sync: bool,
 }
 
 impl KeepingTarget {
@@ -30,20 +31,24 @@ impl KeepingTarget {
                 continue;
             }
             let differences = ListDifferences { name, task: Task::Sync }.answer(records)?;
-            let names_each_tag = record.reports.get(&Task::Sync).is_some_and(|report| report.error.is_none())
+            let is_known = record.following.is_none_or(|following| following.problem.is_none())
                 && differences.len() < MAX_DIFFERENCES
                 && differences.iter().all(|found| found.image != repository.as_str());
+            let synced = record.reports.get(&Task::Sync).and_then(|report| report.position).filter(|_| is_known);
             let differing = differences.iter().filter_map(|found| Some(found.image.strip_prefix(&prefix)?.to_owned()));
-            targets.push(Self {
-                replication,
-                synced: record.synced.filter(|_| names_each_tag),
-                differing: differing.collect(),
-            });
+            let needs_sync = record.requests.contains_key(&Task::Sync);
+            targets.push(Self { replication, synced, differing: differing.collect(), needs_sync });
         }
         Ok(targets)
     }
 
-    pub fn may_lack(&self, tag: &Tag, pushed: Time) -> bool {
-        self.replication.selects(tag) && (self.synced <= Some(pushed) || self.differing.contains(tag.as_str()))
+    /// `position` is that of the push.
+    pub fn may_lack(&self, tag: &Tag, position: u64) -> bool {
+        self.replication.selects(tag) && (self.synced < Some(position) || self.differing.contains(tag.as_str()))
+    }
+
+    /// An image that is untagged here can have a tag there, and its attachments would be deleted with it.
+    pub fn may_lack_attachments(&self) -> bool {
+        self.synced.is_none() || self.needs_sync || self.differing.iter().any(|tag| tag.starts_with(ATTACHMENT_PREFIX))
     }
 }

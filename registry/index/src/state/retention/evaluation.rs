@@ -198,7 +198,7 @@ impl<'j> Evaluator<'j> {
             let mut usage =
                 if is_named { reader.read(records, self.name, &record.digest, Some(tag))? } else { Usage::default() };
             usage.is_unknown |= siblings.len() >= MAX_RELATED_MANIFESTS;
-            usage.is_unreplicated = self.targets.iter().any(|target| target.may_lack(tag, pushed));
+            usage.is_unreplicated = self.targets.iter().any(|target| target.may_lack(tag, record.position));
             Ok(self.rules.evaluate(
                 newest,
                 &TagFacts { push, siblings, pushed, is_write_once, usage, notice },
@@ -224,7 +224,9 @@ impl<'j> Evaluator<'j> {
         }
         let since = retention::untagged_since(records, self.name, digest)?;
         self.decide(|reader| {
-            Ok(self.rules.evaluate_untagged(&reader.read(records, self.name, digest, None)?, since, self.now))
+            let mut usage = reader.read(records, self.name, digest, None)?;
+            usage.is_unreplicated = self.targets.iter().any(KeepingTarget::may_lack_attachments);
+            Ok(self.rules.evaluate_untagged(&usage, since, self.now))
         })
         .map(Some)
     }

@@ -29,8 +29,15 @@ fn replications_of_all_released_versions_can_be_read() {
 
     let (holder, counts) =
         (|| Holder { name: name(), id: 9 }, TagCounts { equal: 1, copied: 2, missing: 3, conflicts: 4 });
-    let report =
-        Report { request: Some(8), began: TIME, ended: TIME, counts, error: Some("no answer".into()), gate: None };
+    let report = Report {
+        request: Some(8),
+        began: TIME,
+        position: None,
+        ended: TIME,
+        counts,
+        error: Some("no answer".into()),
+        gate: None,
+    };
     let miss = Miss { repository: repository(), reference: Reference::Digest(digest), has_failed: true };
     let tags = vec![CopiedTag { tag: "v1".parse().unwrap(), digest, pushed: Some(TIME), before: Some(digest) }];
     let differences = vec![Difference { conflict: true, image: "app:v1".into(), reason: "it was deleted here".into() }];

@@ -25,9 +25,9 @@ const MAX_HISTORY: usize = 1000;
 /// Tags such as `sha256-<hex>.sig` of one manifest.
 const MAX_ATTACHED_TAGS: usize = 32;
 
-/// Goes through all tags.
-pub async fn compare(pass: &Pass) -> CopyResult {
-    let (active, mut last, mut listed) = (&pass.active, None, None);
+/// Goes through all tags. Returns the log position at which it began.
+pub async fn compare(pass: &Pass) -> CopyResult<u64> {
+    let (active, mut last, mut listed, mut began) = (&pass.active, None, None, u64::MAX);
     let record = active.record().await?;
     diverge_if_copy(pass, &record).await?;
     if !pass.is_dry && record.following.is_none() {
@@ -35,7 +35,7 @@ pub async fn compare(pass: &Pass) -> CopyResult {
     }
     loop {
         let page = active.local_page(active.local_patterns(), last).await?;
-        last = page.end();
+        (last, began) = (page.end(), began.min(page.checkpoint.position));
         for InventoryItem { repository, .. } in &page.items {
             if active.replication.follows_deletions && listed.replace(repository.clone()).as_ref() != Some(repository) {
                 pass.record(repository.as_str(), Box::pin(missed_deletions(pass, repository)).await).await?;
@@ -43,7 +43,7 @@ pub async fn compare(pass: &Pass) -> CopyResult {
         }
         push_all(pass, page.items.into_iter().filter(|item| item.tag.is_some()).collect()).await?;
         if last.is_none() {
-            return Ok(());
+            return Ok(began);
         }
     }
 }

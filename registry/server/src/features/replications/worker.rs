@@ -187,21 +187,24 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
     Ok(record(task, result).await.map(drop)?)
 }
 
-async fn compare(pass: &Pass, is_requested: bool) -> CopyResult {
+/// Returns [`Report::position`].
+async fn compare(pass: &Pass, is_requested: bool) -> CopyResult<Option<u64>> {
     if pass.active.replication.is_outbound {
-        return Box::pin(pushing::compare(pass)).await;
+        return Box::pin(pushing::compare(pass)).await.map(Some);
     }
     pass.check_original(&pass.active.record().await?)?;
-    if pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await? {
-        Ok(())
-    } else {
-        Box::pin(pass.all(is_requested)).await
+    if !(pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await?) {
+        Box::pin(pass.all(is_requested)).await?;
     }
+    Ok(None)
 }
 
 async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
     let began = pass.active.index().time();
-    let error = compare(pass, is_requested).await.err().map(|error| error.to_string());
+    let (position, error) = match compare(pass, is_requested).await {
+        Ok(position) => (position, None),
+        Err(error) => (None, Some(error.to_string())),
+    };
     let (counts, differences) = pass.tally.take();
     if error.is_some() || counts.copied + counts.missing > 0 {
         tracing::info!(replication = pass.active.name, %counts, error, "a replication has compared its repositories");
@@ -210,6 +213,7 @@ async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
         Report {
             request: None,
             began,
+            position,
             ended: pass.active.index().time(),
             counts,
             error,

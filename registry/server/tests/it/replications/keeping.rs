@@ -171,3 +171,22 @@ async fn what_stays_anyway_is_named_and_does_not_count_toward_the_limit_of_delet
     assert_has(&task(&polling, "sync").unwrap(), &["12 in conflict", "an image that stays"]);
     assert_eq!(digest(&polling, "app", "old").await, None);
 }
+
+#[tokio::test]
+async fn retention_takes_only_what_a_sync_has_seen_at_the_target_and_nothing_while_that_is_down() {
+    let (here, mut there) = tokio::join!(site(&[]), site(&[]));
+    let rules = "{repositories: [app], remove: [{tags: ['*'], beyondNewest: 1}]}";
+    let waiting = || cli(&here, "retention try - --all", rules).unwrap().matches("may lack it").count();
+    push_to(&here, there.url(), "");
+    task(&here, "sync").unwrap();
+    for tag in ["1", "2"] {
+        here.client().push_image("app", tag, tag).await;
+    }
+    assert!(waiting() > 0);
+    task(&here, "sync").unwrap();
+    assert_eq!(waiting(), 0);
+    there.kill();
+    sign(&here, "app", "1").await;
+    shows(&here, "Blocked").await;
+    assert!(waiting() > 0);
+}

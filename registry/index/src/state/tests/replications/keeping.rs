@@ -59,8 +59,9 @@ fn pushing(more: &str) -> World {
 }
 
 fn sync(world: &mut World, conflict: Option<&str>, error: Option<&str>) {
-    world.later(1);
-    let report = Report { began: world.now, error: error.map(str::to_owned), ..Report::default() };
+    // Later pushes can have an earlier time.
+    let (began, position) = (world.now.after(DAY), error.is_none().then_some(world.position));
+    let report = Report { began, position, error: error.map(str::to_owned), ..Report::default() };
     let differences =
         Vec::from_iter(conflict.map(|image| Difference { conflict: true, image: image.into(), reason: String::new() }));
     world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
@@ -98,6 +99,23 @@ fn retention_keeps_a_tag_that_is_or_may_be_in_conflict_at_such_a_target() {
     ] {
         sync(&mut world, conflict, error);
         assert_eq!(retained(&mut world), expected);
+    }
+}
+
+#[test]
+fn retention_keeps_untagged_images_while_such_a_target_may_lack_a_signature() {
+    let mut world = pushing("");
+    world.ok(Command::SetGcSettings(GcSettings { undo: DAY, ..GcSettings::default() }));
+    world.ok(put_retention("all", retention("untaggedFor: 1d")));
+    let digest = world.push_image("a", b"untagged", &[]);
+    for (conflict, error, stays) in
+        [(None, Some("down"), true), (Some("a:sha256-1.sig"), None, true), (Some("a:v1"), None, false)]
+    {
+        sync(&mut world, conflict, error);
+        world.pass();
+        world.later(2 * DAY);
+        world.pass();
+        assert_eq!(has_manifest(&world, "a", digest), stays, "{conflict:?}");
     }
 }
 
