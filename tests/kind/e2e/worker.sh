@@ -73,6 +73,8 @@ interrupt_test() {
 worker() { # NAME…
     local test
     trap interrupt_test EXIT
+    # Loading images into another cluster would starve the first test.
+    until [ -e "$results/prepared" ]; do sleep 1; done
     for test in "$@"; do
         if mkdir "$results/$test" 2>/dev/null; then run_test "$test"; fi
     done
