@@ -221,7 +221,7 @@ pub struct ListUploads {
     pub name: String,
 }
 
-/// Returns those of some deletions in one repository that a [`Commit`] would leave out.
+/// Returns the deletions that a [`Commit`] would skip. All must be in one repository.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListSpared {
     /// At most [`MAX_COMMITTED_ITEMS`].

@@ -124,7 +124,7 @@ pub struct Report {
     /// The request that was open when the task began.
     pub request: Option<u64>,
     pub began: Time,
-    /// If it pushes, the log position up to which it has seen all tags. An entry can appear later than its time.
+    /// For pushing: the log position up to which the task has seen all tags. A time would miss entries that were not applied yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
     pub ended: Time,

@@ -38,7 +38,7 @@ pub fn refuse_own(call: &HandlerContext, sender: &HeaderValue) -> Result<(), Api
     Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text))
 }
 
-/// A replication gets nothing of a restricted repository, since its registry would not know of the restriction.
+/// A replication cannot read a restricted repository, since its copy would not be restricted. `HEAD` stays open, for pushing.
 pub async fn refuse_restricted(call: &HandlerContext, sender: &HeaderValue, action: &Action) -> Result<(), ApiError> {
     let (Action::GetManifest { repository, head: false, .. }
     | Action::GetBlob { repository, head: false, .. }

@@ -113,7 +113,7 @@ impl PushedRepository<'_> {
         }
     }
 
-    /// Such an image keeps its attachments there.
+    /// An image that only the target has keeps its attachments there.
     async fn is_only_at_target(&self, digest: Digest) -> CopyResult<bool> {
         let reference = Reference::Digest(digest);
         Ok(self.local(reference.clone()).await?.is_none() && self.remote_digest(&reference).await?.is_some())
