@@ -25,6 +25,7 @@ use super::volume::{
 use crate::db::records::{OldestTimes, RecordsError, Transaction};
 use crate::db::store::{StateStore, StateView};
 use crate::metrics::IndexMetrics;
+use crate::state::FIRST_EPOCH;
 use crate::{atomic_file, fail_points};
 use roadstead_protocol::rpc::volume_progress::Position;
 
@@ -33,8 +34,6 @@ const INDEX_FILES: [&str; 6] =
     ["identity.json", CURRENT_FILE, "log", "state-", quarantine::QUARANTINE_FILE, RESTORE_MARKER_FILE];
 /// Entries applied at once.
 const REPLAY_BATCH_ENTRIES: usize = 256;
-/// The epoch of a cluster that was never restored.
-const FIRST_EPOCH: u64 = 1;
 
 /// Why a volume could not be created.
 #[derive(Debug, thiserror::Error)]

@@ -57,7 +57,7 @@ mod webhooks;
 
 use crate::db::records::{Records, RecordsError, Transaction};
 use dedup::RequestStatus;
-pub use settings::{draft, level};
+pub use settings::{FIRST_EPOCH, draft, level};
 
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};

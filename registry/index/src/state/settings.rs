@@ -15,6 +15,8 @@ use roadstead_protocol::feature_level::{
 use roadstead_protocol::query::{Cluster, Counts};
 use roadstead_types::time::Time;
 
+/// The epoch of a cluster that was never restored.
+pub const FIRST_EPOCH: u64 = 1;
 const CLUSTER_KEY: &[u8] = b"cluster";
 const POLICY_KEY: &[u8] = b"policy";
 const CLOCK_KEY: &[u8] = b"clock";
@@ -173,6 +175,7 @@ pub fn raise_level(
         super::mirrors::pins::begin_all(transaction, entry)?;
         super::image_list::ranks::begin(transaction, entry.time)?;
         super::statistics::begin(transaction, entry.time);
+        super::replications::record_restore(transaction)?;
     }
     Ok(Ok(Outcome::Done))
 }

@@ -107,8 +107,9 @@ pub fn follows_events(records: &dyn Records, name: &RepositoryName) -> Result<bo
     Ok(get(records, &scope.name)?.is_some_and(|record| record.following.is_some()))
 }
 
+/// Lower levels do not store when they were restored. For them, the time of raising the level counts.
 pub fn record_restore(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
-    if settings::level(transaction)? < DRAFT_LEVEL {
+    if settings::level(transaction)? < DRAFT_LEVEL || epoch(transaction)? == settings::FIRST_EPOCH {
         return Ok(());
     }
     let time = settings::clock(transaction)?.time;

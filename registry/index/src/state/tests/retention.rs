@@ -126,7 +126,7 @@ impl World {
     }
 
     /// Does what a restore does with the state of its backup.
-    fn begin_epoch(&mut self, epoch: u64) {
+    pub(super) fn begin_epoch(&mut self, epoch: u64) {
         let mut restored = Transaction::new(&self.records);
         let cluster = roadstead_protocol::query::Cluster { epoch, ..self.status().cluster.unwrap() };
         crate::state::begin_restored_epoch(&mut restored, &cluster, &[]).unwrap();
