@@ -96,6 +96,8 @@ uses:
     url: ""
     # Secret in this namespace with the token of a robot under the key `token`, and CA certificates to trust under `ca.crt`, if needed.
     secretName: ""
+    # Prefixes under which a second site or a proxy serves the registry's repositories. Such images are also reported without them.
+    prefixes: []
 
 # Additional labels of the operator's pods.
 podLabels: {}

@@ -68,6 +68,8 @@ spec:
               value: {{ required "uses.cluster must be the name of this cluster" .Values.uses.cluster | quote }}
             - name: USES_RESOURCES
               value: {{ join "," .Values.uses.resources | quote }}
+            - name: USES_PREFIXES
+              value: {{ join "," .Values.uses.remote.prefixes | quote }}
             - name: TOKEN_FILE
               value: /secret/token
             - name: CA_FILE

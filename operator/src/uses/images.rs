@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::PodSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::api::DynamicObject;
 use roadstead_api::uses::{ClusterReport, ReportedImage};
+use roadstead_protocol::browse::without_host;
 use serde_json::Value;
 
 /// A Pod with its status as JSON: the types of our oldest Kubernetes version lack the digests of image volumes.
@@ -121,6 +122,17 @@ impl UsedImages {
         }
     }
 
+    /// Adds the names at the source, for images that a second site or a proxy serves under one of these prefixes.
+    pub fn add_without_prefixes(&mut self, prefixes: &[String]) {
+        for (image, workloads) in self.0.clone() {
+            let (host, name) = image.split_at(image.len() - without_host(&image).len());
+            let prefixes = prefixes.iter().map(|prefix| prefix.trim().trim_matches('/'));
+            for rest in prefixes.filter_map(|prefix| name.strip_prefix(prefix)?.strip_prefix('/')) {
+                self.0.entry(format!("{host}{rest}")).or_default().extend(workloads.iter().cloned());
+            }
+        }
+    }
+
     pub fn to_report(&self) -> ClusterReport {
         let image = |(image, workloads): (&String, &BTreeSet<String>)| ReportedImage {
             image: image.clone(),
@@ -183,6 +195,26 @@ mod tests {
                 "status": { "phase": phase, "containerStatuses": [{ "volumeMounts": [mount] }] },
             });
             assert_eq!(used(&[pod]).into_iter().map(|(image, _)| image).collect::<Vec<_>>(), expected, "{phase}");
+        }
+    }
+
+    #[test]
+    fn an_image_under_a_prefix_is_also_reported_by_its_name_at_the_source() {
+        for (image, prefix, at_source) in [
+            ("site.test:5000/eu/team/app:1", "eu", Some("site.test:5000/team/app:1")),
+            ("site.test/main.test/eu/app", " main.test/eu/", Some("site.test/app")),
+            ("eu/app:1", "eu", Some("app:1")),
+            ("site.test/europe/app:1", "eu", None),
+            ("site.test/team/eu/app:1", "eu", None),
+            ("site.test/eu:1", "eu", None),
+            ("site.test/app:1", "", None),
+        ] {
+            let mut images = UsedImages::default();
+            images.add(image, "shop/CronJob/report");
+            let mut expected = images.clone();
+            expected.add(at_source.unwrap_or(image), "shop/CronJob/report");
+            images.add_without_prefixes(&["other".into(), prefix.into()]);
+            assert_eq!(images, expected, "{image}");
         }
     }
 

@@ -107,6 +107,9 @@ pub struct ReportUsesArgs {
     /// Further resources whose objects name images, such as `virtualmachines.kubevirt.io`.
     #[arg(long, env = "USES_RESOURCES", value_delimiter = ',')]
     resources: Vec<String>,
+    /// Prefixes under which a second site or a proxy serves the registry's repositories. Such images are also reported without them.
+    #[arg(long, env = "USES_PREFIXES", value_delimiter = ',')]
+    prefixes: Vec<String>,
 }
 
 /// Reports to a registry in another cluster.
@@ -115,10 +118,10 @@ pub async fn run_remote(args: ReportUsesArgs) -> anyhow::Result<()> {
     let mut last: Option<(ClusterReport, Instant)> = None;
     loop {
         let result = async {
-            let report = collect(&client, &args.resources)
-                .await
-                .context("could not read the workloads of the cluster")?
-                .to_report();
+            let mut images =
+                collect(&client, &args.resources).await.context("could not read the workloads of the cluster")?;
+            images.add_without_prefixes(&args.prefixes);
+            let report = images.to_report();
             if last.as_ref().is_some_and(|(last, at)| *last == report && at.elapsed() < REPORT_INTERVAL) {
                 return Ok(());
             }
