@@ -2,7 +2,7 @@
 
 use super::attachments::without_kept_attachments;
 use super::commands::set_copy;
-use super::{EXPORT_KIND, key, local_changes, scope_of};
+use super::{EXPORT_KIND, awaits_sync, key, local_changes, scope_of};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::{invalid, policies};
 use crate::state::tags::{self, Copied};
@@ -58,9 +58,7 @@ pub fn commit(
     if commit.needs_sync && record.failed_syncs == 0 {
         record.requests.insert(Task::Sync, entry.position);
     }
-    // Pushing goes on beside a sync, and leaves to it what has failed.
-    let is_behind = record.replication.is_outbound
-        && (record.synced.is_none() || record.failed_syncs > 0 || record.requests.contains_key(&Task::Sync));
+    let is_behind = record.replication.is_outbound && awaits_sync(&record);
     if record.phase() == Some(Phase::Following) && record.missing() == 0 && !is_behind {
         record.synced = record.synced.max(commit.synced);
     }
@@ -140,8 +138,8 @@ fn apply(
     items.sort_by_cached_key(|item| item.key());
     items.dedup_by_key(|item| item.key());
     let items_by_repository = items.chunk_by(|one, next| one.repository == next.repository);
-    let spared = items_by_repository.map(|items| without_kept_attachments(transaction, items));
-    let mut items = spared.collect::<Result<Vec<_>, _>>()?.concat();
+    let applicable = items_by_repository.map(|items| without_kept_attachments(transaction, items));
+    let mut items = applicable.collect::<Result<Vec<_>, _>>()?.concat();
     // Deletions make room in a quota.
     items.sort_by_key(|item| !item.deleted);
     for InventoryItem { repository, tag, digest, pushed, deleted, .. } in &items {

@@ -82,6 +82,11 @@ fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, Record
     Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key[1..]).into_owned(), record)).collect())
 }
 
+/// Pushing goes on beside a sync, and leaves to it what has failed. Until one is complete, no report names all that the target lacks.
+fn awaits_sync(record: &ReplicationRecord) -> bool {
+    record.synced.is_none() || record.failed_syncs > 0 || record.requests.contains_key(&Task::Sync)
+}
+
 fn epoch(records: &dyn Records) -> Result<u64, RecordsError> {
     Ok(settings::cluster(records)?.map_or(0, |cluster| cluster.epoch))
 }

@@ -41,7 +41,8 @@ pub async fn compare(pass: &Pass) -> CopyResult<u64> {
                 pass.record(repository.as_str(), Box::pin(missed_deletions(pass, repository)).await).await?;
             }
         }
-        push_all(pass, page.items.into_iter().filter(|item| item.tag.is_some()).collect()).await?;
+        // The target can have the subject of a referrer that no tag leads to here.
+        push_all(pass, page.items.into_iter().filter(|item| item.tag.is_some() || pass.is_thorough).collect()).await?;
         if last.is_none() {
             return Ok(began);
         }

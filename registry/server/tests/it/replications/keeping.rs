@@ -190,3 +190,19 @@ async fn retention_takes_only_what_a_sync_has_seen_at_the_target_and_nothing_whi
     shows(&here, "Blocked").await;
     assert!(waiting() > 0);
 }
+
+#[tokio::test]
+async fn a_refused_referrer_is_missing_and_sent_again_if_only_the_target_has_a_tag_of_its_image() {
+    let ((here, there), content) = (tokio::join!(site(&[]), site(&[])), "x".repeat(2000));
+    push_to(&here, there.url(), "");
+    arrives(&there, "app", "1", Some(here.client().push_image("app", "1", &content).await)).await;
+    here.client().delete("/v2/app/manifests/1").await.expect(202);
+    restrict(&there, "app").await;
+    let (referrer, untagged) = (sign(&here, "app", &content).await, sign(&here, "app", "not there").await);
+    for command in ["sync", "diff"] {
+        assert_has(&task(&here, command).unwrap_err(), &["1 missing", &referrer.to_string()]);
+    }
+    cli(&there, "quota delete small", "").unwrap();
+    task(&here, "sync").unwrap();
+    assert_eq!([digest(&there, "app", referrer).await, digest(&there, "app", untagged).await], [Some(referrer), None]);
+}

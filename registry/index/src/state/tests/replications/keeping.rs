@@ -138,6 +138,33 @@ fn retention_keeps_untagged_images_while_such_a_target_may_lack_a_signature() {
 }
 
 #[test]
+fn nothing_expires_a_referrer_while_a_sync_to_such_a_target_is_incomplete() {
+    for untagged in [None, Some(DAY)] {
+        let mut world = pushing("");
+        world.ok(Command::SetGcSettings(GcSettings { undo: DAY, untagged, ..GcSettings::default() }));
+        if untagged.is_none() {
+            world.ok(put_retention("all", retention("untaggedFor: 1d")));
+        }
+        sync(&mut world, None, None);
+        let subject = Some(world.push_image("a", b"untagged", &[]));
+        let referrer = PutManifest { subject, ..manifest("a", b"signature", &[], &[], &[]) };
+        world.ok(put(referrer.clone()));
+        for missing in [1, 0] {
+            let mut report = Report { position: Some(world.position), ..Report::default() };
+            report.counts.missing = missing;
+            let differences = Vec::new();
+            world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
+            for _ in 0..3 {
+                world.later(2 * DAY);
+                world.expire();
+                world.pass();
+            }
+            assert_eq!(has_manifest(&world, "a", referrer.digest), missing > 0, "{untagged:?}, {missing}");
+        }
+    }
+}
+
+#[test]
 fn waiting_periods_begin_again_when_the_source_no_longer_decides_what_is_retained() {
     let endings = [
         manage("old", ReplicationChange::Detach),
