@@ -327,7 +327,7 @@ pub async fn bootstrap_cluster(local: &LocalIndex, id: String) -> Result<Cluster
     roadstead_types::random::fill(&mut key).map_err(OpenError::Random)?;
     let upload_key = bytes::Bytes::copy_from_slice(&key);
     let level = super::feature_level::of_new_cluster(local).await;
-    let bootstrap = Bootstrap { cluster: id, epoch: 1, upload_key, level };
+    let bootstrap = Bootstrap { cluster: id, epoch: crate::state::FIRST_EPOCH, upload_key, level };
     let request = new_request_id(local.time()).map_err(OpenError::Prepare)?;
     let reply = local.submit(request, None, Command::Bootstrap(bootstrap)).await.map_err(OpenError::Prepare)?;
     if let Err(refusal) = reply {
