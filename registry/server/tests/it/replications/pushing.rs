@@ -112,21 +112,51 @@ async fn a_refusal_of_the_target_is_reported_with_its_cause() {
 }
 
 #[tokio::test]
-async fn a_large_layer_delays_no_later_tag_and_goes_on_at_a_roadstead_after_a_kill() {
-    let (mut here, there) = tokio::join!(site(&[]), site(&[]));
+async fn a_large_layer_delays_no_later_tag() {
+    let (here, there) = tokio::join!(site(&[]), site(&[]));
     push_to(&here, there.url(), "bandwidth: 128Ki");
     task(&here, "sync").unwrap();
-    let large = here.client().push_image("app", "large", &"x".repeat(64 << 20)).await;
+    let large = here.client().push_image("app", "large", &"x".repeat(40 << 20)).await;
     eventually("the layer is being sent", async || sent_mib(&here).await > 0.1).await;
     arrives(&there, "app", "small", Some(here.client().push_image("app", "small", "small").await)).await;
     assert_eq!(digest(&there, "app", "large").await, None);
+    push_to(&here, there.url(), "");
+    arrives(&there, "app", "large", Some(large)).await;
+}
 
+#[tokio::test]
+async fn a_large_layer_goes_on_at_a_roadstead_after_a_kill() {
+    let (mut here, there) = tokio::join!(site(&[]), site(&[]));
+    let large = here.client().push_image("app", "large", &"x".repeat(56 << 20)).await;
     push_to(&here, there.url(), "bandwidth: 8Mi");
-    eventually("the second chunk has begun", async || sent_mib(&here).await > 42.0).await;
+    eventually("the second chunk has begun", async || sent_mib(&here).await > 34.0).await;
     here.kill();
     here.restart().await;
     arrives(&there, "app", "large", Some(large)).await;
-    assert!(sent_mib(&here).await < 33.0);
+    // The last 24 MiB go twice if the target records the interrupted request late.
+    let sent = sent_mib(&here).await;
+    assert!(sent < 49.0, "{sent} MiB were sent after the kill");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_failed_chunk_an_upload_goes_on_only_if_the_target_has_more_of_it() {
+    let (server, target) = start(&[]).await;
+    server.client().push_image("app", "large", &"x".repeat(33 << 20)).await;
+    let upload = server.client().start_upload("app").await;
+    let upload = &upload[upload.find("/v2/").unwrap()..];
+    let answer = |refusal: u16, range: &str| {
+        let begun = FixedAnswer::new("POST uploads", 202).header("location", upload);
+        let status = FixedAnswer::new("GET uploads", 204).header("range", range);
+        take_all(&target, &[begun, status, FixedAnswer::new("PATCH", refusal)]);
+    };
+    answer(416, "0-0");
+    push_to(&server, &target.url(), "");
+    assert_has(&task(&server, "sync").unwrap_err(), &["app:large"]);
+    // Every chunk fails, but the whole layer has arrived.
+    for status in [416, 502] {
+        answer(status, &format!("0-{}", (33 << 20) - 1));
+        task(&server, "sync").unwrap();
+    }
 }
 
 #[tokio::test]

@@ -18,6 +18,10 @@ use roadstead_store::blob_reader;
 /// Small enough for the lowest bandwidth.
 const PIECE_BYTES: usize = 64 << 10;
 
+fn upload_id(url: &Url) -> &str {
+    url.path().rsplit('/').next().unwrap_or_default()
+}
+
 impl PushedRepository<'_> {
     pub async fn send_blob(&self, blob: &Blob) -> CopyResult {
         let active = &self.pass.active;
@@ -58,7 +62,7 @@ impl PushedRepository<'_> {
             }
         }
         let url = self.ask(|| active.remote.begin_upload(&self.path)).await?;
-        let id = RawUploadId(url.path().rsplit('/').next().unwrap_or_default().to_owned());
+        let id = RawUploadId(upload_id(&url).to_owned());
         let _ = active.resumes_uploads.set(id.has_our_layout());
         if !id.has_our_layout() {
             return Ok(None);
@@ -72,8 +76,15 @@ impl PushedRepository<'_> {
         while offset < blob.size {
             let end = blob.size.min(offset + chunk_bytes(blob.size));
             let content = || self.read(blob, offset..end).err_into().boxed();
-            limits.patiently(|| remote.upload_chunk(&self.path, url.clone(), offset..end, content())).await?;
-            offset = end;
+            let sent = limits.patiently(|| remote.upload_chunk(&self.path, url.clone(), offset..end, content())).await;
+            offset = match sent {
+                Ok(()) => end,
+                // The target keeps what an interrupted request has sent, and may record it after the next one began.
+                Err(error) => match limits.patiently(|| remote.upload_status(&self.path, upload_id(&url))).await {
+                    Ok((_, reached)) if reached > offset => reached,
+                    _ => return Err(error),
+                },
+            };
         }
         limits.patiently(|| remote.finish_upload(&self.path, url.clone(), blob.digest)).await
     }
