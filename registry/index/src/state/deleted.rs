@@ -2,6 +2,7 @@
 //! grace period of the blobs begins.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
 use super::{Entry, blobs, images, links, mirrors, pulls, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
 use roadstead_protocol::changes;
 use roadstead_protocol::command::ManifestPart;
 use roadstead_types::digest::Digest;
@@ -46,6 +47,27 @@ pub fn get(
 /// The digests of the deleted manifests of a repository, at most `limit`.
 pub fn digests(records: &dyn Records, name: &RepositoryName, limit: usize) -> Result<Vec<Digest>, RecordsError> {
     manifests::digests_in(records, Table::DeletedManifests, name, limit)
+}
+
+/// Visits the repositories with deleted manifests whose names begin with `prefix`.
+pub fn visit_repositories(
+    records: &dyn Records,
+    prefix: &str,
+    visit: &mut dyn FnMut(RepositoryName) -> ControlFlow<()>,
+) -> Result<(), RecordsError> {
+    let (mut from, to) = (prefix.as_bytes().to_vec(), prefix_end(prefix.as_bytes()));
+    loop {
+        let mut next = None;
+        records.scan(Table::DeletedManifests, &from, &to, false, &mut |key, _| {
+            next = keys::after_repository(key).map(|(name, _)| name);
+            ControlFlow::Break(())
+        })?;
+        let Some(name) = next else { return Ok(()) };
+        from = prefix_end(&keys::repository(&name));
+        if visit(name).is_break() {
+            return Ok(());
+        }
+    }
 }
 
 /// Reads a record for a list. `key` is the part after the repository.

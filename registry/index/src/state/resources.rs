@@ -5,11 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use super::access::guard::ResolvedCaller;
 use super::access::invalid;
+use super::access::{authors, delegation};
 use super::query::Query;
 use super::retention::{self, deletions, knowledge};
 use super::{Entry, cache_traffic, notes, replications, settings, statistics, stored, webhooks};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
+use roadstead_protocol::access::delegation::{ObjectKind, ObjectName};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::is_account_name;
@@ -102,25 +104,24 @@ pub fn authorize(
     caller: &ResolvedCaller,
     change: &ResourceChange,
 ) -> Result<Result<(), Denial>, RecordsError> {
-    let of_retention = |name| retention::get(records, name).map(|found| found.map(|found| found.repositories));
-    let of_webhook = |name| webhooks::get(records, name).map(|found| found.map(|found| found.webhook.repositories));
-    let (before, after): (_, &[Pattern]) = match change {
+    use ObjectKind::{Retention, Webhook};
+    let (kind, name, after): (_, _, &[Pattern]) = match change {
         ResourceChange::Describe { repository, .. } | ResourceChange::Deprecate { repository, .. } => {
             return Ok(caller.check(Verb::Push, repository).and_then(|()| caller.check(Verb::Overwrite, repository)));
         }
-        ResourceChange::PutRetention { name, retention } => (of_retention(name)?, &retention.repositories),
+        ResourceChange::PutRetention { name, retention } => (Retention, name, &retention.repositories),
         ResourceChange::DeleteRetention { name } | ResourceChange::ConfirmRetention { name, .. } => {
-            (of_retention(name)?, &[])
+            (Retention, name, &[])
         }
-        ResourceChange::PutWebhook { name, webhook } => (of_webhook(name)?, &webhook.repositories),
-        ResourceChange::DeleteWebhook { name } | ResourceChange::ResendWebhook { name, .. } => (of_webhook(name)?, &[]),
+        ResourceChange::PutWebhook { name, webhook } => (Webhook, name, &webhook.repositories),
+        ResourceChange::DeleteWebhook { name } | ResourceChange::ResendWebhook { name, .. } => (Webhook, name, &[]),
         ResourceChange::PutResource { name, resource, .. } => {
             return authorize_stored(records, caller, name, Some(resource));
         }
         ResourceChange::DeleteResource { name } => return authorize_stored(records, caller, name, None),
         ResourceChange::Replication { .. } => return Ok(caller.check_administrator()),
     };
-    Ok(check_managed(caller, before.iter().flatten().chain(after)))
+    check_managed(records, caller, &ObjectName { kind, name: name.clone() }, after)
 }
 
 fn authorize_stored(
@@ -130,20 +131,25 @@ fn authorize_stored(
     after: Option<&StoredResource>,
 ) -> Result<Result<(), Denial>, RecordsError> {
     let before = stored::get(records, name)?.map(|found| found.resource);
-    let both = || before.iter().chain(after);
-    if both().any(|resource| resource.grants.is_empty() || resource.rule.is_some()) {
+    if before.iter().chain(after).any(|resource| resource.grants.is_empty() || resource.rule.is_some()) {
         return Ok(caller.check_administrator());
     }
-    Ok(check_managed(caller, both().flat_map(|resource| &resource.grants).map(|grant| &grant.repositories)))
+    let after = after.into_iter().flat_map(|resource| &resource.grants).map(|grant| &grant.repositories);
+    check_managed(records, caller, &ObjectName { kind: ObjectKind::Resource, name: name.to_owned() }, after)
 }
 
-fn check_managed<'p>(caller: &ResolvedCaller, mut patterns: impl Iterator<Item = &'p Pattern>) -> Result<(), Denial> {
-    let area = caller.managed_area();
-    if !area.is_empty() && patterns.all(|pattern| area.contains(pattern)) {
-        Ok(())
-    } else {
-        caller.check_administrator()
-    }
+fn check_managed<'p>(
+    records: &dyn Records,
+    caller: &ResolvedCaller,
+    object: &ObjectName,
+    after: impl IntoIterator<Item = &'p Pattern>,
+) -> Result<Result<(), Denial>, RecordsError> {
+    let (area, before) = (caller.managed_area(), delegation::stored_grants(records, object)?);
+    let is_own = before.is_some() && authors::is_own(records, caller, object.kind, &object.name)?;
+    let is_managed = !area.is_empty()
+        && area.manages(before.iter().flatten().map(|grant| &grant.repositories), is_own)
+        && after.into_iter().all(|pattern| area.contains(pattern));
+    Ok(if is_managed { Ok(()) } else { caller.check_administrator() })
 }
 
 impl Query for GetRevisions {

@@ -234,7 +234,7 @@ impl Query for ListClusters {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let found = scan_prefix_decoded::<ClusterRecord>(records, Table::Uses, &[uses::CLUSTER_KEY], usize::MAX)?;
         let view = |(key, record): (Vec<u8>, ClusterRecord)| {
-            let ClusterRecord { owner, reported, images, revision } = record;
+            let ClusterRecord { owner, reported, images, revision, .. } = record;
             ClusterImageUsage {
                 cluster: String::from_utf8_lossy(&key[1..]).into_owned(),
                 owner,

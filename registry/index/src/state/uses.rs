@@ -4,6 +4,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::access::authors;
+use super::access::guard::ResolvedCaller;
 use super::retention::knowledge::Silences;
 use super::{Entry, retention, scans};
 use crate::db::keys;
@@ -23,6 +25,9 @@ pub const CLUSTER_KEY: u8 = b'c';
 pub const IMAGE_KEY: u8 = b'i';
 const LIST_KEY: u8 = b'l';
 
+/// The most clusters that the robots of one repository administrator report: a fifth of all.
+const MAX_DELEGATED_CLUSTERS: u64 = 200;
+
 /// The images that one entry removes from the list of a forgotten cluster.
 const FORGOTTEN_IMAGES: usize = if cfg!(test) { 3 } else { 5000 };
 
@@ -35,6 +40,9 @@ pub struct ClusterRecord {
     pub reported: Option<Time>,
     pub images: u64,
     pub revision: u64,
+    /// The [`authors`] behind the robot that reported first. It counts toward their shares, also after that robot is deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repository_admins: Vec<u64>,
 }
 
 pub fn key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
@@ -99,6 +107,32 @@ fn check(report: &ReportImageUsage) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// The record of a cluster that reports for the first time, if there is room for it.
+fn new_cluster(records: &dyn Records, entry: &Entry<'_>) -> Result<Result<ClusterRecord, Refusal>, RecordsError> {
+    let owner = entry.who.map(str::to_owned);
+    let repository_admins: Vec<_> =
+        authors::caller(records, entry)?.iter().flat_map(ResolvedCaller::repository_admins).collect();
+    let clusters = scan_prefix_decoded::<ClusterRecord>(records, Table::Uses, &[CLUSTER_KEY], usize::MAX)?;
+    let own = clusters.iter().filter(|(_, cluster)| cluster.owner == owner);
+    let delegated = clusters
+        .iter()
+        .filter(|(_, cluster)| cluster.repository_admins.iter().any(|id| repository_admins.contains(id)));
+    for (what, count, most) in [
+        ("clusters", clusters.len(), MAX_CLUSTERS),
+        ("clusters of one account", own.count(), MAX_CLUSTERS_PER_ACCOUNT),
+        ("clusters of one repository administrator", delegated.count(), MAX_DELEGATED_CLUSTERS),
+    ] {
+        if count as u64 >= most {
+            return Ok(Err(if entry.level < DRAFT_LEVEL {
+                Refusal::TooManyChanges { what: what.into(), most }
+            } else {
+                Refusal::AccessInvalid { reason: format!("at most {most} {what} can report; forget one that is gone") }
+            }));
+        }
+    }
+    Ok(Ok(ClusterRecord { owner, repository_admins, ..ClusterRecord::default() }))
+}
+
 pub fn report(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
@@ -110,20 +144,10 @@ pub fn report(
     let name = report.cluster.as_str();
     let mut cluster = match cluster(transaction, name)? {
         Some(cluster) if cluster.revision == report.revision => cluster,
-        None if report.revision == 0 => {
-            let owner = entry.who.map(str::to_owned);
-            let clusters = scan_prefix_decoded::<ClusterRecord>(transaction, Table::Uses, &[CLUSTER_KEY], usize::MAX)?;
-            let own = clusters.iter().filter(|(_, cluster)| cluster.owner == owner).count() as u64;
-            for (what, count, most) in [
-                ("clusters", clusters.len() as u64, MAX_CLUSTERS),
-                ("clusters of one account", own, MAX_CLUSTERS_PER_ACCOUNT),
-            ] {
-                if count >= most {
-                    return Ok(Err(Refusal::TooManyChanges { what: what.into(), most }));
-                }
-            }
-            ClusterRecord { owner, ..ClusterRecord::default() }
-        }
+        None if report.revision == 0 => match new_cluster(transaction, entry)? {
+            Ok(cluster) => cluster,
+            Err(refusal) => return Ok(Err(refusal)),
+        },
         _ => return Ok(Err(Refusal::Outdated)),
     };
     for image in &report.remove {

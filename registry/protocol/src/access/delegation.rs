@@ -101,7 +101,7 @@ pub struct GetAuthors {
     pub names: Vec<String>,
 }
 
-/// Lists the objects of an author.
+/// Lists the objects of an author, and the robots of others that have a token from it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListAuthored {
     pub subject: String,

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::authorize::{Principal, Rules};
-use super::delegation::Reach;
+use super::delegation::{ObjectName, Reach};
 use super::pattern::{Part, Pattern, matches_glob};
 use super::policy::{Policy, Rule, Verb, Verbs};
 use crate::retention::matches_any;
@@ -29,11 +29,14 @@ pub struct RepositoryAdmin {
     /// Where a repository administrator has each verb. `None` for all others, and from an index node of an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reach: Option<Reach>,
+    /// The objects that its permissions bound. Listed only if a part of its area is denied: see [`ManagedArea::manages`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own: Vec<ObjectName>,
 }
 
 impl RepositoryAdmin {
     pub fn administrator() -> Self {
-        Self { is_administrator: true, area: ManagedArea::everything(), reach: None }
+        Self { is_administrator: true, area: ManagedArea::everything(), ..Self::default() }
     }
 
     /// Whether the caller administers anything.
@@ -114,6 +117,10 @@ impl ManagedArea {
         is_covered(&self.denied, pattern)
     }
 
+    pub fn has_denied(&self) -> bool {
+        !self.denied.is_empty()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.allowed.is_empty()
     }
@@ -128,7 +135,12 @@ impl ManagedArea {
         self.contains_except(pattern, |_| false)
     }
 
-    /// The same without regard to some of the denied patterns.
+    /// Whether an existing object with these patterns can be managed. The caller's own object does not act where the caller is denied.
+    pub fn manages<'p>(&self, patterns: impl IntoIterator<Item = &'p Pattern>, is_own: bool) -> bool {
+        patterns.into_iter().all(|pattern| self.contains_except(pattern, |_| is_own))
+    }
+
+    /// Like [`Self::contains`], without regard to some of the denied patterns.
     pub fn contains_except(&self, pattern: &Pattern, is_excepted: impl Fn(&Pattern) -> bool) -> bool {
         is_covered(&self.allowed, pattern)
             && self.denied.iter().all(|denied| !denied.overlaps(pattern) || is_excepted(denied))

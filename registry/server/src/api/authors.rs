@@ -6,9 +6,9 @@ use roadstead_index::IndexError;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthorless, ObjectKind, ObjectName,
 };
+use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The most objects without an author that the status lists.
@@ -28,11 +28,20 @@ impl ApiContext<'_> {
         self.reach.is_none_or(|reach| reach.has(verb, repository))
     }
 
+    /// Whether the answer can be about an existing object with these patterns.
+    pub(crate) fn shows_object<'p>(
+        &self,
+        kind: ObjectKind,
+        name: &str,
+        patterns: impl IntoIterator<Item = &'p Pattern>,
+    ) -> bool {
+        self.area
+            .is_none_or(|area| area.manages(patterns, self.own.iter().any(|own| own.kind == kind && own.name == name)))
+    }
+
     /// Refuses a change by which a repository administrator would get more than it has.
-    pub(super) async fn check_delegation(&self, command: &Command) -> Result<(), IndexError> {
-        if let (RequestOrigin::Client(request), Some(_), Command::Access(change)) = (self.by, self.area, command)
-            && request.level().await? < DRAFT_LEVEL
-        {
+    pub(crate) async fn check_delegation(&self, change: &AccessChange) -> Result<(), IndexError> {
+        if let (RequestOrigin::Client(request), Some(_)) = (self.by, self.area) {
             let check = CheckDelegation { caller: request.caller.clone(), change: change.without_secrets() };
             unless_older(request.query_authorized(check).await)?;
         }

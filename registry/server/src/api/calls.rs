@@ -70,6 +70,7 @@ impl AdminRpcServer {
             config: &self.config,
             area: None,
             reach: None,
+            own: &[],
         };
         operation.authorize(context).await?.run(&call.body).await
     }

@@ -23,7 +23,7 @@ use roadstead_config::AnonymousAccess;
 use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind as Proven, Denial};
-use roadstead_protocol::access::delegation::Reach;
+use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::managed_area::{ManagedArea, RepositoryAdmin};
 use roadstead_protocol::access::messages::{
     AccessChange, AccountKind, AccountView, GetRepositoryAdmin, RequestedPermission,
@@ -59,6 +59,8 @@ pub struct ApiContext<'a> {
     pub area: Option<&'a ManagedArea>,
     /// Where that caller has each verb. Answers have nothing from repositories that it cannot pull.
     pub reach: Option<&'a Reach>,
+    /// See [`RepositoryAdmin::own`].
+    pub own: &'a [ObjectName],
 }
 
 impl<'d> ApiContext<'d> {
@@ -72,6 +74,7 @@ impl<'d> ApiContext<'d> {
             config: &request.app.config,
             area: None,
             reach: None,
+            own: &[],
         }
     }
 
@@ -81,7 +84,11 @@ impl<'d> ApiContext<'d> {
 
     /// Submits a change. The index checks the caller's permission again when it applies the change.
     pub(crate) async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
-        self.check_delegation(&command).await?;
+        if let (Some(_), Command::Access(change)) = (self.area, &command)
+            && self.level().await? < DRAFT_LEVEL
+        {
+            self.check_delegation(change).await?;
+        }
         match self.by {
             RequestOrigin::HostAdministrator => Ok(self.admission().submit(Some("machine"), command).await?.0),
             RequestOrigin::Client(request) => request.submit(command).await,
@@ -194,7 +201,11 @@ impl<'d> ApiContext<'d> {
         let is_managed = || {
             account.kind == AccountKind::Robot
                 && !account.grants.is_empty()
-                && account.grants.iter().all(|grant| self.shows(&grant.repositories))
+                && self.shows_object(
+                    ObjectKind::Robot,
+                    &account.name,
+                    account.grants.iter().map(|grant| &grant.repositories),
+                )
         };
         self.area.is_none() || is_managed()
     }
@@ -280,12 +291,12 @@ pub(crate) struct Authorized<'a> {
 
 impl Authorized<'_> {
     pub(crate) fn context(&self) -> ApiContext<'_> {
-        let repository_admin = self.repository_admin.as_ref();
-        let (area, reach) = (
-            repository_admin.map(|repository_admin| &repository_admin.area),
-            repository_admin.and_then(|repository_admin| repository_admin.reach.as_ref()),
-        );
-        ApiContext { area, reach, ..self.context }
+        match &self.repository_admin {
+            Some(RepositoryAdmin { area, reach, own, .. }) => {
+                ApiContext { area: Some(area), reach: reach.as_ref(), own, ..self.context }
+            }
+            None => ApiContext { area: None, reach: None, own: &[], ..self.context },
+        }
     }
 }
 

@@ -99,6 +99,17 @@ pub fn repository_admins_of(records: &dyn Records, kind: ObjectKind, name: &str)
     Ok(of(records, kind, name)?.map(|found| found.repository_admins).unwrap_or_default())
 }
 
+/// Whether the permissions of a caller bound an object.
+pub fn is_own(
+    records: &dyn Records,
+    caller: &ResolvedCaller,
+    kind: ObjectKind,
+    name: &str,
+) -> Result<bool, RecordsError> {
+    let Some(id) = id_of(records, caller.author_subject())? else { return Ok(false) };
+    Ok(repository_admins_of(records, kind, name)?.contains(&id))
+}
+
 /// The objects of an author and of its robots, of one kind or of all.
 pub fn objects(records: &dyn Records, id: u64, kind: Option<ObjectKind>) -> Result<Vec<ObjectName>, RecordsError> {
     let prefix = format!("authors/list/{id}/{}", kind.map_or("", <&str>::from));
@@ -125,7 +136,7 @@ fn enroll(transaction: &mut Transaction<'_>, entry: &Entry<'_>, author: &Author)
 }
 
 /// The caller of an entry, which is authorized already. `None` for the host and the operator.
-fn caller(records: &dyn Records, entry: &Entry<'_>) -> Result<Option<ResolvedCaller>, RecordsError> {
+pub fn caller(records: &dyn Records, entry: &Entry<'_>) -> Result<Option<ResolvedCaller>, RecordsError> {
     Ok(entry.caller.map(|caller| guard::resolve_caller(records, caller)).transpose()?.and_then(Result::ok))
 }
 
@@ -237,7 +248,7 @@ fn forget(transaction: &mut Transaction<'_>, object: &ObjectName) -> Result<(), 
     Ok(())
 }
 
-/// Fixes the reach of an author that leaves. Its objects go on, and later changes of policies neither stop nor widen them.
+/// Fixes the reach of an author that leaves. Its objects go on, and later changes of policies do not change that reach.
 fn retire(transaction: &mut Transaction<'_>, subject: &str) -> Result<(), RecordsError> {
     let Some(id) = id_of(transaction, subject)? else { return Ok(()) };
     let author = get(transaction, id)?;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
-use super::super::{repositories, retention, settings, stored, uses, webhooks};
+use super::super::{deleted, repositories, retention, settings, stored, uses, webhooks};
 use super::guard::ResolvedCaller;
 use super::guard::bounds::Bound;
 use super::{MAX_LOOKUP_NAME_BYTES, accounts, authors, policies};
@@ -19,6 +19,7 @@ use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::access::policy::{Grant, Policy, Rule, Verb, Verbs};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::resource::ResourceChange;
+use roadstead_types::repository_name::RepositoryName;
 
 /// What a change does with an object.
 #[derive(Debug)]
@@ -48,18 +49,19 @@ fn write_once_verbs() -> Verbs {
     Verbs::of([Verb::Overwrite, Verb::Delete])
 }
 
-/// Write-once does not bind those who have `admin`.
-fn grants_of_policy(policy: &Policy, verbs: impl Fn(&Rule) -> Verbs) -> Vec<Grant> {
+/// The verbs that a policy gives or takes. Write-once does not bind those who have `admin`.
+fn grants_of_policy(policy: &Policy) -> Vec<Grant> {
     let implied = |verbs: Verbs| if verbs.has(Verb::Admin) { verbs.union(write_once_verbs()) } else { verbs };
-    policy.rules.iter().flat_map(|rule| grants(&rule.repositories, implied(verbs(rule)))).collect()
+    let rules =
+        policy.rules.iter().flat_map(|rule| grants(&rule.repositories, implied(rule.allows().union(rule.deny))));
+    rules.chain(policy.write_once.iter().flat_map(|entry| grants(&entry.repositories, write_once_verbs()))).collect()
 }
 
 /// The object that a change is about.
 pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
     use ObjectKind::{Resource, Retention, Robot, Webhook};
-    let policy = |after: Option<&Policy>| {
-        after.map_or(Action::Delete, |policy| Action::Define(grants_of_policy(policy, Rule::allows)))
-    };
+    let policy =
+        |after: Option<&Policy>| after.map_or(Action::Delete, |policy| Action::Define(grants_of_policy(policy)));
     let (kind, name, action) = match change {
         AccessChange::PutAccount(put) if put.kind != AccountKind::Robot => return None,
         AccessChange::PutAccount(put) if put.is_new || put.grants.is_some() => {
@@ -117,11 +119,7 @@ pub fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
 pub fn stored_grants(records: &dyn Records, object: &ObjectName) -> Result<Option<Vec<Grant>>, RecordsError> {
     let (name, verbs) = (object.name.as_str(), verbs_of(object.kind));
     Ok(match object.kind {
-        ObjectKind::Policy => policies::get(records, name)?.map(|found| {
-            let mut all = grants_of_policy(&found, |rule| rule.allows().union(rule.deny));
-            all.extend(found.write_once.iter().flat_map(|entry| grants(&entry.repositories, write_once_verbs())));
-            all
-        }),
+        ObjectKind::Policy => policies::get(records, name)?.map(|found| grants_of_policy(&found)),
         ObjectKind::Retention => retention::get(records, name)?.map(|found| grants(&found.repositories, verbs)),
         ObjectKind::Resource => stored::get(records, name)?.map(|found| found.resource.grants),
         ObjectKind::Robot => accounts::get(records, name)?.map(|found| found.grants),
@@ -150,7 +148,7 @@ pub fn allows(records: &dyn Records, caller: &ResolvedCaller, change: &AccessCha
     }
     let has_bounds = settings::level(records)? >= DRAFT_LEVEL;
     let repository_admins = authors::repository_admins_of(records, object.kind, &object.name)?;
-    let is_own = authors::id_of(records, caller.author_subject())?.is_some_and(|id| repository_admins.contains(&id));
+    let is_own = authors::is_own(records, caller, object.kind, &object.name)?;
     let stored = stored_grants(records, &object)?;
     // The token of a robot can remove the lists that it has reported. At the feature level, a new robot has none.
     if is_robot && !is_own && (stored.is_some() || !has_bounds) && uses::has_reported(records, &robot(&object.name))? {
@@ -174,8 +172,8 @@ fn robot(name: &str) -> String {
     format!("{}:{name}", AccountKind::Robot.into_str())
 }
 
-/// Whether a pattern with `{user}` would give a robot of this name repositories that exist and that the caller cannot use in that way,
-/// such as those of a person from LDAP.
+/// Whether a pattern with `{user}` would give a robot of this name repositories that the caller cannot use in that way, such as those of
+/// a person from LDAP. Those that can be restored count, and so do those that are too many to check.
 fn is_name_of_others(records: &dyn Records, caller: &ResolvedCaller, name: &str) -> Result<bool, RecordsError> {
     let (no_groups, subject) = (BTreeSet::new(), robot(name));
     let names = PatternVariables { user: Some(name), groups: &no_groups };
@@ -183,17 +181,16 @@ fn is_name_of_others(records: &dyn Records, caller: &ResolvedCaller, name: &str)
     let (mut is_found, mut scanned) = (false, 0);
     for rule in caller.rules().all().filter(applies) {
         for pattern in rule.repositories.iter().filter(|pattern| pattern.as_str().contains("{user}")) {
+            let mut visit = |found: RepositoryName| {
+                scanned += 1;
+                is_found |= scanned > MAX_SCANNED_RECORDS
+                    || (pattern.matches(found.as_str(), names)
+                        && rule.allows().iter().any(|verb| caller.check(verb, &found).is_err()));
+                if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            };
             for prefix in pattern.prefixes(names) {
-                repositories::visit_with_prefix(records, prefix.as_bytes(), &prefix, &mut |found| {
-                    scanned += 1;
-                    is_found |= pattern.matches(found.as_str(), names)
-                        && rule.allows().iter().any(|verb| caller.check(verb, &found).is_err());
-                    if is_found || scanned >= MAX_SCANNED_RECORDS {
-                        ControlFlow::Break(())
-                    } else {
-                        ControlFlow::Continue(())
-                    }
-                })?;
+                repositories::visit_with_prefix(records, prefix.as_bytes(), &prefix, &mut visit)?;
+                deleted::visit_repositories(records, &prefix, &mut visit)?;
             }
         }
     }

@@ -6,8 +6,9 @@ use super::super::query::Query;
 use super::super::retention;
 use super::accounts::Account;
 use super::delegation::{self, grants, verbs_of};
+use super::tokens::Token;
 use super::{authors, guard, policies};
-use crate::db::records::{Records, RecordsError, Table, decode};
+use crate::db::records::{Records, RecordsError, Table, decode, try_scan};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,
@@ -45,7 +46,17 @@ impl Query for ListAuthored {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        authors::id_of(records, &self.subject)?.map_or(Ok(Vec::new()), |id| authors::objects(records, id, None))
+        let Some(id) = authors::id_of(records, &self.subject)? else { return Ok(Vec::new()) };
+        let mut objects = authors::objects(records, id, None)?;
+        try_scan(records, Table::Tokens, (&[], &[]), false, |_, value| {
+            let token: Token = decode(Table::Tokens, value)?;
+            let robot = ObjectName { kind: ObjectKind::Robot, name: token.account };
+            if token.repository_admins.contains(&id) && !objects.contains(&robot) {
+                objects.push(robot);
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(objects)
     }
 }
 

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use super::accounts::{self, Account};
 use super::guard::ResolvedCaller;
-use super::policies;
+use super::{authors, policies};
 use crate::db::records::{Records, RecordsError};
+use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, PutAccount};
 use roadstead_protocol::access::policy::{Grant, Verb};
@@ -25,8 +26,13 @@ pub fn allows(
         Ok::<_, RecordsError>(policies::get(records, name)?.is_none_or(|policy| area.contains_policy(&policy)))
     };
     let manages_robot = |name: &str| {
-        let robot = accounts::get(records, name)?;
-        Ok::<_, RecordsError>(robot.is_some_and(|robot| is_managed(repository_admin, &area, name, &robot)))
+        let Some(robot) = accounts::get(records, name)? else { return Ok(false) };
+        let is_own = authors::is_own(records, repository_admin, ObjectKind::Robot, name)?;
+        Ok::<_, RecordsError>(
+            is_plain_robot(&robot)
+                && are_in(&area, &robot.grants, is_own)
+                && covers_robot_permissions(repository_admin, name),
+        )
     };
     Ok(match change {
         AccessChange::PutPolicy { name, policy } => area.contains_policy(policy) && manages_policy(name)?,
@@ -40,7 +46,7 @@ pub fn allows(
                 && put.is_administrator != Some(true)
                 && put.is_scanner != Some(true);
             let grants = put.grants.as_deref();
-            let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants));
+            let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants, false));
             let may_exist = match put {
                 PutAccount { is_new: true, name, .. } => {
                     grants.is_some() && covers_robot_permissions(repository_admin, name)
@@ -74,17 +80,13 @@ pub fn allows(
     })
 }
 
-/// Whether an account is a robot that can do nothing but what the repository administrator could allow it.
-pub fn is_managed(repository_admin: &ResolvedCaller, area: &ManagedArea, name: &str, account: &Account) -> bool {
-    account.kind == AccountKind::Robot
-        && account.groups.is_empty()
-        && !account.is_scanner
-        && are_in(area, &account.grants)
-        && covers_robot_permissions(repository_admin, name)
+/// Whether an account is a robot that gets no permissions from a group, or as a scanner.
+fn is_plain_robot(account: &Account) -> bool {
+    account.kind == AccountKind::Robot && account.groups.is_empty() && !account.is_scanner
 }
 
-fn are_in(area: &ManagedArea, grants: &[Grant]) -> bool {
-    !grants.is_empty() && grants.iter().all(|grant| area.contains(&grant.repositories))
+fn are_in(area: &ManagedArea, grants: &[Grant], is_own: bool) -> bool {
+    !grants.is_empty() && area.manages(grants.iter().map(|grant| &grant.repositories), is_own)
 }
 
 /// Whether the repository administrator has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get

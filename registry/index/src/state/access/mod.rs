@@ -5,7 +5,7 @@ pub mod audit;
 mod audit_queries;
 pub mod authors;
 pub mod content_hash;
-mod delegation;
+pub(super) mod delegation;
 mod delegation_queries;
 pub mod guard;
 pub mod issuers;

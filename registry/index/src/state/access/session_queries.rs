@@ -1,9 +1,8 @@
 //! Queries of sessions, of people from issuers, and of what a caller administers.
 
 use super::super::{queries, settings};
-use super::guard::{self, ResolvedCaller};
 use super::people::ExternalUser;
-use super::sessions;
+use super::{authors, guard, sessions};
 use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::query::Query;
 use roadstead_config::AnonymousAccess;
@@ -63,16 +62,23 @@ impl Query for GetRepositoryAdmin {
     const NAME: &'static str = "get_manager";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let has_repository_admins = settings::level(records)? >= SESSIONS_LEVEL;
-        let repository_admin = |resolved: ResolvedCaller| match resolved.check_administrator() {
-            Ok(()) => RepositoryAdmin::administrator(),
-            Err(_) if has_repository_admins => {
-                let area = resolved.managed_area();
-                let reach = (!area.is_empty()).then(|| Reach::of(|verb| resolved.area(verb)));
-                RepositoryAdmin { is_administrator: false, area, reach }
-            }
-            Err(_) => RepositoryAdmin::default(),
+        let resolved = match guard::resolve_caller(records, &self.caller)? {
+            Ok(resolved) if resolved.check_administrator().is_ok() => return Ok(Ok(RepositoryAdmin::administrator())),
+            Ok(_) if settings::level(records)? < SESSIONS_LEVEL => return Ok(Ok(RepositoryAdmin::default())),
+            Ok(resolved) => resolved,
+            Err(denial) => return Ok(Err(denial)),
         };
-        Ok(guard::resolve_caller(records, &self.caller)?.map(repository_admin))
+        let (area, mut own) = (resolved.managed_area(), Vec::new());
+        let reach = (!area.is_empty()).then(|| Reach::of(|verb| resolved.area(verb)));
+        if area.has_denied()
+            && let Some(id) = authors::id_of(records, resolved.author_subject())?
+        {
+            for object in authors::objects(records, id, None)? {
+                if authors::repository_admins_of(records, object.kind, &object.name)?.contains(&id) {
+                    own.push(object);
+                }
+            }
+        }
+        Ok(Ok(RepositoryAdmin { is_administrator: false, area, reach, own }))
     }
 }

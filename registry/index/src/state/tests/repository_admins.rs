@@ -1,5 +1,6 @@
 //! What callers may change who have the verb `admin` on some repositories.
 
+mod clusters;
 pub(super) mod delegation;
 mod never_widens;
 mod stored;

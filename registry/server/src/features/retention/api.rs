@@ -22,7 +22,7 @@ const MAX_REPLAY_DAYS: u64 = 366;
 async fn views(context: ApiContext<'_>) -> Result<Vec<RetentionView>, ApiError> {
     context.check_level(RETENTION_LEVEL).await?;
     let mut views = context.index.query(ListRetentions { now: context.index.time() }).await?;
-    views.retain(|view| view.retention.repositories.iter().all(|pattern| context.shows(pattern)));
+    views.retain(|view| context.shows_object(ObjectKind::Retention, &view.name, &view.retention.repositories));
     for view in &mut views {
         let listed = view.exceeded_limits.len();
         view.exceeded_limits.retain(|(repository, _)| context.reaches(Verb::Pull, repository));

@@ -18,7 +18,9 @@ async fn shown<K: StoredKind>(
 ) -> ApiResult<Vec<Named<K>>> {
     let mut all = Vec::new();
     for (name, StoredRecord { resource: StoredResource { spec, grants, .. }, revision, state, failures }) in records {
-        let is_managed = !grants.is_empty() && grants.iter().all(|grant| context.shows(&grant.repositories));
+        let patterns = grants.iter().map(|grant| &grant.repositories);
+        let is_managed =
+            !grants.is_empty() && context.shows_object(ObjectKind::Resource, &stored_name(K::PLURAL, &name), patterns);
         if context.area.is_none() || is_managed {
             let spec = serde_json::from_str(&spec).map_err(|error| internal_error().cause(error))?;
             let status = (!K::IS_RULE).then(|| FollowerStatus::of(state, failures));

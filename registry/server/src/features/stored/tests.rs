@@ -49,7 +49,7 @@ impl Registry {
 
     fn api(&self) -> ApiContext<'_> {
         let (index, by, everyone) = (&self.workers.index, RequestOrigin::HostAdministrator, AnonymousAccess::Nothing);
-        ApiContext { index, store: &self.store, by, everyone, config: &self.config, area: None, reach: None }
+        ApiContext { index, store: &self.store, by, everyone, config: &self.config, area: None, reach: None, own: &[] }
     }
 
     fn work<K: EventHandler>(&self) -> AbortOnDropHandle<()> {

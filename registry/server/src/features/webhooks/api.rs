@@ -15,6 +15,7 @@ use roadstead_api::webhooks::{
 };
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
+use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::follower::{ListAttempts, ListFailures, Resend};
@@ -27,7 +28,7 @@ const FAILURES_PER_PAGE: usize = 1000;
 async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>, ApiError> {
     context.check_level(RETENTION_LEVEL).await?;
     let mut webhooks = context.index.query(ListWebhooks).await?;
-    webhooks.retain(|(_, record)| record.webhook.repositories.iter().all(|pattern| context.shows(pattern)));
+    webhooks.retain(|(name, record)| context.shows_object(ObjectKind::Webhook, name, &record.webhook.repositories));
     Ok(webhooks)
 }
 
@@ -165,6 +166,11 @@ impl Handler for api::TestWebhook {
         if let Some(area) = context.area.filter(|_| !webhook.repositories.iter().all(|pattern| context.shows(pattern)))
         {
             return Err(outside_of(area));
+        }
+        // Like a resend, it can use the stored secrets.
+        let resend = ResourceChange::ResendWebhook { name: self.name, resend: Resend::All };
+        if let Err(error) = context.check_delegation(&AccessChange::Resource(Box::new(resend))).await {
+            return Err(context.change_error(error).await);
         }
         let address = webhook.receiver.clone();
         let result = super::worker::send_test(&context.config.webhooks, context.index, webhook, secrets).await;

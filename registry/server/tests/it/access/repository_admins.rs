@@ -89,3 +89,44 @@ async fn a_document_with_the_name_of_a_form_has_its_page() {
         assert!(String::from_utf8_lossy(&page.body).contains("shop/**"));
     }
 }
+
+async fn deny_carol(team: &Team, verb: &str) {
+    let rule = json!({ "subjects": ["user:carol"], "repositories": ["shop/secret/**"], "deny": [verb] });
+    api(&team.root, "PUT", "policies/secret", &json!({ "rules": [rule] })).await.expect(200);
+}
+
+fn webhook(pattern: &str) -> Value {
+    json!({ "repositories": [pattern], "url": "https://hook.invalid", "registryUrl": "https://registry.invalid" })
+}
+
+#[tokio::test]
+async fn an_author_who_is_denied_a_part_later_still_sees_narrows_and_deletes_its_objects_and_no_others() {
+    let team = start().await;
+    let retention = |pattern: &str| json!({ "repositories": [pattern], "untaggedFor": "7d" });
+    for (client, name) in [(&team.carol, "own"), (&team.root, "other")] {
+        api(client, "PUT", &format!("webhooks/{name}"), &webhook("shop/**")).await.expect(200);
+        api(client, "PUT", &format!("retentions/{name}"), &retention("shop/**")).await.expect(200);
+        let robot = json!({ "name": name, "grants": [{ "repositories": "shop/**", "role": "pull" }] });
+        api(client, "POST", "robots", &robot).await.expect(201);
+    }
+    deny_carol(&team, "admin").await;
+    for (pattern, status) in [("shop/*/db", 403), ("shop/app", 200)] {
+        api(&team.carol, "PUT", "retentions/own", &retention(pattern)).await.expect(status);
+    }
+    for kind in ["webhooks", "retentions", "robots"] {
+        for (name, expected) in [("own", true), ("other", false)] {
+            for method in ["GET", "DELETE"] {
+                let answer = api(&team.carol, method, &format!("{kind}/{name}"), &Value::Null).await;
+                assert_eq!(answer.status.is_success(), expected, "{method} {kind}/{name}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_repository_admin_cannot_test_a_webhook_that_reaches_further() {
+    let team = start().await;
+    api(&team.root, "PUT", "webhooks/other", &webhook("shop/**")).await.expect(200);
+    deny_carol(&team, "pull").await;
+    api(&team.carol, "POST", "webhooks/other/test", &webhook("shop/app")).await.expect(403);
+}

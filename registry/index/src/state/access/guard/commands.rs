@@ -6,8 +6,7 @@ use crate::db::records::{Records, RecordsError};
 use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::replications::commands::is_importable;
 use crate::state::replications::items;
-use crate::state::uses::{self, ClusterRecord};
-use crate::state::{images, resources, scans, settings, tags, undo};
+use crate::state::{images, resources, scans, settings, tags, undo, uses};
 use roadstead_protocol::access::caller::{Caller, Denial};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Verb;
@@ -75,9 +74,7 @@ pub fn authorize_command<'c>(
         Command::Scan(command) => scans::commands::authorize(&resolved, command),
         Command::Undo(undo) => may_undo(records, &resolved, undo)?,
         Command::ReportImageUsage(ReportImageUsage { cluster, .. })
-        | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => {
-            may_report(&resolved, uses::cluster(records, cluster)?)
-        }
+        | Command::ForgetImageUsage(ForgetImageUsage { cluster }) => may_report(records, &resolved, cluster)?,
         // All other commands are internal and never have a caller.
         Command::Bootstrap(_)
         | Command::SetGcSettings(_)
@@ -238,13 +235,17 @@ fn may_undo(records: &dyn Records, resolved: &ResolvedCaller, undo: &Undo) -> Re
 }
 
 /// Authorizes a change of the images that a cluster uses. The list belongs to the caller that reported first.
-fn may_report(resolved: &ResolvedCaller, cluster: Option<ClusterRecord>) -> Result<(), Denial> {
-    let is_owner = cluster.is_none_or(|cluster| cluster.owner == resolved.subject);
-    if is_owner && resolved.subject.is_some() && resolved.limits.is_none() {
-        Ok(())
-    } else {
-        resolved.check_administrator()
-    }
+fn may_report(
+    records: &dyn Records,
+    resolved: &ResolvedCaller,
+    cluster: &str,
+) -> Result<Result<(), Denial>, RecordsError> {
+    let is_owner = uses::cluster(records, cluster)?.is_none_or(|cluster| cluster.owner == resolved.subject);
+    let is_allowed = is_owner
+        && resolved.subject.is_some()
+        && resolved.limits.is_none()
+        && !resolved.has_token_of_other_author(records)?;
+    Ok(if is_allowed { Ok(()) } else { resolved.check_administrator() })
 }
 
 fn may_change(

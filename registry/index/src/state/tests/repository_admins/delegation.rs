@@ -11,7 +11,7 @@ use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::resource::ResourceChange;
-use roadstead_protocol::uses::{ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ReportImageUsage, UsedImage};
+use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
 use roadstead_protocol::webhook::{EventType, Format, StoredSecrets, Webhook};
 
 pub(super) fn rules(name: &str, rules: &Value) -> Command {
@@ -99,7 +99,7 @@ impl World {
     }
 
     /// Creates a robot with a token of the same name.
-    fn add_robot(&mut self, who: &str, robot: &str, role: Role) {
+    pub(super) fn add_robot(&mut self, who: &str, robot: &str, role: Role) {
         self.by(who, access(AccessChange::PutAccount(new_robot(robot, "team/**", role)))).unwrap();
         self.by(who, access(token(robot, robot))).unwrap();
     }
@@ -121,9 +121,35 @@ fn a_robot_keeps_what_every_account_has_except_where_its_author_is_denied() {
     world.ok(rules("common", &common));
     let pulls = ["lib/open", "home/ci/app", "lib/closed", "prod"].map(|name| world.can("ci/ci", Verb::Pull, name));
     assert_eq!(pulls, [true, true, false, false]);
+}
+
+#[test]
+fn the_name_of_a_robot_opens_no_repository_of_a_person_also_if_it_can_only_be_restored() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(access(put_policy("homes", policy("authenticated", "home/{user}/**", Role::Push))));
+    let create = |name| access(AccessChange::PutAccount(new_robot(name, "team/app", Role::Pull)));
     world.push_image("home/dora/app", b"1", &["v1"]);
-    let dora = access(AccessChange::PutAccount(new_robot("dora", "team/app", Role::Pull)));
-    assert!(world.by("olga", dora).is_err(), "the name would open the repositories of a person");
+    assert!(world.by("olga", create("dora")).is_err());
+    world.ok(super::super::changes::delete("home/dora/app", None));
+    assert!(world.by("olga", create("dora")).is_err());
+    world.by("olga", create("dor")).unwrap();
+}
+
+#[test]
+fn a_repository_admin_restricts_others_only_where_it_could_take_that_back() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(deny("user:olga", "delete"));
+    for (repositories, expected) in [("team/**", false), ("team/app", true)] {
+        for policy in [
+            json!({ "rules": [{ "subjects": ["robot:*"], "repositories": [repositories], "deny": ["delete"] }] }),
+            json!({ "writeOnce": [{ "repositories": [repositories], "tags": ["*"] }] }),
+        ] {
+            let put = put_policy("own", serde_json::from_value(policy).unwrap());
+            for change in [put, AccessChange::DeletePolicy { name: "own".into() }] {
+                assert_eq!(world.by("olga", access(change.clone())).is_ok(), expected, "{change:?}");
+            }
+        }
+    }
 }
 
 #[test]
@@ -209,7 +235,9 @@ fn the_objects_of_a_deleted_repository_admin_go_on_with_the_reach_that_they_had(
     let objects = |world: &World| -> Vec<_> {
         world.ask(ListAuthored { subject: "user:olga".into() }).iter().map(ToString::to_string).collect()
     };
-    assert_eq!(objects(&world), ["robot ci", "webhook hook"]);
+    world.ok(access(AccessChange::PutAccount(new_robot("shared", "team/app", Role::Pull))));
+    world.by("olga", access(token("shared", "olga"))).unwrap();
+    assert_eq!(objects(&world), ["robot ci", "webhook hook", "robot shared"]);
     world.ok(access(AccessChange::DeleteAccount { name: "olga".into() }));
     for name in ["deny", "owners"] {
         world.ok(access(AccessChange::DeletePolicy { name: name.into() }));
@@ -254,37 +282,4 @@ fn objects_without_an_author_stay_as_they_are_and_are_listed_where_a_rule_denies
     assert_eq!(listed(&world), ["webhook hook", "robot ci"]);
     world.ok(webhook("hook", "team/**"));
     assert_eq!(listed(&world), ["robot ci"]);
-}
-
-#[test]
-fn the_ownership_of_a_cluster_ends_with_the_account() {
-    for level_of_deletion in [RETENTION_LEVEL, DRAFT_LEVEL] {
-        let mut world = team(level_of_deletion);
-        world.ok(access(AccessChange::PutAccount(new_robot("uses", "team/app", Role::Pull))));
-        world.ok(access(token("uses", "first")));
-        world.by("uses/first", report("prod", Digest::of(b""))).unwrap();
-        assert!(world.ask(CheckDelegation { caller: caller("olga"), change: token("uses", "2") }).is_err());
-        world.ok(access(AccessChange::DeleteAccount { name: "uses".into() }));
-        world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
-        world.add_robot("olga", "uses", Role::Pull);
-        assert!(world.by("uses/uses", Command::ForgetImageUsage(ForgetImageUsage { cluster: "prod".into() })).is_err());
-        let clusters = world.ask(ListClusters);
-        assert_eq!((&clusters[0].owner, clusters[0].images), (&None, 1));
-    }
-}
-
-#[test]
-fn uses_are_shown_only_for_digests_of_the_repository() {
-    let mut world = team(DRAFT_LEVEL);
-    let foreign = world.push_image("bank/app", b"ledger", &["v1"]);
-    world.ok(report("prod", foreign));
-    let signature = world.push_image("team/app", b"signature", &[&format!("{foreign}.sig").replace(':', "-")]);
-    let referrer = PutManifest { subject: Some(foreign), ..manifest("team/app", b"referrer", &[], &[], &[]) };
-    let digests = [foreign, signature, referrer.digest];
-    world.ok(put(referrer));
-    let uses =
-        |repository, digest| world.ask(GetImageUsage { repository: name(repository), digest: Some(digest), limit: 9 });
-    assert_eq!(uses("bank/app", foreign).uses.len(), 1);
-    assert!(uses("team/app", foreign).is_repository_unknown);
-    assert!(digests.into_iter().all(|digest| uses("team/app", digest).uses.is_empty()));
 }
