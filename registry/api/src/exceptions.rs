@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::retention::repository_patterns;
 use crate::stored::{StoredKind, Title};
-use roadstead_config::input::document::{Definition, Kind};
+use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_protocol::access::policy::Grant;
 use roadstead_protocol::gate::{EXCEPTIONS, Rule};
 use roadstead_types::digest::Digest;
@@ -31,13 +31,13 @@ pub struct Exception {
     #[schemars(length(min = 1, max = 50))]
     pub repositories: Vec<String>,
     /// Only in this package, as findings name it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub package: Option<String>,
     /// Only in this version of the package.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub version: Option<String>,
     /// Only in this image, which can be an image index or one of its platforms.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub digest: Option<String>,
     /// Why the risk is accepted.
     pub reason: String,

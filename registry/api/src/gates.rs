@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::retention::{check_readers, duration, repository_patterns, tag_patterns};
 use crate::stored::{StoredKind, Title};
-use roadstead_config::input::document::{Definition, Kind};
+use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_protocol::access::policy::Grant;
 use roadstead_protocol::gate::{GATES, GateMode, GateScope, Rule};
 use roadstead_types::finding::Severity;
@@ -55,10 +55,10 @@ pub struct Gate {
     #[schemars(length(max = 20))]
     pub signed_by: Vec<Signer>,
     /// The content of a `trusted_root.json`, for keyless signers of a private Sigstore. Default: the root of the public one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub trusted_root: Option<String>,
     /// Refuses images by their findings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub vulnerabilities: Option<VulnerabilityRule>,
     /// Also evaluates each image at its first pull, by any tag or by digest. In a mirror, a gate does nothing else.
     #[serde(default)]
@@ -86,7 +86,7 @@ pub struct Signer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
     /// The type of attestation that counts, such as `https://slsa.dev/provenance/v1`. Default: a signature of cosign.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub predicate: Option<String>,
 }
 
@@ -101,7 +101,7 @@ pub struct VulnerabilityRule {
     #[serde(default)]
     pub unscanned: UnscannedRule,
     /// With an older database, all images count as unscanned. Default: `7d`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub database_age: Option<String>,
 }
 

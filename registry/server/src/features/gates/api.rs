@@ -12,7 +12,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::gate::GateMode;
 use roadstead_protocol::query::{GetManifest, ListRepositories, ListTags};
-use roadstead_protocol::retention::attached_to;
+use roadstead_protocol::retention::is_attachment;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
@@ -89,8 +89,8 @@ impl Handler for api::ReportGate {
                     let is_guarded = gate.scope.pulls || (!is_pull && gate.scope.guards(repository, &tag));
                     let image = ImageName { repository: repository.clone(), tag: Some(tag.clone()), digest: None };
                     if is_guarded
-                        && attached_to(&tag).is_none()
                         && let Some(digest) = context.resolve(&image).await.map(Some).or_else(ignore_missing)?
+                        && !is_attachment(&tag, &digest, DRAFT_LEVEL)
                     {
                         let subject =
                             Subject { is_pull, is_awaited: false, ..Subject::new(repository.clone(), digest) };

@@ -9,7 +9,13 @@ async fn a_condition_without_a_value_is_refused_in_a_file() {
     let retention =
         |rest: &str| ("retention apply team -", format!("repositories: [a]\nremove:\n- tags: ['*']\n{rest}"));
     let release = |rest: &str| ("release -", format!("name: r\nmoves:\n- from: build:1\n  to: prod:1\n{rest}"));
+    let gate = |rest: &str| ("gate apply prod -", format!("repositories: [a]\n{rest}"));
+    let exception = |rest: &str| ("exception apply x -", format!("advisory: CVE-2021-44228\n{rest}"));
     for (key, (command, text)) in [
+        ("vulnerabilities", gate("vulnerabilities:\n")),
+        ("predicate", gate("signedBy:\n- predicate:\n")),
+        ("package", exception("package:\n")),
+        ("digest", exception("digest:\n")),
         ("idleFor", retention("  beyondNewest: 20\n  idleFor:\n")),
         ("beyondNewest", retention("  beyondNewest: ~\n  idleFor: 30d\n")),
         ("warnFor", retention("  idleFor: 30d\nwarnFor:\n")),

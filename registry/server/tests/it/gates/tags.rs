@@ -45,6 +45,16 @@ async fn no_command_gives_a_guarded_tag_to_an_image_that_a_gate_refuses() {
 }
 
 #[tokio::test]
+async fn a_report_has_a_tag_that_is_the_digest_of_its_own_image_but_no_signature() {
+    let server = start(&[]).await;
+    let digest = server.client().push_image("prod/app", "v1", "one").await;
+    server.client().push_image("prod/app", &format!("sha256-{}", digest.hex()), "one").await;
+    server.client().push_image("prod/app", &signature_tag(digest), "signature").await;
+    gate(&server, CRITICAL);
+    assert_has(&cli(&server, "gate report prod", "").unwrap(), &["2 tags would be refused"]);
+}
+
+#[tokio::test]
 async fn an_image_waits_for_its_scan_and_a_finding_on_one_platform_fails_the_index_until_an_exception() {
     let server = start(&[]).await;
     gate(&server, CRITICAL);
