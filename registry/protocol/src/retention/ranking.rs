@@ -60,14 +60,16 @@ impl Newest {
             OrderBy::Pushed => Rank::by_push(push)?,
             OrderBy::Version => Rank::Version(Version::of(pattern, push.tag.as_str())?),
         };
-        let is_included = |rank: &Rank| {
+        let oldest = |rank: &Rank| {
             let own = self.0.iter().filter(|cutoff| cutoff.0 == pattern && Some(cutoff.1) == rule.beyond_newest);
             let mut oldest = own.map(|cutoff| cutoff.3.clone().unwrap_or((Count::Tags, Rank::Pushed(cutoff.2))));
-            let oldest = oldest.find(|(count, oldest)| *count == rule.count && oldest.series() == rank.series());
-            oldest.is_none_or(|(_, oldest)| *rank >= oldest)
+            Some(oldest.find(|(count, oldest)| *count == rule.count && oldest.series() == rank.series())?.1)
         };
+        let Some(cutoff) = oldest(&rank).filter(|oldest| rank < *oldest) else { return Some(true) };
+        let is_tied = matches!((&rank, &cutoff), (Rank::Version(one), Rank::Version(other)) if one.is_tied_with(other));
+        let is_recent = || Rank::by_push(push).is_none_or(|rank| oldest(&rank).is_none_or(|oldest| rank >= oldest));
         // An old version that was restored would otherwise go again at once.
-        Some(is_included(&rank) || (push.is_restored && Rank::by_push(push).is_none_or(|rank| is_included(&rank))))
+        Some((push.is_restored || is_tied) && is_recent())
     }
 }
 

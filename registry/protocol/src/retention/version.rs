@@ -7,14 +7,24 @@ use serde::{Deserialize, Serialize};
 /// Numbers in a suffix are padded to this many digits, so that `rc9` sorts before `rc10`.
 const PADDED_DIGITS: usize = 20;
 
+/// Words in a suffix that mean a version before its release.
+const PRERELEASE_WORDS: [&str; 9] = ["alpha", "beta", "canary", "dev", "nightly", "pre", "preview", "rc", "snapshot"];
+
+/// A number with this many digits may be a commit hash.
+const MIN_HASH_DIGITS: usize = 6;
+
 /// Only versions of one series are compared. So release candidates and variants displace no release, and neither does a commit hash
 /// that happens to have only digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Series {
-    /// Such as `7` or `20260131`.
+    /// Such as `7`.
     Number,
-    /// Such as `1.2.0-rc.1` or `1.2-alpine`.
-    Suffixed,
+    /// Such as `20260131`, or a commit hash.
+    LongNumber,
+    /// Such as `1.2.0-rc.1` or `1.2.0-rc.1-alpine`.
+    Prerelease,
+    /// Such as `1.2-alpine`.
+    Variant,
     /// Such as `1.2` or `1.2.3`.
     Release,
 }
@@ -37,27 +47,40 @@ impl Version {
         let numbers = dotted.split('.').map(|number| number.parse().ok()).collect::<Option<Vec<u64>>>()?;
         let suffix = &rest[dotted.len()..];
         let series = match (numbers.len(), suffix.is_empty()) {
-            (1, true) => Series::Number,
-            (1, false) if suffix.starts_with(['-', '_']) => Series::Number,
             // A commit hash, such as `7f3c9e1`.
-            (1, false) => return None,
+            (1, false) if !suffix.starts_with(['-', '_']) => return None,
+            (2.., false) if is_prerelease(suffix) => Series::Prerelease,
+            (1, _) if dotted.len() >= MIN_HASH_DIGITS => Series::LongNumber,
+            (1, _) => Series::Number,
             (_, true) => Series::Release,
-            (_, false) => Series::Suffixed,
+            (_, false) => Series::Variant,
         };
         Some(Self { series, numbers, suffix: pad_numbers(suffix) })
     }
 
     /// Whether it may be a commit hash that has only digits.
     pub fn is_doubtful(&self) -> bool {
-        self.series == Series::Number && self.numbers.iter().any(|number| *number >= 100_000)
+        self.series == Series::LongNumber
     }
+
+    /// Whether only the suffixes differ, and may tell nothing about the order, like the hash in `20260131-7f3c`.
+    pub fn is_tied_with(&self, other: &Self) -> bool {
+        self.series == other.series && self.series != Series::Prerelease && self.numbers == other.numbers
+    }
+}
+
+/// Python writes `3.13.0a1` and `3.13.0b1` (PEP 440, "Pre-releases").
+fn is_prerelease(suffix: &str) -> bool {
+    let suffix = suffix.to_ascii_lowercase();
+    suffix.strip_prefix(['a', 'b']).is_some_and(|rest| rest.starts_with(|next: char| next.is_ascii_digit()))
+        || suffix.split(|character: char| !character.is_ascii_alphabetic()).any(|word| PRERELEASE_WORDS.contains(&word))
 }
 
 /// Bytes that sort tags by their versions, for lists. A release is higher than its candidates and variants, and any dotted version is
 /// higher than a single number. Tags without a version are lowest. No key is the beginning of another.
 pub fn version_key(tag: &str) -> Vec<u8> {
-    let Some(Version { series, numbers, suffix }) = Version::of("*", tag) else { return NO_VERSION.to_vec() };
-    let mut key = vec![if series == Series::Number { 1 } else { 2 }];
+    let Some(Version { numbers, suffix, .. }) = Version::of("*", tag) else { return NO_VERSION.to_vec() };
+    let mut key = vec![if numbers.len() == 1 { 1 } else { 2 }];
     for number in numbers {
         key.push(1);
         key.extend(number.to_be_bytes());
@@ -92,7 +115,8 @@ mod tests {
             ("release-v1.*", "release-v1.9 release-v1.12"),
             ("py3-*", "py3-9 py3-10-7f3c py3-11"),
             ("build.*", "build.9 build.10"),
-            ("*", "1.0.0-alpha 1.0.0-rc.9 1.0.0-rc.10 1.0.0rc9 1.0.0rc10 1.1.Final"),
+            ("*", "1.0.0-alpha 1.0.0-rc.9 1.0.0-rc.10 1.0.0rc9 1.0.0rc10"),
+            ("*", "1.0-alpine 1.1.Final"),
         ] {
             let versions: Vec<_> = ascending.split(' ').map(|tag| Version::of(pattern, tag).unwrap()).collect();
             assert!(versions.is_sorted_by(|one, next| one < next && one.series == next.series), "{ascending}");

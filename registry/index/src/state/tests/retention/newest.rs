@@ -74,6 +74,23 @@ fn a_rule_that_orders_by_version_keeps_the_highest_of_each_series_and_what_is_no
 }
 
 #[test]
+fn neither_a_prerelease_nor_a_commit_hash_displaces_the_newest_version() {
+    for (pushed, left) in [
+        ("1.9-alpine 2.0-alpine 2.0-rc.1-alpine 2.1-RC1-alpine", "2.0-alpine 2.1-RC1-alpine"),
+        ("3.12.1-slim 3.13.0a1-slim 3.13.0b1-slim", "3.12.1-slim 3.13.0b1-slim"),
+        ("41 42 0011042", "0011042 42"),
+        ("20260131-9a00 20260131-f000 20260131-7f3c", "20260131-7f3c 20260131-f000"),
+        ("20260131-7f3c 20260130-f000", "20260131-7f3c"),
+    ] {
+        let mut world = world_at(DRAFT_LEVEL);
+        world.push_tags("a", pushed);
+        world.retain("remove: [{tags: ['*'], beyondNewest: 1, orderBy: Version}]");
+        world.pass();
+        assert_eq!(world.tags("a").join(" "), left);
+    }
+}
+
+#[test]
 fn images_are_ordered_by_their_highest_version() {
     let mut world = world_at(DRAFT_LEVEL);
     world.push_image("a", b"newest", &["1.3", "1.3.1"]);
