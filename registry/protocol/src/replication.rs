@@ -228,6 +228,13 @@ pub struct ListSpared {
     pub deletions: Vec<InventoryItem>,
 }
 
+/// Whether the subject of an attachment was never in its repository, and another one has it or can restore it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IsStoredElsewhere {
+    pub repository: RepositoryName,
+    pub subject: Digest,
+}
+
 /// Returns [`Copies`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetCopies {

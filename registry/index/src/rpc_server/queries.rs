@@ -109,6 +109,7 @@ queries! {
         replication::ListMisses,
         replication::ListReplications,
         replication::ListSpared,
+        replication::IsStoredElsewhere,
         replication::ListUploads,
         resource::GetStored,
         resource::GetStoredRevision,

@@ -409,7 +409,7 @@ pub fn expire_untagged(
         return Ok(());
     }
     if replications::follows_events(transaction, name)?
-        || (record.subject.is_some() && replications::targets::may_lack_referrers(transaction, name)?)
+        || (record.subject.is_some() && replications::targets::may_lack_referrer(transaction, name, record.time)?)
         || (entry.level >= CHANGES_LEVEL && retention::usage::postpones_expiry(transaction, entry, name, digest, age)?)
     {
         return schedule_untagged_expiry(transaction, entry, name, digest);

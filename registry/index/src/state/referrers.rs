@@ -50,9 +50,16 @@ pub fn record_removal(
 /// Whether the subject of a manifest was never in its repository, and another one has it or can restore it. cosign stores signatures
 /// so with `COSIGN_REPOSITORY` (sigstore/cosign#4464).
 pub fn is_foreign(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
-    let Some(subject) = manifests::get(records, name, digest)?.and_then(|manifest| manifest.subject) else {
-        return Ok(false);
-    };
+    let subject = manifests::get(records, name, digest)?.and_then(|manifest| manifest.subject);
+    subject.map_or(Ok(false), |subject| is_stored_elsewhere(records, name, subject))
+}
+
+/// Like [`is_foreign`], given the subject.
+pub fn is_stored_elsewhere(
+    records: &dyn Records,
+    name: &RepositoryName,
+    subject: Digest,
+) -> Result<bool, RecordsError> {
     let was_here = manifests::get(records, name, &subject)?.is_some()
         || deleted::get(records, name, &subject)?.is_some()
         || exists(records, Table::Counts, &deleted_subject_key(name, &subject))?;

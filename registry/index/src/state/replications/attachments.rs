@@ -8,9 +8,9 @@ use crate::db::records::{Records, RecordsError};
 use crate::state::access::policies;
 use crate::state::query::Query;
 use crate::state::scans::with_parents;
-use crate::state::{tags, use_queries};
+use crate::state::{referrers, tags, use_queries};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-use roadstead_protocol::replication::{InventoryItem, ItemKey, ListSpared};
+use roadstead_protocol::replication::{InventoryItem, IsStoredElsewhere, ItemKey, ListSpared};
 use roadstead_types::digest::Digest;
 
 /// Leaves out the deletions of what belongs to such images. The items are those of one repository, and are not applied yet.
@@ -68,5 +68,14 @@ impl Query for ListSpared {
         }
         let made: BTreeSet<_> = without_kept_attachments(records, &made)?.into_iter().map(InventoryItem::key).collect();
         Ok(self.deletions.iter().map(InventoryItem::key).filter(|key| !made.contains(key)).collect())
+    }
+}
+
+impl Query for IsStoredElsewhere {
+    type Answer = bool;
+    const NAME: &'static str = "is_stored_elsewhere";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        referrers::is_stored_elsewhere(records, &self.repository, self.subject)
     }
 }

@@ -5,12 +5,16 @@ use std::collections::BTreeSet;
 use super::{all, awaits_sync};
 use crate::db::records::{Records, RecordsError};
 use crate::state::query::Query;
+use crate::state::{manifests, use_queries};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
     ATTACHMENT_PREFIX, ListDifferences, MAX_DIFFERENCES, Replication, ReplicationRecord, Task,
 };
 use roadstead_protocol::retention::matches_any;
+use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
 
 /// What a target has of one repository.
 #[derive(Debug)]
@@ -19,7 +23,7 @@ pub struct KeepingTarget {
     /// It has the tags up to this log position, except the differing ones. `None` if that is unknown.
     synced: Option<u64>,
     differing: BTreeSet<String>,
-    is_behind: bool,
+    caught_up: Option<Time>,
 }
 
 fn keeping(
@@ -38,13 +42,18 @@ fn is_blocked(record: &ReplicationRecord) -> bool {
     record.following.as_ref().is_some_and(|following| following.problem.is_some())
 }
 
-fn is_behind(record: &ReplicationRecord) -> bool {
-    is_blocked(record) || awaits_sync(record)
+/// The target has the attachments from before this time. `None` if that is unknown.
+fn caught_up(record: &ReplicationRecord) -> Option<Time> {
+    record.synced.filter(|_| !is_blocked(record) && !awaits_sync(record))
 }
 
 /// A target can have the subject of a referrer, even if this registry no longer has it.
-pub fn may_lack_referrers(records: &dyn Records, repository: &RepositoryName) -> Result<bool, RecordsError> {
-    Ok(keeping(records, repository)?.iter().any(|(_, record)| is_behind(record)))
+pub fn may_lack_referrer(
+    records: &dyn Records,
+    repository: &RepositoryName,
+    pushed: Time,
+) -> Result<bool, RecordsError> {
+    Ok(keeping(records, repository)?.iter().any(|(_, record)| caught_up(record) <= Some(pushed)))
 }
 
 impl KeepingTarget {
@@ -57,8 +66,8 @@ impl KeepingTarget {
                 && differences.iter().all(|found| found.image != repository.as_str());
             let synced = record.reports.get(&Task::Sync).and_then(|report| report.position).filter(|_| is_known);
             let differing = differences.iter().filter_map(|found| Some(found.image.strip_prefix(&prefix)?.to_owned()));
-            let is_behind = is_behind(&record);
-            targets.push(Self { replication: record.replication, synced, differing: differing.collect(), is_behind });
+            let caught_up = caught_up(&record);
+            targets.push(Self { replication: record.replication, synced, differing: differing.collect(), caught_up });
         }
         Ok(targets)
     }
@@ -67,9 +76,26 @@ impl KeepingTarget {
     pub fn may_lack(&self, tag: &Tag, position: u64) -> bool {
         self.replication.selects(tag) && (self.synced < Some(position) || self.differing.contains(tag.as_str()))
     }
+}
 
-    /// An image that is untagged here can have a tag there, and its attachments would be deleted with it.
-    pub fn may_lack_attachments(&self) -> bool {
-        self.synced.is_none() || self.is_behind || self.differing.iter().any(|tag| tag.starts_with(ATTACHMENT_PREFIX))
+/// An image that is untagged here can have a tag at a target, and its attachments would be deleted with it.
+pub fn may_lack_attachments(
+    records: &dyn Records,
+    targets: &[KeepingTarget],
+    repository: &RepositoryName,
+    image: Digest,
+) -> Result<bool, RecordsError> {
+    if targets.is_empty() {
+        return Ok(false);
     }
+    let (mut parts, mut last_push) = (BTreeSet::from([image]), None);
+    use_queries::add_attachments(records, repository, &mut parts, DRAFT_LEVEL)?;
+    for part in &parts {
+        last_push = last_push.max(manifests::get(records, repository, part)?.map(|manifest| manifest.time));
+    }
+    Ok(targets.iter().any(|target| {
+        target.synced.is_none()
+            || target.caught_up <= last_push
+            || target.differing.iter().any(|tag| tag.starts_with(ATTACHMENT_PREFIX))
+    }))
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use super::super::access::policies::{self, PoliciesInForce};
 use super::super::manifests::{self, ManifestRecord};
 use super::super::queries::parse_key_text;
-use super::super::replications::targets::KeepingTarget;
+use super::super::replications::targets::{KeepingTarget, may_lack_attachments};
 use super::super::retention::{self, RepositoryState, Retentions};
 use super::super::tags::{self, TagRecord};
 use super::super::use_queries::MAX_RELATED_MANIFESTS;
@@ -225,7 +225,7 @@ impl<'j> Evaluator<'j> {
         let since = retention::untagged_since(records, self.name, digest)?;
         self.decide(|reader| {
             let mut usage = reader.read(records, self.name, digest, None)?;
-            usage.is_unreplicated = self.targets.iter().any(KeepingTarget::may_lack_attachments);
+            usage.is_unreplicated = may_lack_attachments(records, &self.targets, self.name, *digest)?;
             Ok(self.rules.evaluate_untagged(&usage, since, self.now))
         })
         .map(Some)

@@ -15,7 +15,7 @@ use crate::upstream::Identity::Account;
 use crate::upstream::referrers_tag;
 use ends::PushedRepository;
 use roadstead_protocol::query::{ListTags, TagChange, TagHistory};
-use roadstead_protocol::replication::{Commit, Following, InventoryItem, Phase, ReplicationRecord};
+use roadstead_protocol::replication::{Commit, Following, InventoryItem, IsStoredElsewhere, Phase, ReplicationRecord};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
@@ -99,7 +99,7 @@ async fn missed_deletions(pass: &Pass, name: &RepositoryName) -> CopyResult {
 }
 
 impl PushedRepository<'_> {
-    /// An attachment is pushed if the target has its subject. Otherwise it goes with the tag of that.
+    /// An attachment is pushed if the target has its subject, or that is in another repository. Otherwise it goes with its tag.
     async fn item(&self, item: &InventoryItem) -> CopyResult {
         let subject = match &item.tag {
             Some(tag) if self.pass.active.replication.selects(tag) => return self.tag(tag, 0).await,
@@ -107,10 +107,12 @@ impl PushedRepository<'_> {
             None => self.local(item.reference()).await?.and_then(|manifest| manifest.parsed.subject),
         };
         let Some(subject) = subject else { return Ok(()) };
-        match (self.remote_digest(&Reference::Digest(subject)).await?, &item.tag) {
-            (None, _) => Ok(()),
-            (Some(_), Some(tag)) => self.tag(tag, 0).await,
-            (Some(_), None) => self.image(item.digest, 0).await,
+        let is_needed = self.remote_digest(&Reference::Digest(subject)).await?.is_some()
+            || self.pass.active.index().query(IsStoredElsewhere { repository: self.name.clone(), subject }).await?;
+        match &item.tag {
+            _ if !is_needed => Ok(()),
+            Some(tag) => self.tag(tag, 0).await,
+            None => self.image(item.digest, 0).await,
         }
     }
 
@@ -127,10 +129,6 @@ impl PushedRepository<'_> {
 
     fn tag<'t>(&'t self, tag: &'t Tag, depth: usize) -> BoxFuture<'t, CopyResult> {
         Box::pin(async move {
-            // The target has a list of referrers of its own.
-            if attached_to(tag).is_some_and(|subject| referrers_tag(&subject) == tag.as_str()) {
-                return Ok(());
-            }
             let (Pass { active, tally, is_dry, is_thorough, .. }, reference) = (self.pass, Reference::Tag(tag.clone()));
             let (image, counted, mut staged) = (format!("{}:{tag}", self.name), u64::from(depth == 0), None);
             // Both sides are read again after the content is sent, which can take hours.
@@ -141,8 +139,10 @@ impl PushedRepository<'_> {
                     return Ok(());
                 }
                 let (digest, theirs) = (ours.as_ref().map(|ours| ours.digest), self.remote_digest(&reference).await?);
-                if let Some(subject) = attached_to(tag).filter(|subject| ours.is_none() && theirs != Some(*subject))
-                    && self.is_only_at_target(subject).await?
+                // The target has a list of referrers of its own. An image's own digest is an ordinary tag.
+                if let Some(subject) = attached_to(tag).filter(|subject| digest.or(theirs) != Some(*subject))
+                    && (referrers_tag(&subject) == tag.as_str()
+                        || (ours.is_none() && self.is_only_at_target(subject).await?))
                 {
                     return Ok(());
                 }

@@ -13,7 +13,7 @@ use super::pass::{Pass, for_each};
 use super::target::IndexTarget;
 use crate::api::ApiContext;
 use crate::upstream::api::DownloadedManifest;
-use roadstead_protocol::replication::{CopiedTag, CopyState, ReplicationCommand};
+use roadstead_protocol::replication::{CopiedTag, CopyState, IsStoredElsewhere, ReplicationCommand};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_document::ImageDocument;
@@ -77,8 +77,10 @@ impl<'p> RepositoryPass<'p> {
         // Those of unchanged images, and of images that are not here.
         let mut others = Vec::new();
         for (subject, tags) in &this.attachments {
-            let is_here =
-                !replication.tags.is_empty() && target.state(Reference::Digest(*subject)).await?.digest().is_some();
+            let elsewhere = IsStoredElsewhere { repository: target.repository.name.clone(), subject: *subject };
+            let is_here = !replication.tags.is_empty()
+                && (target.state(Reference::Digest(*subject)).await?.digest().is_some()
+                    || pass.active.index().query(elsewhere).await?);
             others
                 .extend(tags.iter().filter(|tag| !this.is_done(tag) && (is_here || replication.selects(tag))).cloned());
         }

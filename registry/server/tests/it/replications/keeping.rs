@@ -206,3 +206,32 @@ async fn a_refused_referrer_is_missing_and_sent_again_if_only_the_target_has_a_t
     task(&here, "sync").unwrap();
     assert_eq!([digest(&there, "app", referrer).await, digest(&there, "app", untagged).await], [Some(referrer), None]);
 }
+
+#[tokio::test]
+async fn a_tag_that_is_the_digest_of_its_own_image_is_pushed_and_deleted_like_any_other() {
+    let (here, there) = tokio::join!(site(&[]), site(&[]));
+    let tag = format!("sha256-{}", crate::support::digest_of(&image("one")).hex());
+    let one = here.client().push_image("app", &tag, "one").await;
+    push_to(&here, there.url(), "deletions: follow");
+    task(&here, "sync").unwrap();
+    assert_eq!(digest(&there, "app", &tag).await, Some(one));
+    here.client().delete(&format!("/v2/app/manifests/{tag}")).await.expect(202);
+    arrives(&there, "app", &tag, None).await;
+}
+
+#[tokio::test]
+async fn signatures_in_a_repository_of_their_own_are_copied_unless_their_image_is_nowhere() {
+    let (here, pushed, polled) = tokio::join!(site(&[]), site(&[]), site(&[]));
+    let tag = format!("sha256-{}.sig", here.client().push_image("app", "v1", "one").await.hex());
+    let signature = here.client().push_image("signatures", &tag, "sig").await;
+    let (bundle, orphan) = (sign(&here, "signatures", "one").await, sign(&here, "signatures", "none").await);
+    push_to(&here, pushed.url(), "tags: ['v*']");
+    task(&here, "sync").unwrap();
+    copy(&polled, here.url(), "tags: ['v*']").await;
+    task(&polled, "sync").unwrap();
+    for target in [&pushed, &polled] {
+        assert_eq!(digest(target, "signatures", &tag).await, Some(signature));
+    }
+    assert_eq!(digest(&pushed, "signatures", bundle).await, Some(bundle));
+    assert_eq!(digest(&pushed, "signatures", orphan).await, None);
+}

@@ -138,19 +138,20 @@ fn retention_keeps_untagged_images_while_such_a_target_may_lack_a_signature() {
 }
 
 #[test]
-fn nothing_expires_a_referrer_while_a_sync_to_such_a_target_is_incomplete() {
+fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began_after_its_push() {
     for untagged in [None, Some(DAY)] {
         let mut world = pushing("");
         world.ok(Command::SetGcSettings(GcSettings { undo: DAY, untagged, ..GcSettings::default() }));
         if untagged.is_none() {
             world.ok(put_retention("all", retention("untaggedFor: 1d")));
         }
-        sync(&mut world, None, None);
         let subject = Some(world.push_image("a", b"untagged", &[]));
+        let (before, after) = (world.now.after(HOUR), world.now.after(3 * HOUR));
+        world.later(2 * HOUR);
         let referrer = PutManifest { subject, ..manifest("a", b"signature", &[], &[], &[]) };
         world.ok(put(referrer.clone()));
-        for missing in [1, 0] {
-            let mut report = Report { position: Some(world.position), ..Report::default() };
+        for (began, missing, stays) in [(before, 0, true), (after, 1, true), (after, 0, false)] {
+            let mut report = Report { began, position: Some(world.position), ..Report::default() };
             report.counts.missing = missing;
             let differences = Vec::new();
             world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
@@ -159,7 +160,7 @@ fn nothing_expires_a_referrer_while_a_sync_to_such_a_target_is_incomplete() {
                 world.expire();
                 world.pass();
             }
-            assert_eq!(has_manifest(&world, "a", referrer.digest), missing > 0, "{untagged:?}, {missing}");
+            assert_eq!(has_manifest(&world, "a", referrer.digest), stays, "{untagged:?}, {began:?}, {missing}");
         }
     }
 }

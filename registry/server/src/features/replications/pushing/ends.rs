@@ -100,6 +100,7 @@ impl<'p> PushedRepository<'p> {
         let reference = Reference::Tag(tag.parse().map_err(|_| unusable())?);
         let _only_one = active.limits.lock(format!("{}:{tag}", self.name)).await;
         let mut index = match self.download(&reference).await? {
+            Some(image) if image.digest == subject => return Err(unusable()),
             Some(index) if index.parsed.parts.children.contains_key(digest) => return Ok(()),
             Some(index) => serde_json::from_slice(&index.bytes).map_err(|_| unusable())?,
             None => json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [] }),
