@@ -135,9 +135,9 @@ impl ManagedArea {
         self.contains_except(pattern, |_| false)
     }
 
-    /// Whether an existing object with these patterns can be managed. The caller's own object does not act where the caller is denied.
+    /// Whether an existing object with these patterns can be managed. The caller's own object may overlap what is denied.
     pub fn manages<'p>(&self, patterns: impl IntoIterator<Item = &'p Pattern>, is_own: bool) -> bool {
-        patterns.into_iter().all(|pattern| self.contains_except(pattern, |_| is_own))
+        patterns.into_iter().all(|pattern| self.contains_except(pattern, |_| is_own && !self.denies(pattern)))
     }
 
     /// Like [`Self::contains`], without regard to some of the denied patterns.

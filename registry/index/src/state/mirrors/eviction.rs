@@ -122,7 +122,8 @@ fn owners(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Resu
     let subject = manifests::get(records, name, digest)?.and_then(|manifest| manifest.subject);
     let tags = tags::tags_of(records, name, digest, MAX_EXAMINED_TAGS)?;
     for subject in subject.into_iter().chain(tags.iter().filter_map(images::subject_of)) {
-        if manifests::get(records, name, &subject)?.is_some() {
+        let is_own_tag = subject == *digest && settings::level(records)? >= DRAFT_LEVEL;
+        if !is_own_tag && manifests::get(records, name, &subject)?.is_some() {
             owners.push(subject);
         }
     }

@@ -128,11 +128,11 @@ impl ResolvedCaller {
         self.bounds.iter().map(|bound| bound.id)
     }
 
-    /// Whether the caller is a robot with a token from a repository administrator that is not behind the robot itself.
-    pub(super) fn has_token_of_other_author(&self, records: &dyn Records) -> Result<bool, RecordsError> {
+    /// Whether the caller is a robot with a token from a repository administrator that is neither behind the robot nor `known`.
+    pub(super) fn has_token_of_other_author(&self, records: &dyn Records, known: &[u64]) -> Result<bool, RecordsError> {
         let Some(robot) = self.account.as_ref().filter(|_| !self.bounds.is_empty()) else { return Ok(false) };
         let behind_robot = authors::repository_admins_of(records, ObjectKind::Robot, robot)?;
-        Ok(self.repository_admins().any(|id| !behind_robot.contains(&id)))
+        Ok(self.repository_admins().any(|id| !behind_robot.contains(&id) && !known.contains(&id)))
     }
 
     /// Takes back a permission that a repository administrator behind the caller lacks. What every account has, such as `home/{user}`,

@@ -240,11 +240,14 @@ fn may_report(
     resolved: &ResolvedCaller,
     cluster: &str,
 ) -> Result<Result<(), Denial>, RecordsError> {
-    let is_owner = uses::cluster(records, cluster)?.is_none_or(|cluster| cluster.owner == resolved.subject);
+    let cluster = uses::cluster(records, cluster)?;
+    let is_owner = cluster.as_ref().is_none_or(|cluster| cluster.owner == resolved.subject);
+    // Reports must go on when an administrator takes the robot over.
+    let first_authors = cluster.map(|cluster| cluster.repository_admins).unwrap_or_default();
     let is_allowed = is_owner
         && resolved.subject.is_some()
         && resolved.limits.is_none()
-        && !resolved.has_token_of_other_author(records)?;
+        && !resolved.has_token_of_other_author(records, &first_authors)?;
     Ok(if is_allowed { Ok(()) } else { resolved.check_administrator() })
 }
 

@@ -125,6 +125,21 @@ fn an_image_stays_and_goes_with_its_platforms_and_signatures() {
 }
 
 #[test]
+fn an_image_that_is_tagged_with_its_own_digest_keeps_its_signature() {
+    let mut world = World::mirroring(|_| {});
+    world.ok(Command::RaiseLevel(RaiseLevel { level: roadstead_protocol::feature_level::DRAFT_LEVEL }));
+    let stem = format!("sha256-{}", image_of(APP, b"image").digest.hex());
+    let image = world.fetch_image(b"image", &format!("{stem}.imgpkg"));
+    let signature = world.fetch_image(b"signature", &format!("{stem}.sig"));
+    for _ in 0..3 {
+        world.later(20 * DAY);
+        world.pull(image);
+        world.evict();
+    }
+    assert!(world.has(signature));
+}
+
+#[test]
 fn manifests_that_sign_each_other_are_evicted() {
     let mut world = World::mirroring(|_| {});
     let [one, other] = [b"a", b"b"].map(|layer| image_of(APP, layer));

@@ -68,3 +68,12 @@ fn a_repository_admin_has_only_a_share_of_the_clusters_also_through_deleted_robo
     assert!(add("olga", 200).unwrap_err().to_string().starts_with("at most 200 clusters"));
     add("paul", 200).unwrap();
 }
+
+#[test]
+fn a_reporter_goes_on_when_an_administrator_takes_its_robot_over() {
+    let mut world = team(DRAFT_LEVEL);
+    world.add_robot("olga", "uses", Role::Pull);
+    world.by("uses/uses", report("prod", Digest::of(b""))).unwrap();
+    world.ok(access(AccessChange::PutAccount(robot("uses", "team/**", false))));
+    world.by("uses/uses", Command::ForgetImageUsage(ForgetImageUsage { cluster: "prod".into() })).unwrap();
+}

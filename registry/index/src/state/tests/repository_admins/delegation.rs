@@ -283,3 +283,16 @@ fn objects_without_an_author_stay_as_they_are_and_are_listed_where_a_rule_denies
     world.ok(webhook("hook", "team/**"));
     assert_eq!(listed(&world), ["robot ci"]);
 }
+
+#[test]
+fn an_author_no_longer_manages_an_object_whose_repositories_are_all_denied_to_it() {
+    for (denied, expected) in [("team/secret/**", true), ("team/**", false), ("**", false)] {
+        let mut world = team(DRAFT_LEVEL);
+        world.add_robot("olga", "ci", Role::Pull);
+        world.by("olga", webhook("hook", "team/**")).unwrap();
+        world.ok(rules("deny", &json!([{ "subjects": ["user:olga"], "repositories": [denied], "deny": ["admin"] }])));
+        for command in [access(token("ci", "new")), change(ResourceChange::DeleteWebhook { name: "hook".into() })] {
+            assert_eq!(world.by("olga", command).is_ok(), expected, "{denied}");
+        }
+    }
+}
