@@ -55,7 +55,15 @@ pub fn broken(
     let is_honest =
         records.iter().filter_map(|record| record.following.as_ref().zip(record.synced)).all(|(following, synced)| {
             primary.iter().all(|event| {
-                event.cursor.position <= following.checkpoint.position || synced < event.time.after(CLOCK_TOLERANCE_MS)
+                let holds = event.cursor.position <= following.checkpoint.position
+                    || synced < event.time.after(CLOCK_TOLERANCE_MS);
+                if !holds {
+                    eprintln!("second site: synced at {synced:?} with {following:?}, but it lacks:");
+                    for later in primary.iter().filter(|later| later.cursor.position >= event.cursor.position).take(5) {
+                        eprintln!("  {later:?}");
+                    }
+                }
+                holds
             })
         });
     let results = [
