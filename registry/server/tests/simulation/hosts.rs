@@ -45,12 +45,13 @@ pub const LEASE_SECONDS: u64 = 2;
 
 pub type HostResult = Result<(), Box<dyn std::error::Error>>;
 
+pub fn true_time() -> Time {
+    Time(SIMULATION_START_MS + turmoil::sim_elapsed().unwrap_or_default().as_millis() as u64)
+}
+
 /// The clock of a host, which is wrong by `skew` milliseconds.
 fn wall(skew: i64) -> WallClock {
-    Arc::new(move || {
-        let elapsed = turmoil::sim_elapsed().unwrap_or_default().as_millis() as u64;
-        Time((SIMULATION_START_MS + elapsed).saturating_add_signed(skew))
-    })
+    Arc::new(move || Time(true_time().0.saturating_add_signed(skew)))
 }
 
 pub fn address(host: &str) -> String {

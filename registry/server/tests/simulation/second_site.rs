@@ -24,9 +24,9 @@ use tokio::time::sleep;
 
 use super::client::{MANIFEST_TYPE, manifest, send};
 use super::faults::Faults;
-use super::hosts::{HostResult, address, connect};
+use super::hosts::{HostResult, address, connect, true_time};
 use super::world::{Extra, add_cluster, cluster};
-use check::Images;
+use check::{Acknowledged, Images};
 
 const PRIMARY: &str = "registry-1";
 const RETENTION: &str =
@@ -75,7 +75,7 @@ async fn request(method: &str, path: &str, body: Vec<u8>) -> Option<Value> {
 }
 
 /// Pushes an image and its signature, and does something with it. Stops at the first failure.
-async fn work(random: &mut SmallRng, images: &RefCell<Images>) -> Option<Value> {
+async fn work(random: &mut SmallRng, images: &RefCell<Images>, on_push: impl Fn(Digest)) -> Option<Value> {
     let layer = random.random::<u64>().to_be_bytes();
     let image = manifest(&[&layer], "");
     let (digest, mut signature) =
@@ -87,7 +87,9 @@ async fn work(random: &mut SmallRng, images: &RefCell<Images>) -> Option<Value> 
         request("POST", &format!("/v2/app/blobs/uploads/?digest={}", Digest::of(blob)), blob.to_vec()).await?;
     }
     for bytes in [image, signature] {
-        request("PUT", &format!("/v2/app/manifests/{}", Digest::of(&bytes)), bytes).await?;
+        let pushed = Digest::of(&bytes);
+        request("PUT", &format!("/v2/app/manifests/{pushed}"), bytes).await?;
+        on_push(pushed);
     }
     let kind = random.random_range(0..4);
     let tags = if kind == 0 {
@@ -157,12 +159,12 @@ async fn clients(seed: u64, [primary, second]: [Vec<String>; 2], result: Rc<RefC
         ResourceChange::Replication { name: "primary".into(), change: ReplicationChange::Put(Box::new(replication)) },
     )
     .await;
-    let (mut records, images) = (Vec::new(), RefCell::default());
+    let (mut records, images, acknowledged) = (Vec::new(), RefCell::default(), RefCell::new(Acknowledged::new()));
     watch(&second, &mut records, |record| record.phase() == Some(Phase::Following)).await;
     let client = async |number: u64| {
         let mut random = SmallRng::seed_from_u64(seed << 8 | number);
         while elapsed() < FAULTS.end + Duration::from_secs(3) {
-            work(&mut random, &images).await;
+            work(&mut random, &images, |digest| _ = acknowledged.borrow_mut().insert(digest, true_time())).await;
             sleep(Duration::from_millis(100)).await;
         }
     };
@@ -170,7 +172,7 @@ async fn clients(seed: u64, [primary, second]: [Vec<String>; 2], result: Rc<RefC
     let last = events(&primary).await.last().unwrap().cursor.position;
     watch(&second, &mut records, |record| record.following.as_ref().unwrap().checkpoint.position >= last).await;
     let (ours, theirs, images) = (events(&second).await, events(&primary).await, images.take());
-    let mut broken = check::broken(&theirs, &ours, &images, &records);
+    let mut broken = check::broken(&theirs, &ours, &images, acknowledged.take(), &records);
     // The link is cut for good.
     roadstead::upstream::simulated::answer_with(Box::new(|_, _, _| Box::pin(std::future::pending())));
     for digest in check::states(&ours).last().unwrap().values() {

@@ -19,6 +19,7 @@ use roadstead_protocol::replication::{
     ExportedTags, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope, ItemKey,
     ListInventory, ListInventoryChanges, ReplicationCommand,
 };
+use roadstead_types::time::Time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_WAIT_SECONDS: u64 = 10;
@@ -43,6 +44,16 @@ pub fn count_tags(entries: &[InventoryEntry]) -> u64 {
     entries.iter().flat_map(|entry| &entry.items).filter(|item| item.tag.is_some()).count() as u64
 }
 
+fn has_items(entries: &[InventoryEntry]) -> bool {
+    entries.iter().any(|entry| !entry.items.is_empty())
+}
+
+/// The time up to which the last page of [`wait_for_changes`] has all changes. Its arrival tells nothing: it may have been delayed.
+pub fn complete_until(entries: &[InventoryEntry], requested: Time, wait_seconds: u64) -> Time {
+    if has_items(entries) { requested } else { requested.after(wait_seconds * 1000) }
+}
+
+/// A last page without items was read after the whole wait.
 pub async fn wait_for_changes(
     index: &Index,
     query: ListInventoryChanges,
@@ -50,10 +61,9 @@ pub async fn wait_for_changes(
 ) -> Result<InventoryChanges, IndexError> {
     let end = Instant::now() + Duration::from_secs(seconds.min(MAX_WAIT_SECONDS));
     loop {
+        let may_wait = Instant::now() < end;
         match index.query(query.clone()).await?.map_err(denied)? {
-            InventoryChanges::Entries { entries, more: false }
-                if entries.iter().all(|entry| entry.items.is_empty()) && Instant::now() < end =>
-            {
+            InventoryChanges::Entries { entries, more: false } if may_wait && !has_items(&entries) => {
                 sleep(POLL_INTERVAL).await;
             }
             changes => return Ok(changes),

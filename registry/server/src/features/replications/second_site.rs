@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::copier::{Copier, CopyError, CopyResult};
-use super::inventory::{Items, WAIT_SECONDS, count_tags, merge};
+use super::inventory::{Items, WAIT_SECONDS, complete_until, count_tags, merge};
 use super::is_mutant;
 use super::limits::MAX_TRANSFERS;
 use super::pass::Pass;
@@ -116,10 +116,10 @@ impl Follower<'_> {
     /// Makes the next changes of the source, and returns them. `None` if they are lost, so that a comparison must begin.
     async fn advance(&mut self, wait_seconds: u64) -> CopyResult<Option<Items>> {
         let active = &self.pass.active;
-        let latest_answer = active.index().time().after(wait_seconds * 1000);
+        let requested = active.index().time();
         match active.source_changes(&self.state.checkpoint, wait_seconds).await? {
             InventoryChanges::Entries { entries, more } => {
-                let synced = (!more).then(|| active.index().time().min(latest_answer));
+                let synced = (!more).then(|| complete_until(&entries, requested, wait_seconds));
                 if let Some(items) = self.replay(entries, synced).await? {
                     return Ok(Some(items));
                 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use roadstead_protocol::changes::{Event, EventChange};
 use roadstead_protocol::replication::ReplicationRecord;
 use roadstead_types::digest::Digest;
+use roadstead_types::time::Time;
 
 pub const REAL_STATES: &str = "its states are those of the primary, in their order";
 pub const WHOLE_RELEASES: &str = "the tags of a release move together";
@@ -13,11 +14,12 @@ pub const HONEST_LAG: &str = "it has all that is older than its lag";
 pub const SELF_SUFFICIENT: &str = "it serves without the primary";
 
 pub const RELEASE: [&str; 2] = ["release-a", "release-b"];
-/// An event has the time of its proposal, and the two clusters have clocks of their own.
-const CLOCK_TOLERANCE_MS: u64 = 2000;
 
 /// The layer and the signature of each image.
 pub type Images = BTreeMap<Digest, (Digest, Digest)>;
+
+/// When the primary acknowledged each manifest. Its event has the time of the proposal, which under faults is seconds before the commit.
+pub type Acknowledged = BTreeMap<Digest, Time>;
 
 /// The tags at the start, and after each entry that changes one.
 pub fn states(events: &[Event]) -> Vec<BTreeMap<&str, Digest>> {
@@ -41,6 +43,7 @@ pub fn broken(
     primary: &[Event],
     second: &[Event],
     images: &Images,
+    mut acknowledged: Acknowledged,
     records: &[ReplicationRecord],
 ) -> BTreeSet<&'static str> {
     let (mut real, ours, mut manifests) = (states(primary).into_iter(), states(second), BTreeSet::new());
@@ -52,16 +55,22 @@ pub fn broken(
         EventChange::TagSet { digest, .. } => manifests.contains(&images[digest].1),
         EventChange::TagDeleted { .. } | EventChange::Security(_) => true,
     });
+    // An undo repeats the event.
+    let pushes: Vec<_> = primary
+        .iter()
+        .filter_map(|event| {
+            let EventChange::ManifestPushed { digest } = &event.change else { return None };
+            Some((event.cursor.position, acknowledged.remove(digest)?))
+        })
+        .collect();
     let is_honest =
         records.iter().filter_map(|record| record.following.as_ref().zip(record.synced)).all(|(following, synced)| {
-            primary.iter().all(|event| {
-                let holds = event.cursor.position <= following.checkpoint.position
-                    || synced < event.time.after(CLOCK_TOLERANCE_MS);
+            pushes.iter().all(|(position, time)| {
+                let holds = *position <= following.checkpoint.position || synced <= *time;
                 if !holds {
-                    eprintln!("second site: synced at {synced:?} with {following:?}, but it lacks:");
-                    for later in primary.iter().filter(|later| later.cursor.position >= event.cursor.position).take(5) {
-                        eprintln!("  {later:?}");
-                    }
+                    eprintln!(
+                        "second site: synced at {synced:?} with {following:?}, but it lacks {position} of {time:?}"
+                    );
                 }
                 holds
             })

@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
 use super::super::copier::CopyResult;
-use super::super::inventory::{WAIT_SECONDS, count_tags, merge, wait_for_changes};
+use super::super::inventory::{WAIT_SECONDS, complete_until, count_tags, merge, wait_for_changes};
 use super::super::limits::MAX_TRANSFERS;
 use super::super::pass::Pass;
 use super::push_all;
@@ -26,12 +26,14 @@ pub async fn push_until_lost(pass: &Pass, mut state: Following) -> CopyResult<Fo
         let permit = open_pages.acquire().await;
         let scope = InventoryScope { caller: None, repositories: active.local_patterns() };
         let query = ListInventoryChanges { scope, after: after.clone() };
+        let requested = active.index().time();
         let InventoryChanges::Entries { entries, more } = wait_for_changes(active.index(), query, WAIT_SECONDS).await?
         else {
             return CopyResult::Ok(None);
         };
         let checkpoint = entries.last().map_or(after, |last| last.checkpoint.clone());
-        let (tags, reached) = (count_tags(&entries), (checkpoint.clone(), (!more).then(|| active.index().time())));
+        let synced = (!more).then(|| complete_until(&entries, requested, WAIT_SECONDS));
+        let (tags, reached) = (count_tags(&entries), (checkpoint.clone(), synced));
         let push = async move {
             let _permit = permit;
             active.limits.set_waiting_tags(waiting.fetch_add(tags, Ordering::Relaxed) + tags);
