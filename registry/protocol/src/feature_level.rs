@@ -45,7 +45,7 @@ pub const DRAFT_LEVEL: u32 = 11;
 
 /// The draft of [`DRAFT_LEVEL`] that this build reads and writes. Increase it when you change what that level stores, or what its entries
 /// do: data of another draft is refused.
-pub const DRAFT: u32 = 13;
+pub const DRAFT: u32 = 14;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = DRAFT_LEVEL;

@@ -9,6 +9,7 @@ use super::{images, manifests, settings, tag_history};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -27,7 +28,7 @@ pub fn deleted_tags(
     }
     let Some(deleted) = deleted::get(records, name, digest)? else { return Ok(Vec::new()) };
     let mut found = tag_history::deleted_since(records, name, &digest.to_string().replace(':', "-"), deleted.position)?;
-    found.retain(|(tag, _)| images::subject_of(tag) == Some(*digest));
+    found.retain(|(tag, _)| attached_to(tag) == Some(*digest));
     Ok(found)
 }
 

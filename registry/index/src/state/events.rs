@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
-use super::settings::ClockRecord;
+use super::settings::{self, ClockRecord};
 use crate::db::keys;
 use crate::db::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
 use roadstead_protocol::command::GcSettings;
@@ -155,6 +155,19 @@ pub fn latest_position(records: &dyn Records, end: Option<u64>) -> Result<Option
         ControlFlow::Break(())
     })?;
     Ok(latest)
+}
+
+/// The time of the first event after a log position. If that has expired, the earliest possible time.
+pub fn next_time(records: &dyn Records, position: u64) -> Result<Option<Time>, RecordsError> {
+    if position < settings::clock(records)?.events_since {
+        return Ok(Some(Time::default()));
+    }
+    let mut next = None;
+    records.scan(Table::Events, &keys::position(position.saturating_add(1)), &[], false, &mut |_, value| {
+        next = Some(records::decode::<Event>(Table::Events, value).map(|event| event.time));
+        ControlFlow::Break(())
+    })?;
+    next.transpose()
 }
 
 /// The changes of the entry at a log position, in order. Empty if there are none or some were removed.

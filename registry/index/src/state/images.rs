@@ -52,11 +52,6 @@ pub fn attached_tags(
     Ok(found)
 }
 
-/// The manifest to which a tag such as `sha256-<hex>.sig` attaches something.
-pub fn subject_of(tag: &Tag) -> Option<Digest> {
-    tag.as_str().split('.').next()?.replacen('-', ":", 1).parse().ok()
-}
-
 /// All tags that the deletion of an image deletes, at most a little more than `limit`: its own, and those of attachments.
 pub fn deleted_tags(
     records: &dyn Records,

@@ -88,6 +88,9 @@ pub fn add_fetched(
     if link.fill.replace(fill).is_none() {
         mirrors::usage::add_link(transaction, name, digest, size)?;
     }
+    if mirrors::pins::is_marked(transaction, name, digest)? {
+        blobs::pin(transaction, digest)?;
+    }
     save(transaction, name, digest, &link);
     Ok(())
 }

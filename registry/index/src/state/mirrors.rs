@@ -42,6 +42,8 @@ enum Kind {
     ListedSize = b'z',
     /// A repository and a manifest: when all its attachments were last fetched.
     Attachments = b'a',
+    /// A repository and a manifest or blob: it belongs to a tag that the upstream has deleted.
+    Vanished = b'v',
 }
 
 impl Kind {

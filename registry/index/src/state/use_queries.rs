@@ -12,7 +12,7 @@ use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::Page;
-use roadstead_protocol::retention::Rules;
+use roadstead_protocol::retention::{Rules, attached_to};
 use roadstead_protocol::uses::{
     ClusterImageUsage, FoundUse, GetImageUsage, ImageUse, ListClusters, ListUsedImages, UsedImage, Uses,
 };
@@ -89,7 +89,7 @@ pub fn is_used_by_clusters(
 /// Like [`related`], and for a signature under a tag also the image that it signs.
 fn related_by_tags(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Vec<Digest>, RecordsError> {
     let mut all = related(records, name, digest)?;
-    for subject in tags::tags_of(records, name, digest, MAX_RELATED_MANIFESTS)?.iter().filter_map(images::subject_of) {
+    for subject in tags::tags_of(records, name, digest, MAX_RELATED_MANIFESTS)?.iter().filter_map(attached_to) {
         if all.len() < MAX_RELATED_MANIFESTS {
             all.append(&mut related(records, name, &subject)?);
         }

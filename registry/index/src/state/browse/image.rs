@@ -6,6 +6,7 @@ use crate::state::query::Query;
 use crate::state::{images, manifests, queries, referrers, tags};
 use roadstead_protocol::browse::{GetImage, Image, PlatformImage, SelectedManifest};
 use roadstead_protocol::query::{ListReferrers, Lookup, Referrer};
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_document::ImageDocument;
 use roadstead_types::reference::{Reference, Tag};
@@ -59,8 +60,7 @@ impl Query for GetImage {
                 attachment_sizes.push(reader.summarize(&attachment.digest)?.map_or(0, |summary| summary.size));
             }
         }
-        let subject =
-            record.subject.or_else(|| tags.iter().filter_map(images::subject_of).find(|subject| *subject != digest));
+        let subject = record.subject.or_else(|| tags.iter().filter_map(attached_to).find(|subject| *subject != digest));
         let (time, who) = (record.time, record.who);
         Ok(Lookup::Here(Image {
             summary,

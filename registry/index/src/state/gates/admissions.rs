@@ -16,13 +16,14 @@ use crate::state::mirrors::definitions;
 use crate::state::query::Query;
 use crate::state::resources::Summary;
 use crate::state::scans::{platforms, with_parents};
-use crate::state::{Entry, deleted, events, images, manifests, tags};
+use crate::state::{Entry, deleted, events, manifests, tags};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::gate::{
     Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, GetPullGuard, PullGuard, SecurityEvent,
     SecurityEventKind,
 };
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::content::Content;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_document::Descriptor;
@@ -150,7 +151,7 @@ pub fn guard_tag(
     // The tags of a mirror are those of its upstream.
     if gates.is_empty()
         || definitions::push_refusal(transaction, name)?.is_some()
-        || (images::subject_of(tag).is_some() && can_be_attachment(transaction, name, digest)?)
+        || (attached_to(tag).is_some() && can_be_attachment(transaction, name, digest)?)
     {
         return Ok(());
     }
@@ -213,7 +214,7 @@ pub fn is_unadmitted(
         return Ok(false);
     }
     let is_attached = manifest.subject.is_some()
-        || tags::tags_of(records, name, digest, MAX_PARTS)?.iter().any(|tag| images::subject_of(tag).is_some());
+        || tags::tags_of(records, name, digest, MAX_PARTS)?.iter().any(|tag| attached_to(tag).is_some());
     Ok(!(is_attached && can_be_attachment(records, name, digest)? || is_covered(records, name, digest)?))
 }
 

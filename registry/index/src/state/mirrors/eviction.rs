@@ -14,6 +14,7 @@ use crate::state::gates::admissions;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, EVICTION_PROTECTION_MS, MirrorUsage};
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -121,7 +122,7 @@ fn owners(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Resu
     let mut owners = Vec::from_iter(manifests::parent(records, name, digest)?);
     let subject = manifests::get(records, name, digest)?.and_then(|manifest| manifest.subject);
     let tags = tags::tags_of(records, name, digest, MAX_EXAMINED_TAGS)?;
-    for subject in subject.into_iter().chain(tags.iter().filter_map(images::subject_of)) {
+    for subject in subject.into_iter().chain(tags.iter().filter_map(attached_to)) {
         let is_own_tag = subject == *digest && settings::level(records)? >= DRAFT_LEVEL;
         if !is_own_tag && manifests::get(records, name, &subject)?.is_some() {
             owners.push(subject);

@@ -10,6 +10,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{CheckTag, FetchedManifest, FetchedState, TagAtUpstream, TagCheck, Vanished};
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -129,6 +130,13 @@ pub fn put(
     let is_first = !existed && add(transaction, entry, &fetched.manifest)?;
     if fetched.is_restricted || is_first {
         restrictions::set(transaction, name, fetched.is_restricted.then_some(digest))?;
+    }
+    let subject = fetched.manifest.subject.or_else(|| attached_to(&fetched.tag.as_ref()?.tag));
+    for part in subject.iter().chain([digest]) {
+        if pins::is_marked(transaction, name, part)? {
+            pins::pin_image(transaction, entry, name, digest)?;
+            break;
+        }
     }
     let reply = match &fetched.tag {
         Some(tag) => point(transaction, entry, name, tag, digest)?,
@@ -255,10 +263,12 @@ pub fn forget(
             continue;
         }
         transaction.remove(Table::Mirrors, &size_key(name, blob));
+        pins::unmark(transaction, name, blob)?;
         if was_copy && links::get(transaction, name, blob)?.is_some_and(|link| link.fill.is_some()) {
             links::remove(transaction, entry.time, entry.gc, name, blob)?;
         }
     }
+    manifest.children.iter().chain([digest]).try_for_each(|part| pins::unmark(transaction, name, part))?;
     eviction::forget(transaction, name, digest)?;
     if entry.level >= DRAFT_LEVEL {
         transaction.remove(Table::Mirrors, &attachments_key(name, digest));

@@ -1,11 +1,12 @@
 //! Makes backups pin the blobs that a mirror cannot fetch again: all of them once it has no upstream or is deleted, and those of a tag that
 //! the upstream has deleted. A blob stays pinned until it is removed. All of it applies from [`DRAFT_LEVEL`] on.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
 use super::super::queue::{self, Item};
-use super::super::{Entry, blobs, manifests};
-use super::{definitions, usage};
+use super::super::{Entry, blobs, images, manifests};
+use super::{Kind, definitions, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, prefix_end};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -59,7 +60,34 @@ pub fn step(
     Ok(())
 }
 
-/// Pins the blobs of an image and of its platforms.
+fn mark_key(name: &RepositoryName, digest: &Digest) -> Vec<u8> {
+    Kind::Vanished.key(&keys::in_repository(name, digest))
+}
+
+/// Whether [`pin_image`] has come across a manifest or a blob, also if it was not fetched yet.
+pub fn is_marked(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+    Ok(records.get(Table::Mirrors, &mark_key(name, digest))?.is_some())
+}
+
+fn mark(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest) -> Result<(), RecordsError> {
+    if !is_marked(transaction, name, digest)? {
+        transaction.save(Table::Mirrors, &mark_key(name, digest), &());
+    }
+    Ok(())
+}
+
+/// Removes the mark of a manifest or a blob that the repository neither has nor lists any more.
+pub fn unmark(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest) -> Result<(), RecordsError> {
+    if is_marked(transaction, name, digest)?
+        && manifests::get(transaction, name, digest)?.is_none()
+        && manifests::parent(transaction, name, digest)?.is_none()
+    {
+        transaction.remove(Table::Mirrors, &mark_key(name, digest));
+    }
+    Ok(())
+}
+
+/// Pins the blobs of an image, of its platforms and of its attachments. Marks them all, for those that are fetched later.
 pub fn pin_image(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
@@ -69,12 +97,18 @@ pub fn pin_image(
     if entry.level < DRAFT_LEVEL {
         return Ok(());
     }
-    let mut left = vec![*digest];
+    let (mut left, mut seen) = (VecDeque::from([*digest]), BTreeSet::from([*digest]));
     for _ in 0..MAX_IMAGE_MANIFESTS {
-        let Some(next) = left.pop() else { break };
+        let Some(next) = left.pop_front() else { break };
+        mark(transaction, name, &next)?;
         let Some(manifest) = manifests::get(transaction, name, &next)? else { continue };
-        manifest.blobs.iter().try_for_each(|blob| blobs::pin(transaction, blob))?;
-        left.extend(manifest.children);
+        for blob in &manifest.blobs {
+            mark(transaction, name, blob)?;
+            blobs::pin(transaction, blob)?;
+        }
+        let tagged = images::attached_tags(transaction, name, &next)?.into_iter().map(|(_, attached)| attached);
+        let referrers = images::attached(transaction, Table::Referrers, name, &next)?;
+        left.extend(manifest.children.into_iter().chain(tagged).chain(referrers).filter(|part| seen.insert(*part)));
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{all, awaits_sync};
 use crate::db::records::{Records, RecordsError};
 use crate::state::query::Query;
-use crate::state::{manifests, use_queries};
+use crate::state::{events, manifests, use_queries};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
     ATTACHMENT_PREFIX, ListDifferences, MAX_DIFFERENCES, Replication, ReplicationRecord, Task,
@@ -42,9 +42,18 @@ fn is_blocked(record: &ReplicationRecord) -> bool {
     record.following.as_ref().is_some_and(|following| following.problem.is_some())
 }
 
+/// The log position at which the last sync began.
+fn sync_position(record: &ReplicationRecord) -> Option<u64> {
+    record.reports.get(&Task::Sync)?.position
+}
+
 /// The target has the attachments from before this time. `None` if that is unknown.
-fn caught_up(record: &ReplicationRecord) -> Option<Time> {
-    record.synced.filter(|_| !is_blocked(record) && !awaits_sync(record))
+fn caught_up(records: &dyn Records, record: &ReplicationRecord) -> Result<Option<Time>, RecordsError> {
+    let Some(synced) = record.synced.filter(|_| !is_blocked(record) && !awaits_sync(record)) else { return Ok(None) };
+    let followed = record.following.as_ref().map(|following| following.checkpoint.position);
+    // An entry has the time of its proposal, so one that was committed after `synced` can have an earlier time.
+    let unread = events::next_time(records, followed.max(sync_position(record)).unwrap_or(0))?;
+    Ok(Some(unread.map_or(synced, |unread| unread.min(synced))))
 }
 
 /// A target can have the subject of a referrer, even if this registry no longer has it.
@@ -53,7 +62,12 @@ pub fn may_lack_referrer(
     repository: &RepositoryName,
     pushed: Time,
 ) -> Result<bool, RecordsError> {
-    Ok(keeping(records, repository)?.iter().any(|(_, record)| caught_up(record) <= Some(pushed)))
+    for (_, record) in keeping(records, repository)? {
+        if caught_up(records, &record)? <= Some(pushed) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl KeepingTarget {
@@ -64,9 +78,9 @@ impl KeepingTarget {
             let is_known = !is_blocked(&record)
                 && differences.len() < MAX_DIFFERENCES
                 && differences.iter().all(|found| found.image != repository.as_str());
-            let synced = record.reports.get(&Task::Sync).and_then(|report| report.position).filter(|_| is_known);
+            let synced = sync_position(&record).filter(|_| is_known);
             let differing = differences.iter().filter_map(|found| Some(found.image.strip_prefix(&prefix)?.to_owned()));
-            let caught_up = caught_up(&record);
+            let caught_up = caught_up(records, &record)?;
             targets.push(Self { replication: record.replication, synced, differing: differing.collect(), caught_up });
         }
         Ok(targets)

@@ -157,3 +157,28 @@ fn the_upstream_cannot_return_to_a_repository_with_a_pushed_image_beside_fetched
     world.push_image(APP, b"pushed", &["mine"]);
     assert_eq!(world.refused(define(|_| {})), Refusal::MirrorHasPushed { repository: name(APP) });
 }
+
+#[test]
+fn backups_pin_the_platforms_and_signatures_of_a_vanished_tag_whenever_they_are_fetched() {
+    for fetched_before in 0..=3 {
+        let (mut world, _) = World::with_images(DRAFT_LEVEL);
+        let [platform, absent] = [&b"platform"[..], b"absent"].map(|layer| (image_of(APP, layer).digest, 1));
+        let index = world.fetch(manifest(APP, b"index", &[], &[platform, absent], &[]), "t");
+        let signature = format!("sha256-{}.sig", index.hex());
+        let parts = [("platform", "", None), ("signature", &signature, None), ("referrer", "", Some(index))];
+        let fetch = |world: &mut World, parts: &[(&str, &str, Option<Digest>)]| {
+            for &(layer, tag, subject) in parts {
+                world.fetch(PutManifest { subject, ..image_of(APP, layer.as_bytes()) }, tag);
+                world.fetch_image(layer.as_bytes(), "");
+            }
+        };
+        fetch(&mut world, &parts[..fetched_before]);
+        let check = CheckTag { repository: name(APP), tag: world.asked(APP, "t"), digest: None };
+        world.ok(mirror(MirrorCommand::CheckTag(check)));
+        fetch(&mut world, &parts[fetched_before..]);
+        assert_eq!(world.unpinned(), 7, "{fetched_before}");
+        world.delete_fetched(index);
+        let marks = crate::db::records::scan_prefix(&world.records, crate::db::records::Table::Mirrors, b"v", 9);
+        assert_eq!(marks.unwrap().len(), 0, "the marks go with the image");
+    }
+}

@@ -150,8 +150,17 @@ fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began
         world.later(2 * HOUR);
         let referrer = PutManifest { subject, ..manifest("a", b"signature", &[], &[], &[]) };
         world.ok(put(referrer.clone()));
-        for (began, missing, stays) in [(before, 0, true), (after, 1, true), (after, 0, false)] {
-            let mut report = Report { began, position: Some(world.position), ..Report::default() };
+        let (pushed, uncommitted) = (world.position, world.position - 1);
+        // By the fourth, the event of the push has expired.
+        let syncs = [
+            (after, uncommitted, 0, true),
+            (before, pushed, 0, true),
+            (after, pushed, 1, true),
+            (after, uncommitted, 0, true),
+            (after, pushed, 0, false),
+        ];
+        for (began, position, missing, stays) in syncs {
+            let mut report = Report { began, position: Some(position), ..Report::default() };
             report.counts.missing = missing;
             let differences = Vec::new();
             world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
@@ -160,7 +169,11 @@ fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began
                 world.expire();
                 world.pass();
             }
-            assert_eq!(has_manifest(&world, "a", referrer.digest), stays, "{untagged:?}, {began:?}, {missing}");
+            assert_eq!(
+                has_manifest(&world, "a", referrer.digest),
+                stays,
+                "{untagged:?}, {began:?}, {position}, {missing}"
+            );
         }
     }
 }

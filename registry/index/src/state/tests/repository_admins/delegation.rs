@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::super::retention::{change, put_retention, retention};
 use super::*;
+use crate::state::queries::MAX_SCANNED_RECORDS;
 use roadstead_protocol::access::delegation::{
     CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, WebhookReaches,
 };
@@ -133,6 +134,19 @@ fn the_name_of_a_robot_opens_no_repository_of_a_person_also_if_it_can_only_be_re
     world.ok(super::super::changes::delete("home/dora/app", None));
     assert!(world.by("olga", create("dora")).is_err());
     world.by("olga", create("dor")).unwrap();
+}
+
+#[test]
+fn the_name_of_a_robot_is_refused_if_it_may_open_too_many_repositories_to_check() {
+    let mut world = team(DRAFT_LEVEL);
+    world.ok(access(put_policy("homes", policy("authenticated", "team/{user}/**", Role::Pull))));
+    for (name, count, is_allowed) in [("few", MAX_SCANNED_RECORDS, true), ("many", MAX_SCANNED_RECORDS + 1, false)] {
+        for number in 0..count {
+            world.push_image(&format!("team/{name}/{number}"), b"1", &["v1"]);
+        }
+        let create = access(AccessChange::PutAccount(new_robot(name, "team/app", Role::Pull)));
+        assert_eq!(world.by("olga", create).is_ok(), is_allowed, "{name}");
+    }
 }
 
 #[test]
