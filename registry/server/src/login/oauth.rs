@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::StatusCode;
+use http::{Method, StatusCode};
 use oauth2::basic::{
     BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType,
 };
@@ -20,6 +20,8 @@ use super::provider_refusal::ProviderRefusal;
 
 /// The scopes that are requested if the issuer has none. `offline_access` gets a refresh token from most providers.
 const DEFAULT_SCOPES: [&str; 2] = ["openid", "offline_access"];
+/// A grant is used up even if its answer is not awaited, so it gets more time than other requests. It fits into the lease of a renewal.
+const GRANT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, thiserror::Error)]
 pub enum OAuthError {
@@ -115,15 +117,18 @@ impl Transport {
         }
         let address = request.uri().to_string();
         let unreachable = |cause| OAuthError::Unreachable { address: address.clone(), cause };
-        let answer = self.http.execute(request.try_into().map_err(unreachable)?).await.map_err(unreachable)?;
+        let mut request = reqwest::Request::try_from(request).map_err(unreachable)?;
+        *request.timeout_mut() = (request.method() == Method::POST).then_some(GRANT_TIMEOUT);
+        let answer = self.http.execute(request).await.map_err(unreachable)?;
         let status = answer.status();
         // The body of such an answer can look like a refusal: Dex says `invalid_request` when its database fails.
         if status.is_server_error() || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT) {
             return Err(OAuthError::Failed(format!("{address} answers {status}")));
         }
         let text = read_response_text(answer, &address).await.map_err(OAuthError::Failed)?;
-        // Some providers refuse with status 200, where RFC 6749, section 5.2, has 400.
-        let is_refusal = serde_json::from_str::<BasicErrorResponse>(&text).is_ok();
+        // Some providers refuse with status 200, where RFC 6749, section 5.2, has 400. A gateway without a route can have `error` in its body.
+        let is_refusal = !matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED)
+            && serde_json::from_str::<BasicErrorResponse>(&text).is_ok();
         if !is_refusal && !status.is_success() {
             return Err(OAuthError::Unexpected { address, status });
         }

@@ -99,8 +99,10 @@ async fn a_session_outlasts_an_outage_of_the_provider_for_an_hour() {
     company.let_minutes_pass(1);
     browser.get("/lib/app").await.expect(200);
 
-    fail(500, "invalid_request");
-    for (minutes, status) in [(5, 200), (55, 200), (5, 403)] {
+    for (minutes, (code, error), status) in
+        [(5, (500, "invalid_request"), 200), (55, (404, "Not Found"), 200), (5, (500, "invalid_request"), 403)]
+    {
+        fail(code, error);
         company.let_minutes_pass(minutes);
         browser.get("/-/account").await.expect(status);
     }
