@@ -128,7 +128,7 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
     /// The error for an existing account or policy that this object does not manage.
     pub fn already_exists(&self, what: &str, name: &str) -> ReconcileError {
         let message = format!(
-            "the registry already has a {what} {name}, which this object does not manage: delete it there, or adopt it with \
+            "the registry already has the {what} {name}, which this object does not manage: delete it there, or adopt it with \
              kubectl -n {} annotate {} {} {ADOPT_ANNOTATION}=true",
             self.namespace(),
             K::kind(&()).to_lowercase(),

@@ -305,8 +305,9 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     if is_account_name(name) {
         return Ok(());
     }
+    let article = if what.starts_with(['a', 'e', 'i', 'o']) { "an" } else { "a" };
     Err(bad_request(format!(
-        "{name:?} cannot be the name of a {what}; use lower-case letters, digits and single separators (. _ -), at most 64 characters, and none of the words {}",
+        "{name:?} cannot be the name of {article} {what}; use lower-case letters, digits and single separators (. _ -), at most 64 characters, and none of the words {}",
         RESERVED_ACCOUNT_NAMES.join(", ")
     )))
 }
