@@ -8,13 +8,17 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use reqwest::{Response, Url};
 
 use super::content::{self, read_document};
-use super::error::has_registry_headers;
+use super::error::{has_registry_headers, has_type};
 use super::{Identity, Upstream, UpstreamError};
 use roadstead_protocol::query;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{self, DOCKER_IMAGE, DOCKER_LIST, Manifest, ManifestError, OCI_IMAGE, OCI_INDEX};
 use roadstead_types::reference::Reference;
 use roadstead_types::time::Time;
+
+const MANIFEST_TYPES: [&str; 4] = [OCI_INDEX, DOCKER_LIST, OCI_IMAGE, DOCKER_IMAGE];
+/// What registries should accept ("Pushing Manifests" in the distribution specification).
+const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
 /// Docker Hub's limit of pulls, from `ratelimit-limit: 100;w=21600` and `ratelimit-remaining`
 /// (<https://docs.docker.com/docker-hub/usage/pulls/>). GET requests for manifests count, HEAD requests do not.
@@ -74,8 +78,8 @@ pub(super) fn rate_limit(headers: &HeaderMap) -> Option<RateLimit> {
 }
 
 /// All types that the registry can store. GHCR answers 404 for an image index without its type.
-fn accept_manifests() -> HeaderMap {
-    let types = HeaderValue::try_from([OCI_INDEX, DOCKER_LIST, OCI_IMAGE, DOCKER_IMAGE, "*/*"].join(", "));
+pub(super) fn accept_manifests() -> HeaderMap {
+    let types = HeaderValue::try_from(MANIFEST_TYPES.join(", ") + ", */*");
     types.into_iter().map(|types| (ACCEPT, types)).collect()
 }
 
@@ -139,6 +143,11 @@ impl Upstream {
         let url = self.url(repository, &format!("manifests/{reference}"))?;
         let response = self.head(url, &accept_manifests(), repository, identity).await?;
         let digest = header_text(response.headers(), "docker-content-digest").and_then(|digest| digest.parse().ok());
+        // A login page has the status 200, too. Object storage sends neither header, so only the body tells them apart.
+        if digest.is_none() && !MANIFEST_TYPES.iter().any(|known| has_type(response.headers(), known)) {
+            let manifest = Box::pin(self.get_manifest(repository, reference, identity, MAX_MANIFEST_BYTES)).await?;
+            return Ok(ManifestHead { digest: Some(manifest.digest), limit: manifest.limit });
+        }
         Ok(ManifestHead { digest, limit: rate_limit(response.headers()) })
     }
 
@@ -197,10 +206,5 @@ impl Upstream {
             response = self.send(Method::GET, url, &HeaderMap::new(), repository, identity).await?;
         }
         self.successful(response).await
-    }
-
-    /// Succeeds if the repository exists and is visible. It does not count as a pull.
-    pub async fn check_visible(&self, repository: &str, identity: Identity) -> Result<(), UpstreamError> {
-        self.get(self.url(repository, "tags/list?n=1")?, repository, identity).await.map(drop)
     }
 }

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use http::header::LINK;
-use reqwest::{Response, Url};
+use reqwest::{Method, Response, Url};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
+use super::api::accept_manifests;
 use super::content::read_document;
+use super::error::has_type;
 use super::{CATALOG, Identity, Upstream, UpstreamError};
 use roadstead_protocol::query::Referrer;
 use roadstead_types::digest::Digest;
@@ -17,8 +19,8 @@ use roadstead_types::reference::{Reference, Tag};
 const MAX_LIST_BYTES: u64 = 16 << 20;
 const MAX_LIST_PAGES: usize = 500;
 const TAGS_PER_PAGE: usize = 1000;
-/// A server that cuts a page at a size of its own, and sends no `Link`, cuts it at a multiple of this.
-const PAGE_SIZE_STEP: usize = 50;
+/// A server that cuts a page at a size of its own, and sends no `Link`, cuts it at a multiple of one of these.
+const PAGE_SIZE_STEPS: [usize; 2] = [50, 64];
 
 #[derive(Deserialize)]
 struct TagPage {
@@ -27,7 +29,9 @@ struct TagPage {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct ReferrerPage {
+    schema_version: Option<IgnoredAny>,
     manifests: Option<Vec<Descriptor>>,
 }
 
@@ -61,6 +65,14 @@ pub fn referrers_tag(subject: &Digest) -> String {
     format!("{}-{:.64}", subject.algorithm().name(), subject.hex())
 }
 
+/// Whether servers answer so for a path that they do not know. Some serve their web UI there.
+fn is_unknown_route(response: &Response) -> bool {
+    match response.status().as_u16() {
+        200 => has_type(response.headers(), "text/html"),
+        status => matches!(status, 400 | 404..=406 | 415 | 501),
+    }
+}
+
 /// Reads the pages of one list.
 #[derive(Clone)]
 struct Pager<'p> {
@@ -71,15 +83,24 @@ struct Pager<'p> {
     list: Url,
     pages: usize,
     bytes: u64,
+    /// The answer for the first page can mean that the upstream lacks this API.
+    may_lack_api: bool,
 }
 
 impl Pager<'_> {
+    async fn get(&mut self, url: Url) -> Result<Response, UpstreamError> {
+        let response =
+            self.upstream.send(Method::GET, url, &accept_manifests(), self.repository, self.identity).await?;
+        self.may_lack_api = self.pages == 0 && is_unknown_route(&response);
+        self.upstream.successful(response).await
+    }
+
     /// Returns a page, and the URL of the next one if it names one.
     async fn read<T: DeserializeOwned>(&mut self, url: Url) -> Result<(T, Option<Url>), UpstreamError> {
         if self.pages == MAX_LIST_PAGES {
             return Err(UpstreamError::Invalid(format!("its list has more than {MAX_LIST_PAGES} pages")));
         }
-        let response = match self.upstream.get(url, self.repository, self.identity).await {
+        let response = match self.get(url).await {
             // The list exists.
             Err(UpstreamError::NotFound { .. } | UpstreamError::Denied(_)) if self.pages > 0 => {
                 return Err(UpstreamError::Rejected("it has refused the next page of its list".into()));
@@ -114,7 +135,8 @@ impl Pager<'_> {
             };
             let (page, before) = (page.tags.unwrap_or_default(), tags.len());
             let count = page.len();
-            let is_cut = !has_links && count < TAGS_PER_PAGE && count.is_multiple_of(PAGE_SIZE_STEP);
+            let is_cut =
+                !has_links && count < TAGS_PER_PAGE && PAGE_SIZE_STEPS.iter().any(|step| count.is_multiple_of(*step));
             // On S3, the catalog of distribution has ended early without a link (distribution/distribution#3678).
             let may_go_on = |last: &String| self.repository == CATALOG && !tags.contains(last);
             let last = page.last().filter(|last| count == TAGS_PER_PAGE || is_cut || may_go_on(last));
@@ -154,6 +176,9 @@ impl Pager<'_> {
         let (mut all, mut next) = (Vec::new(), Some(self.list.clone()));
         while let Some(url) = next {
             let (page, link) = self.read::<ReferrerPage>(url).await?;
+            if page.manifests.is_none() && page.schema_version.is_none() {
+                return Err(UpstreamError::Invalid("its list of referrers is not an image index".into()));
+            }
             all.extend(page.manifests.into_iter().flatten().map(referrer));
             next = link;
         }
@@ -169,7 +194,25 @@ impl Upstream {
         resource: &str,
         identity: Identity,
     ) -> Result<Pager<'p>, UpstreamError> {
-        Ok(Pager { upstream: self, repository, identity, list: self.url(repository, resource)?, pages: 0, bytes: 0 })
+        Ok(Pager {
+            upstream: self,
+            repository,
+            identity,
+            list: self.url(repository, resource)?,
+            pages: 0,
+            bytes: 0,
+            may_lack_api: false,
+        })
+    }
+
+    /// Succeeds if the repository exists and is visible. It does not count as a pull.
+    pub async fn check_visible(&self, repository: &str, identity: Identity) -> Result<(), UpstreamError> {
+        let response = self.get(self.url(repository, "tags/list?n=1")?, repository, identity).await?;
+        let body = read_document(response, MAX_LIST_BYTES).await?;
+        match serde_json::from_slice::<BTreeMap<String, Option<IgnoredAny>>>(&body) {
+            Ok(fields) if fields.contains_key("tags") || fields.keys().eq(["name"]) => Ok(()),
+            _ => Err(UpstreamError::Invalid("it has sent something that is not a list of tags".into())),
+        }
     }
 
     /// The tags of a repository, sorted.
@@ -183,8 +226,15 @@ impl Upstream {
     pub async fn list_repositories(&self) -> Result<Vec<String>, UpstreamError> {
         let mut list = self.root.clone();
         list.set_path(&format!("{}{CATALOG}", self.root.path()));
-        let pager =
-            Pager { upstream: self, repository: CATALOG, identity: Identity::Account, list, pages: 0, bytes: 0 };
+        let pager = Pager {
+            upstream: self,
+            repository: CATALOG,
+            identity: Identity::Account,
+            list,
+            pages: 0,
+            bytes: 0,
+            may_lack_api: false,
+        };
         Ok(pager.names().await?.iter().filter_map(|name| name.strip_prefix(&self.prefix)).map(str::to_owned).collect())
     }
 
@@ -198,7 +248,7 @@ impl Upstream {
         let mut api = self.pager(repository, &format!("referrers/{subject}"), Identity::Account)?;
         match api.referrers().await {
             Err(NotFound { is_certain: true }) => Ok(Some(Vec::new())),
-            Err(NotFound { .. } | Rejected(_)) if api.pages == 0 => Ok(None),
+            Err(NotFound { .. } | Rejected(_)) if api.may_lack_api => Ok(None),
             Err(Denied(_)) => self.list_referrers(repository, subject, Identity::Account).await.map(Some),
             listed => listed.map(Some),
         }
@@ -219,6 +269,7 @@ impl Upstream {
         };
         let tag = format!("manifests/{}", referrers_tag(subject));
         match self.pager(repository, &tag, identity)?.referrers().await {
+            Err(_) if matches!(refusal, Rejected(_)) && !api.may_lack_api => Err(refusal),
             // It answers 404 for what it lacks, so it has referrers to hide.
             Err(NotFound { is_certain: true }) if matches!(refusal, Denied(_)) => Err(refusal),
             Err(NotFound { .. }) => Ok(Vec::new()),

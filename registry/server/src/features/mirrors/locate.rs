@@ -1,7 +1,7 @@
 //! Finds a manifest at one upstream, with as few counted requests as possible.
 //!
-//! The first request is anonymous. If only the account finds the manifest, it is restricted. An anonymous caller never causes a request
-//! with the account for such a manifest.
+//! The first request is anonymous. If only the account finds the manifest, it is restricted. An anonymous caller never gets such a
+//! manifest.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use tokio::sync::Semaphore;
 use super::sources::Source;
 use super::{MirrorError, MirroredRepository};
 use crate::upstream::api::{DownloadedManifest, ManifestHead};
-use crate::upstream::{Identity, UpstreamError};
+use crate::upstream::{Identity, Reason, UpstreamError};
+use roadstead_protocol::mirror::Vanished;
 use roadstead_protocol::query::{GetManifest, Manifest};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
@@ -48,7 +49,14 @@ pub async fn locate(
     let (digest, is_restricted) = match reference {
         Reference::Digest(digest) if !locator.has_account || source.is_public => (Some(*digest), false),
         Reference::Digest(digest) => (Some(*digest), locator.find().await?.1),
-        Reference::Tag(_) => locator.find().await.map(|(head, is_restricted)| (head.digest, is_restricted))?,
+        Reference::Tag(_) => match locator.find().await {
+            Ok((head, is_restricted)) => (head.digest, is_restricted),
+            Err(error @ MirrorError::Upstream(UpstreamError::NotFound { is_certain: true })) => {
+                Box::pin(locator.confirm_deletion()).await?;
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        },
     };
     repository.record_existence(reference);
     if let Some(digest) = digest
@@ -135,11 +143,38 @@ impl Locator<'_> {
         };
         match refusal {
             UpstreamError::Denied(reason) if self.repository.is_anonymous() => Err(MirrorError::NeedsLogin(reason)),
-            UpstreamError::Denied(_) | UpstreamError::NotFound { .. } if !self.repository.is_anonymous() => {
+            UpstreamError::Denied(_) | UpstreamError::NotFound { .. } | UpstreamError::Invalid(_)
+                if !self.repository.is_anonymous() =>
+            {
                 Ok((self.head(Identity::Account).await?, true))
             }
             error => Err(error.into()),
         }
+    }
+
+    /// Fails if a 404 would delete a cached tag that may exist. Some upstreams answer so to those who may not see a repository, and
+    /// only a body shows that it is not the answer of a gateway.
+    async fn confirm_deletion(&self) -> Result<(), MirrorError> {
+        let repository = self.repository;
+        if repository.mirror.defined.mirror.vanished != Vanished::Follow
+            || repository.cached(self.reference.clone()).await?.is_none()
+        {
+            return Ok(());
+        }
+        let is_hidden = if self.has_account {
+            // Unlike GET, this does not count as a pull if the tag exists.
+            self.head(Identity::Account).await.is_ok()
+        } else {
+            repository.restriction().await?.is_some()
+                && !repository.mirror.sources.have_account(repository.path()).await
+        };
+        if !is_hidden {
+            match self.get(self.reference, Identity::Account).await {
+                Err(UpstreamError::NotFound { is_certain: true }) => return Ok(()),
+                answer => drop(answer?),
+            }
+        }
+        Err(UpstreamError::Denied(Reason::default()).into())
     }
 
     async fn is_limit_low(&self) -> bool {

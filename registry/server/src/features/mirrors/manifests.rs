@@ -293,6 +293,11 @@ impl MirroredRepository {
         }
     }
 
+    /// The manifest because of which the repository is restricted.
+    pub(super) async fn restriction(&self) -> Result<Option<Digest>, IndexError> {
+        self.app().index.query(GetRestriction { repository: self.name.clone() }).await
+    }
+
     /// Asks the upstream in the background whether a restricted repository is public now. Otherwise one wrong answer of the upstream would
     /// lock out anonymous callers forever.
     pub fn check_restriction(&self) {
@@ -301,13 +306,8 @@ impl MirroredRepository {
         }
         let this = self.clone();
         tokio::spawn(async move {
-            let repository = this.name.clone();
-            let digest = this.app().index.query(GetRestriction { repository: repository.clone() }).await.ok()??;
-            let (path, reference) = (this.path(), &Reference::Digest(digest));
-            let head = this.mirror.sources.first(path, None, |source| {
-                async move { Ok(source.upstream.head_manifest(path, reference, source.identity(true)).await?) }.boxed()
-            });
-            head.await.ok()?;
+            let (repository, digest) = (this.name.clone(), this.restriction().await.ok()??);
+            this.mirror.sources.check_public(this.path(), digest).await.ok()?;
             this.submit(MirrorCommand::LiftRestriction { repository, digest }).await.ok()
         });
     }

@@ -30,9 +30,10 @@ const ATTACHMENTS_INTERVAL_MS: u64 = 24 * 3_600_000;
 /// How often an image that a gate refuses makes the mirror look for new signatures, and how long its client waits for that.
 const SIGNATURES_INTERVAL_MS: u64 = 60_000;
 const SIGNATURES_TIMEOUT: Duration = Duration::from_secs(10);
-/// How soon a pull starts the work for an image again, after a success and after a failure.
+/// How soon a pull starts the work for an image again after a success.
 const PREFETCH_INTERVAL: Duration = Duration::from_hours(1);
-const PREFETCH_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// The pause after each failed attempt. After the last one, it takes another pull.
+const PREFETCH_RETRY_DELAYS: [Duration; 3] = [Duration::from_secs(10), Duration::from_mins(1), Duration::from_secs(10)];
 const BUSY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_REMEMBERED_IMAGES: u64 = 10_000;
 const MAX_PENDING_IMAGES: usize = 1000;
@@ -48,7 +49,7 @@ pub(super) struct Prefetches {
     started: Cache<ImageKey, ()>,
     /// When all attachments were fetched. The index has that from [`DRAFT_LEVEL`] on.
     attachments: Cache<ImageKey, Time>,
-    pending: Arc<Semaphore>,
+    pending: Semaphore,
     large_downloads: Semaphore,
 }
 
@@ -58,7 +59,7 @@ impl Default for Prefetches {
         Self {
             started: started.time_to_live(PREFETCH_INTERVAL).build(),
             attachments: Cache::new(MAX_REMEMBERED_IMAGES),
-            pending: Arc::new(Semaphore::new(MAX_PENDING_IMAGES)),
+            pending: Semaphore::new(MAX_PENDING_IMAGES),
             large_downloads: Semaphore::new(MAX_LARGE_DOWNLOADS),
         }
     }
@@ -99,24 +100,34 @@ impl MirroredRepository {
         if !self.app().config.mirrors.prefetch || manifest.fetched.is_none() || state.started.contains_key(&key) {
             return;
         }
-        let Ok(pending) = Arc::clone(&state.pending).try_acquire_owned() else { return };
-        if !state.started.entry_by_ref(&key).or_insert(()).is_fresh() {
+        if state.pending.available_permits() == 0 || !state.started.entry_by_ref(&key).or_insert(()).is_fresh() {
             return;
         }
-        let is_due = |time: Time| time.after(ATTACHMENTS_INTERVAL_MS) <= self.app().index.time();
-        let needs_attachments = subject_of(reference).is_none() && self.attachments_time(manifest).is_none_or(is_due);
-        let (this, digest) = (self.clone(), manifest.digest);
+        let (mut this, digest, is_attachment) = (self.clone(), manifest.digest, subject_of(reference).is_some());
         let work = async move {
-            let attachments = async { if needs_attachments { this.fetch_attachments(&key).await } else { Ok(()) } };
-            let (blobs, attachments) = tokio::join!(this.fetch_blobs(Reference::Digest(digest)), attachments);
-            drop(pending);
-            if let Err(error) = blobs.and(attachments) {
+            for delay in PREFETCH_RETRY_DELAYS {
+                let Err(error) = this.complete(digest, is_attachment).await else { return };
                 tracing::debug!(repository = %this.name, %digest, %error, "could not complete an image of a mirror");
-                tokio::time::sleep(PREFETCH_RETRY_DELAY).await;
-                this.mirrors.prefetches.started.invalidate(&key);
+                tokio::time::sleep(delay).await;
+                match this.mirrors.definitions.current().await.get(&this.mirror.defined.name) {
+                    Some(mirror) if mirror.defined.is_fetching() => this.mirror = Arc::clone(mirror),
+                    _ => break,
+                }
             }
+            this.mirrors.prefetches.started.invalidate(&key);
         };
         tokio::spawn(self.mirrors.transfers.stopping.clone().run_until_cancelled_owned(Box::pin(work)));
+    }
+
+    async fn complete(&self, digest: Digest, is_attachment: bool) -> Result<(), MirrorError> {
+        let _pending = self.mirrors.prefetches.pending.try_acquire().map_err(|_| not_stored())?;
+        let Some(manifest) = self.cached(Reference::Digest(digest)).await? else { return Ok(()) };
+        let is_due = |time: Time| time.after(ATTACHMENTS_INTERVAL_MS) <= self.app().index.time();
+        let (is_needed, key) =
+            (!is_attachment && self.attachments_time(&manifest).is_none_or(is_due), self.image_key(&manifest));
+        let attachments = async { if is_needed { self.fetch_attachments(&key).await } else { Ok(()) } };
+        let (blobs, attachments) = tokio::join!(self.fetch_blobs(Reference::Digest(digest)), attachments);
+        blobs.and(attachments)
     }
 
     /// Fetches the attachments of an image that a gate is about to evaluate. The gate goes by what is here, also if this fails.
@@ -165,7 +176,7 @@ impl MirroredRepository {
 
     /// Stores these manifests with all their parts, as far as the upstream has them.
     async fn fetch_whole(&self, mut left: Vec<Reference>) -> Result<(), MirrorError> {
-        let mut new = 0;
+        let (mut new, mut denial, mut says_missing) = (0, None, false);
         for _ in 0..MAX_ATTACHMENTS {
             let Some(reference) = left.pop_if(|_| new < MAX_NEW_ATTACHMENTS) else { break };
             self.wait_while_busy().await;
@@ -173,10 +184,13 @@ impl MirroredRepository {
                 return Err(MirrorError::LimitReserved);
             }
             match self.join_fetch(&reference).wait(None).await {
-                Err(MirrorError::Upstream(UpstreamError::NotFound { .. })) => {}
+                Err(MirrorError::Upstream(UpstreamError::NotFound { .. })) => says_missing = true,
                 // Some upstreams say so for a missing tag. If they hide the whole repository, the list of referrers fails.
-                Err(MirrorError::Upstream(UpstreamError::Denied(_)) | MirrorError::NeedsLogin(_))
-                    if matches!(reference, Reference::Tag(_)) => {}
+                Err(error @ (MirrorError::Upstream(UpstreamError::Denied(_)) | MirrorError::NeedsLogin(_)))
+                    if matches!(reference, Reference::Tag(_)) =>
+                {
+                    denial = Some(error);
+                }
                 Ok(fetched @ (Fetched::Checked | Fetched::Stored)) => {
                     new += usize::from(matches!(fetched, Fetched::Stored));
                     left.extend(self.fetch_blobs(reference).await?.into_iter().map(Reference::Digest));
@@ -185,7 +199,12 @@ impl MirroredRepository {
                 Err(error) => return Err(error),
             }
         }
-        if left.is_empty() { Ok(()) } else { Err(not_stored()) }
+        match denial {
+            // It answers 404 for what it lacks, so it may have what it denies.
+            Some(error) if says_missing => Err(error),
+            _ if left.is_empty() => Ok(()),
+            _ => Err(not_stored()),
+        }
     }
 
     async fn fetch_attachments(&self, key: &ImageKey) -> Result<(), MirrorError> {

@@ -20,6 +20,7 @@ use roadstead_index::Index;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::mirror::{DefinedMirror, MirrorCommand, MirrorSource, PullLimit};
 use roadstead_types::digest::Digest;
+use roadstead_types::reference::Reference;
 
 /// How many blobs with wrong bytes are remembered for an upstream.
 const MAX_WRONG_BLOBS: usize = 64;
@@ -56,6 +57,10 @@ struct SourceState {
     last_failure: Option<MirrorError>,
     limit: KnownLimit,
     wrong_blobs: VecDeque<Digest>,
+}
+
+fn no_upstream() -> MirrorError {
+    MirrorError::Unavailable("the mirror has no valid upstream".into())
 }
 
 impl Sources {
@@ -115,6 +120,21 @@ impl Sources {
             .contains(&true)
     }
 
+    /// Succeeds if anonymous callers get a manifest from each upstream that may have caused the restriction of its repository.
+    pub async fn check_public(&self, repository: &str, digest: Digest) -> Result<(), MirrorError> {
+        let (have_account, reference) = (self.have_account(repository).await, Reference::Digest(digest));
+        let mut result = Err(no_upstream());
+        for source in &self.0 {
+            if !have_account || source.upstream.has_account(repository).await {
+                source.admit()?;
+                let head = source.upstream.head_manifest(repository, &reference, source.identity(true)).await;
+                source.record(repository, head.map_err(Into::into))?;
+                result = Ok(());
+            }
+        }
+        result
+    }
+
     /// Remembers that the upstream with this URL has sent wrong bytes for a blob. Others are then tried first.
     pub fn record_wrong_blob(&self, url: &str, digest: Digest) {
         for source in self.0.iter().filter(|source| source.url == url) {
@@ -125,7 +145,7 @@ impl Sources {
     }
 
     /// Tries the upstreams until one succeeds. Otherwise returns the error of the last one: only that can say that something does not exist,
-    /// because an accelerator before it need not have everything.
+    /// because an accelerator before it need not have everything. That is certain only if none has failed.
     pub async fn first<'s, T>(
         &'s self,
         repository: &str,
@@ -134,14 +154,16 @@ impl Sources {
     ) -> Result<T, MirrorError> {
         let mut sources: Vec<&Source> = self.0.iter().collect();
         sources.sort_by_cached_key(|source| blob.is_some_and(|blob| source.state().wrong_blobs.contains(blob)));
-        let mut result = Err(MirrorError::Unavailable("the mirror has no valid upstream".into()));
+        let (mut result, mut may_exist) = (Err(no_upstream()), false);
         for source in sources {
             result = match source.admit() {
                 Ok(()) => source.record(repository, attempt(source).await),
                 Err(error) => Err(error),
             };
-            if result.is_ok() {
-                break;
+            match &mut result {
+                Ok(_) => break,
+                Err(MirrorError::Upstream(UpstreamError::NotFound { is_certain })) => *is_certain &= !may_exist,
+                Err(_) => may_exist = true,
             }
         }
         result

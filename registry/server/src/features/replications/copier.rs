@@ -84,7 +84,7 @@ pub struct Copier<'c> {
 #[derive(Debug, Default)]
 pub struct CopiedImage {
     pub manifests: BTreeSet<Digest>,
-    /// Referrers that can never be copied. They must not cost the image.
+    /// Referrers that can never be copied, and subjects whose referrers cannot be listed. They must not cost the image.
     pub broken: Vec<(Digest, CopyError)>,
 }
 
@@ -112,7 +112,14 @@ impl<'c> Copier<'c> {
             if !image.manifests.insert(subject) {
                 continue;
             }
-            for referrer in self.source.referrers(subject).await? {
+            let referrers = match self.source.referrers(subject).await {
+                Err(error) if error.is_permanent() => {
+                    image.broken.push((subject, error));
+                    continue;
+                }
+                listed => listed?,
+            };
+            for referrer in referrers {
                 // A deleted referrer comes back only with its subject.
                 if is_new || !self.target.was_deleted(referrer).await? {
                     match self.manifest(referrer, None, 0).await {

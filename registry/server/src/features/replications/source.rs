@@ -114,7 +114,13 @@ impl Source for ReplicatedRepository {
             }
             let listed =
                 self.active.limits.patiently(|| self.active.remote.list_referrers_by_api(&self.path, &subject)).await;
-            let listed = listed.map_err(|error| convert("referrers of", subject, &error))?;
+            let listed = listed.map_err(|error| match (convert("referrers of", subject, &error), error) {
+                // A proxy that allows only the paths that it knows will always refuse.
+                (CopyError::Failed(text), UpstreamError::Rejected(_) | UpstreamError::Denied(_)) => {
+                    CopyError::Unusable(text)
+                }
+                (error, _) => error,
+            })?;
             if *self.has_referrers_api.get_or_init(|| listed.is_some()) != listed.is_some() {
                 return Err(CopyError::Failed("the source answers only some requests for referrers".into()));
             }

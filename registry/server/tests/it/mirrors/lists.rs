@@ -89,8 +89,20 @@ async fn a_refused_list_of_referrers_does_not_make_an_image_look_unsigned() {
     let (registry, upstream) = start("").await;
     let image = upstream.add_image("library/app", "a", small("a"));
     pull(&registry, APP, "a", &image).await;
-    upstream.answer([FixedAnswer::new("/referrers/", 403).error("DENIED", "no permission")]);
-    registry.get(&format!("/v2/{APP}/referrers/{}", image.digest)).await.expect_error(503, "UNAVAILABLE");
+    let (answer, path) =
+        (|status| FixedAnswer::new("/referrers/", status), format!("/v2/{APP}/referrers/{}", image.digest));
+    for refusal in [
+        answer(403).error("DENIED", "no permission"),
+        answer(403).header("content-type", "text/html"),
+        answer(412).error("DENIED", "not scanned"),
+        answer(200).body(r#"{"manifests":[{"#),
+        answer(200).body(r#"{"status":"maintenance"}"#),
+    ] {
+        upstream.answer([refusal.clone()]);
+        assert_eq!(registry.get(&path).await.status, 503, "{refusal:?}");
+    }
+    upstream.answer([answer(405)]);
+    assert_eq!(registry.get(&path).await.expect(200).json()["manifests"], json!([]), "it lacks the API");
 }
 
 #[tokio::test]
@@ -141,6 +153,7 @@ async fn a_list_of_tags_is_whole_however_the_upstream_pages() {
         ("a link to an inner path", vec![rest(), linked("/repository/hub/v2/library/app")]),
         ("no link", vec![rest(), first()]),
         ("a size of its own", vec![tag_page("last=t0099", 100..1201), tag_page("n=1000", 0..100)]),
+        ("a power of two", vec![tag_page("last=t0255", 256..1201), tag_page("n=1000", 0..256)]),
         ("`last` is ignored", vec![first(), whole()]),
         ("`n` is refused", vec![FixedAnswer::new("n=", 400).error("PAGINATION_NUMBER_INVALID", "too many"), whole()]),
     ] {

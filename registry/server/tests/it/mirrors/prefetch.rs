@@ -139,3 +139,17 @@ async fn a_blob_that_is_requested_right_after_its_image_index_is_stored() {
         assert_eq!(upstream.count("GET", "/manifests/"), fetched_manifests);
     }
 }
+
+#[tokio::test]
+async fn what_the_upstream_has_refused_for_a_moment_is_fetched_without_another_pull() {
+    let (registry, upstream) = start_with("", |config| config.mirrors.prefetch = true).await;
+    let image = upstream.add_image("library/app", "v1", small("layer"));
+    let signature = upstream.add_image("library/app", &signature_tag(&image), small("signature"));
+    let refusal = |words: &str| FixedAnswer::new(words, 403).error("DENIED", "");
+    // A refused HEAD is repeated as GET.
+    upstream.answer([refusal(".sig").times(2), refusal(&image.layer_digest.to_string()).times(1)]);
+    registry.get(&manifest_path(APP, "v1")).await.expect(200);
+    wait_for_attachments(&registry, image.digest).await;
+    assert!(is_stored(&registry, &signature).await);
+    eventually("the layer is stored", async || is_stored(&registry, &image).await).await;
+}

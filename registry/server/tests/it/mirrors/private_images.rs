@@ -142,3 +142,67 @@ async fn a_manifest_from_one_address_does_not_open_a_private_repository_of_anoth
     team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(200);
     team.registry.get(&blob_path(PRIVATE, image.layer_digest)).await.expect(404);
 }
+
+#[tokio::test]
+async fn a_login_page_does_not_show_that_an_image_is_public() {
+    for (media_type, page) in [("text/html", "<html>Sign in</html>"), ("application/json", r#"{"login":"/sso"}"#)] {
+        let (team, upstream, _file) = with_private_repository().await;
+        let image = upstream.add_image("corp/app", "v1", small("private"));
+        let page = FixedAnswer::new("anonymous", 200).header("content-type", media_type).body(page);
+        upstream.answer([FixedAnswer::new("/blobs/ anonymous", 429).header("retry-after", "60"), page]);
+        team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(503);
+        team.registry.get(&blob_path(PRIVATE, image.layer_digest)).await.expect(503);
+        pull(&team.carol, PRIVATE, "v1", &image).await;
+        stays_restricted(&team, &upstream).await;
+    }
+}
+
+/// An anonymous pull makes the mirror ask the upstream whether the repository is public now.
+async fn stays_restricted(team: &Team, upstream: &FakeUpstream) {
+    upstream.forget_requests();
+    team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(401);
+    eventually("the upstream is asked", async || upstream.count("HEAD", "/manifests/sha256:") > 0).await;
+    // Nothing shows the end of a check that changes nothing. This pull takes more requests and entries.
+    pull(&team.carol, APP, "later", &upstream.add_image("library/app", "later", small("later"))).await;
+    team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(401);
+}
+
+#[tokio::test]
+async fn another_address_does_not_lift_a_restriction() {
+    let ((team, private, _file), public) = (with_private_repository().await, FakeUpstream::start().await);
+    define(&team.registry, "docker.io", &format!("from: ['{}', '{}']", private.url(), public.url())).await;
+    let image = private.add_image("corp/app", "v1", small("private"));
+    pull(&team.carol, PRIVATE, "v1", &image).await;
+    public.add_manifest("corp/app", "", &image.manifest);
+    stays_restricted(&team, &private).await;
+}
+
+#[tokio::test]
+async fn a_cached_tag_that_only_the_account_still_finds_is_not_deleted() {
+    let (team, upstream, _file) = with_private_repository().await;
+    define(&team.registry, "docker.io", &format!("from: {}\nfresh: 0\nvanished: follow", upstream.url())).await;
+    let [kept, gone] = ["kept", "gone"].map(|tag| upstream.add_image("library/app", tag, small(tag)));
+    pull(&team.registry, APP, "kept", &kept).await;
+    pull(&team.registry, APP, "gone", &gone).await;
+    upstream.delete_tag("library/app", "gone");
+    upstream.answer([FixedAnswer::new("anonymous", 404).error("NAME_UNKNOWN", "")]);
+    team.registry.get(&manifest_path(APP, "gone")).await.expect(404);
+    assert_ne!(team.registry.get(&manifest_path(APP, "kept")).await.expect(200).header("warning"), "");
+    // This answer for HEAD has the form of a registry's.
+    let gateway = FixedAnswer::new("/manifests/", 404).header("docker-distribution-api-version", "registry/2.0");
+    upstream.answer([gateway.header("content-type", "application/json").body(r#"{"message":"no route"}"#)]);
+    pull(&team.carol, APP, "kept", &kept).await;
+}
+
+#[tokio::test]
+async fn a_private_tag_is_not_deleted_while_the_account_is_missing() {
+    let (team, upstream, file) = with_private_repository().await;
+    define(&team.registry, "docker.io", &format!("from: {}\nfresh: 0\nvanished: follow", upstream.url())).await;
+    pull(&team.carol, PRIVATE, "v1", &upstream.add_image("corp/app", "v1", small("private"))).await;
+    upstream.answer([FixedAnswer::new("anonymous", 404).error("NAME_UNKNOWN", "")]);
+    std::fs::write(file.path(), "{}").unwrap();
+    eventually("the tag cannot be checked", async || {
+        !team.carol.get(&manifest_path(PRIVATE, "v1")).await.expect(200).header("warning").is_empty()
+    })
+    .await;
+}

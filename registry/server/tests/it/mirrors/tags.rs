@@ -181,7 +181,7 @@ async fn manifests_are_verified_whatever_headers_the_upstream_sends() {
 }
 
 #[tokio::test]
-async fn addresses_are_tried_in_order_and_only_the_last_says_that_a_tag_is_gone() {
+async fn addresses_are_tried_in_order_and_a_tag_is_gone_only_if_all_say_so() {
     let (registry, origin) = start("").await;
     let accelerator = FakeUpstream::start().await;
     let from = format!("from: ['{}/hub', '{}']\nfresh: 0\nvanished: follow", accelerator.url(), origin.url());
@@ -193,6 +193,12 @@ async fn addresses_are_tried_in_order_and_only_the_last_says_that_a_tag_is_gone(
     pull(&registry, APP, "v2", &only_origin).await;
     origin.change(|habits| habits.status = Some(500));
     assert_eq!(digest_in(get_tag(&registry, "v2").await), only_origin.digest);
+    origin.change(|habits| habits.status = None);
+    accelerator.change(|habits| habits.status = Some(503));
+    assert_eq!(digest_in(get_tag(&registry, "v1").await), both.digest);
+    accelerator.change(|habits| habits.status = None);
+    accelerator.delete_tag("hub/library/app", "v1");
+    get_tag(&registry, "v1").await.expect(404);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use super::pushing::push_to;
 use super::second_site::{FOLLOW, pair};
 use super::*;
 use crate::support::archive;
-use crate::support::upstream::Login;
+use crate::support::upstream::{FixedAnswer, Login};
 
 /// Restores the backup `before` of a server into a directory.
 async fn restore(original: &Server, flags: &[&str], data: &std::path::Path) -> Server {
@@ -234,4 +234,19 @@ async fn signatures_in_a_repository_of_their_own_are_copied_unless_their_image_i
     }
     assert_eq!(digest(&pushed, "signatures", bundle).await, Some(bundle));
     assert_eq!(digest(&pushed, "signatures", orphan).await, None);
+}
+
+#[tokio::test]
+async fn a_refused_list_of_referrers_is_missing_and_does_not_hold_back_its_image() {
+    let (server, source) = start(&[]).await;
+    source.change(|habits| habits.has_referrers_api = true);
+    let image = add(&source, "app:v1", "one");
+    let signature = attach(&source, &image.manifest, "signature");
+    source.answer([FixedAnswer::new("/referrers/", 403).header("content-type", "text/html")]);
+    apply(&server, &source.url(), "").unwrap();
+    assert_has(&task(&server, "sync").unwrap_err(), &["missing", "referrers of"]);
+    pull(&server, "app", "v1", &image).await;
+    source.answer([]);
+    task(&server, "sync").unwrap();
+    assert_eq!(digest(&server, "app", signature).await, Some(signature));
 }
