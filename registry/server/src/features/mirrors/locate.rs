@@ -161,20 +161,20 @@ impl Locator<'_> {
         {
             return Ok(());
         }
-        let is_hidden = if self.has_account {
-            // Unlike GET, this does not count as a pull if the tag exists.
-            self.head(Identity::Account).await.is_ok()
-        } else {
-            repository.restriction().await?.is_some()
-                && !repository.mirror.sources.have_account(repository.path()).await
-        };
-        if !is_hidden {
-            match self.get(self.reference, Identity::Account).await {
-                Err(UpstreamError::NotFound { is_certain: true }) => return Ok(()),
-                answer => drop(answer?),
-            }
+        let hidden = Err(UpstreamError::Denied(Reason::default()).into());
+        // Unlike GET, this does not count as a pull if the tag exists.
+        if self.has_account && self.head(Identity::Account).await.is_ok() {
+            return hidden;
         }
-        Err(UpstreamError::Denied(Reason::default()).into())
+        match self.get(self.reference, Identity::Account).await {
+            Err(UpstreamError::NotFound { is_certain: true }) => {}
+            Err(error) => return Err(error.into()),
+            Ok(_) => return hidden,
+        }
+        // The files of credentials can change between two requests.
+        let has_changed = self.has_account != self.source.upstream.has_account(repository.path()).await;
+        let lacks_account = !repository.mirror.sources.have_account(repository.path()).await;
+        if has_changed || (lacks_account && repository.restriction().await?.is_some()) { hidden } else { Ok(()) }
     }
 
     async fn is_limit_low(&self) -> bool {

@@ -236,7 +236,7 @@ async fn signatures_in_a_repository_of_their_own_are_copied_unless_their_image_i
     assert_eq!(digest(&pushed, "signatures", orphan).await, None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_list_of_referrers_is_missing_and_does_not_hold_back_its_image() {
     let (server, source) = start(&[]).await;
     source.change(|habits| habits.has_referrers_api = true);

@@ -139,7 +139,7 @@ fn retention_keeps_untagged_images_while_such_a_target_may_lack_a_signature() {
 
 #[test]
 fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began_after_its_push() {
-    for untagged in [None, Some(DAY)] {
+    for (untagged, is_committed_late) in [(None, false), (Some(DAY), false), (None, true), (Some(DAY), true)] {
         let mut world = pushing("");
         world.ok(Command::SetGcSettings(GcSettings { undo: DAY, untagged, ..GcSettings::default() }));
         if untagged.is_none() {
@@ -151,15 +151,13 @@ fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began
         let referrer = PutManifest { subject, ..manifest("a", b"signature", &[], &[], &[]) };
         world.ok(put(referrer.clone()));
         let (pushed, uncommitted) = (world.position, world.position - 1);
-        // By the fourth, the event of the push has expired.
-        let syncs = [
-            (after, uncommitted, 0, true),
-            (before, pushed, 0, true),
-            (after, pushed, 1, true),
-            (after, uncommitted, 0, true),
-            (after, pushed, 0, false),
-        ];
-        for (began, position, missing, stays) in syncs {
+        // During the second one, the event of the push expires.
+        let incomplete = if is_committed_late {
+            [(after, uncommitted, 0, true); 2]
+        } else {
+            [(before, pushed, 0, true), (after, pushed, 1, true)]
+        };
+        for (began, position, missing, stays) in incomplete.into_iter().chain([(after, pushed, 0, false)]) {
             let mut report = Report { began, position: Some(position), ..Report::default() };
             report.counts.missing = missing;
             let differences = Vec::new();
