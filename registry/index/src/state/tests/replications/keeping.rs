@@ -150,15 +150,15 @@ fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began
         world.later(2 * HOUR);
         let referrer = PutManifest { subject, ..manifest("a", b"signature", &[], &[], &[]) };
         world.ok(put(referrer.clone()));
-        let (pushed, uncommitted) = (world.position, world.position - 1);
+        let uncommitted = Some(world.position - 1);
         // During the second one, the event of the push expires.
         let incomplete = if is_committed_late {
             [(after, uncommitted, 0, true); 2]
         } else {
-            [(before, pushed, 0, true), (after, pushed, 1, true)]
+            [(before, None, 0, true), (after, None, 1, true)]
         };
-        for (began, position, missing, stays) in incomplete.into_iter().chain([(after, pushed, 0, false)]) {
-            let mut report = Report { began, position: Some(position), ..Report::default() };
+        for (began, position, missing, stays) in incomplete.into_iter().chain([(after, None, 0, false)]) {
+            let mut report = Report { began, position: position.or(Some(world.position)), ..Report::default() };
             report.counts.missing = missing;
             let differences = Vec::new();
             world.ok(work(ReplicationCommand::Report { holder: holder(1), task: Task::Sync, report, differences }));
@@ -170,7 +170,7 @@ fn nothing_expires_a_referrer_before_a_complete_sync_to_such_a_target_that_began
             assert_eq!(
                 has_manifest(&world, "a", referrer.digest),
                 stays,
-                "{untagged:?}, {began:?}, {position}, {missing}"
+                "{untagged:?}, {began:?}, {position:?}, {missing}"
             );
         }
     }
