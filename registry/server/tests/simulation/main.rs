@@ -99,7 +99,7 @@ fn retention_spares_what_is_pushed_or_used_meanwhile_and_webhooks_miss_nothing_u
 fn a_second_site_has_only_whole_states_of_its_primary_under_faults() {
     // With 1002, a node of the primary is still behind at the end. 1035 finds a lag that counts from the arrival of an answer.
     seeds::run_each(&seeds::chosen(&[1, 1002, 1035]), |seed| {
-        assert_eq!(second_site::run(seed), [""; 0], "seed {seed}")
+        assert_eq!(second_site::run(seed), [""; 0], "seed {seed}");
     });
 }
 
