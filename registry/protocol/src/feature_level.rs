@@ -55,17 +55,14 @@ pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { DRAFT_LEV
 
 /// What can go wrong until a level is in force, because only a change to `apply` prevents it.
 const RISKS_BELOW: [(u32, &str); 9] = [
+    (DRAFT_LEVEL, "new robots, webhooks and retentions get no author, so a later deny rule never narrows them"),
     (
         DRAFT_LEVEL,
-        "a deny rule does not narrow the existing robots, webhooks and retentions of a repository administrator",
-    ),
-    (
-        DRAFT_LEVEL,
-        "the robot of a repository administrator can do what everyone may, also where a rule denies that to its author",
+        "a new robot of a repository administrator can do what everyone may, also where a rule denies that to its author",
     ),
     (DRAFT_LEVEL, "a new robot with the name of a deleted one owns the list of images that the old one reported"),
     (DRAFT_LEVEL, "a promotion takes several steps, so one that fails later can leave an image in the target"),
-    (DRAFT_LEVEL, "a tag that was restored by a move can displace one of the newest tags in retention"),
+    (DRAFT_LEVEL, "a tag that `tag restore` has set can displace one of the newest tags in retention"),
     (DRAFT_LEVEL, "retention can count an image as idle although its pulls could not be recorded"),
     (DRAFT_LEVEL, "backups lack what a mirror fetched before it lost its upstream"),
     (DRAFT_LEVEL, "two processes can renew a login at once, and the provider may then end it"),

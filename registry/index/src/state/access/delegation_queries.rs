@@ -13,8 +13,8 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,
 };
-use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::access::policy::{Grant, Verbs};
+use roadstead_protocol::access::messages::{AccountKind, AuthorizedAnswer};
+use roadstead_protocol::access::policy::{Grant, Rule, Verbs};
 use roadstead_protocol::resource::is_stored_name;
 use roadstead_protocol::retention::matches_any;
 use roadstead_protocol::webhook::ListWebhooks;
@@ -79,6 +79,19 @@ impl Query for ListAuthorless {
         let overlap = |own: &Grant, denied: &Grant| {
             own.verbs.iter().any(|verb| denied.verbs.has(verb)) && own.repositories.overlaps(&denied.repositories)
         };
+        // A robot also has what all accounts have, which a rule can deny to the one who made it.
+        let is_for_all =
+            |rule: &Rule| rule.subjects.iter().any(|name| matches!(name.as_str(), "everyone" | "authenticated"));
+        let is_for_some =
+            |rule: &Rule| !is_for_all(rule) && rule.subjects.iter().any(|name| name.as_str() != "anonymous");
+        let denied_to_some: Vec<Grant> = rules
+            .all()
+            .filter(|rule| is_for_some(rule))
+            .flat_map(|rule| grants(&rule.repositories, rule.deny))
+            .collect();
+        let mut shared =
+            rules.all().filter(|rule| is_for_all(rule)).flat_map(|rule| grants(&rule.repositories, rule.allows()));
+        let shared = shared.find(|own| denied_to_some.iter().any(|denied| overlap(own, denied)));
         // Returns whether there is room for more.
         let mut add = |kind, name: &str, own: &[Grant]| {
             if found.len() < self.limit
@@ -97,8 +110,10 @@ impl Query for ListAuthorless {
         }
         let mut has_room = Ok(true);
         records.scan(Table::Accounts, &[], &[], false, &mut |key, value| {
-            has_room = decode::<Account>(Table::Accounts, value)
-                .and_then(|account| add(ObjectKind::Robot, &String::from_utf8_lossy(key), &account.grants));
+            has_room = decode::<Account>(Table::Accounts, value).and_then(|mut account| {
+                account.grants.extend(shared.clone().filter(|_| account.kind == AccountKind::Robot));
+                add(ObjectKind::Robot, &String::from_utf8_lossy(key), &account.grants)
+            });
             if matches!(has_room, Ok(true)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         has_room.map(|_| found)

@@ -299,6 +299,20 @@ fn objects_without_an_author_stay_as_they_are_and_are_listed_where_a_rule_denies
 }
 
 #[test]
+fn a_robot_without_an_author_is_listed_if_all_accounts_may_do_what_is_denied_to_some() {
+    for (denied, expected) in [("user:olga", &["robot ci"][..]), ("anonymous", &[]), ("everyone", &[])] {
+        let mut world = team(RETENTION_LEVEL);
+        world.add_robot("olga", "ci", Role::Pull);
+        let allowing = json!({ "subjects": ["authenticated"], "repositories": ["shared/**"], "role": "pull" });
+        let denying = json!({ "subjects": [denied], "repositories": ["shared/secret"], "deny": ["pull"] });
+        world.ok(rules("shared", &json!([allowing, denying])));
+        world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+        let listed: Vec<_> = world.ask(ListAuthorless { limit: 9 }).iter().map(ToString::to_string).collect();
+        assert_eq!(listed, expected, "{denied}");
+    }
+}
+
+#[test]
 fn an_author_no_longer_manages_an_object_whose_repositories_are_all_denied_to_it() {
     for (denied, expected) in [("team/secret/**", true), ("team/**", false), ("**", false)] {
         let mut world = team(DRAFT_LEVEL);
