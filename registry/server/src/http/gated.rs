@@ -45,19 +45,18 @@ pub async fn admit(
         return Ok(None);
     }
     let (app, digest) = (&call.context.app, manifest.digest);
-    let mirrored = super::mirrored::of_name(call, repository);
-    let is_passed_through = mirrored.is_some() && manifest.fetched.is_none();
-    if let Some(mirrored) = mirrored {
-        mirrored.fetch_signatures(manifest).await;
-    }
+    let is_incomplete = match super::mirrored::of_name(call, repository) {
+        Some(mirrored) => mirrored.fetch_signatures(manifest).await.is_err(),
+        None => false,
+    };
     match app.admission().pull(call.context.subject(), &guard, (repository, digest), manifest.bytes.clone()).await {
         Err(IndexError::Refused { refusal: Refusal::Gate(refusal), .. }) => {
             let details = match app.config.server.public_url.first() {
                 _ if call.headers.contains_key(REPLICATION_HEADER) => {
                     "; to copy all images, name the account of this replication in `readers` of the gate".to_owned()
                 }
-                _ if is_passed_through => {
-                    "; the mirror could not store it with its signatures, so check its quota and the free space"
+                _ if is_incomplete => {
+                    "; the mirror could not store it with its signatures, so check its upstream, `bytes`, quotas and free space"
                         .to_owned()
                 }
                 _ if refusal.is_waiting => String::new(),

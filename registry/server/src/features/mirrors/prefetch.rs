@@ -131,12 +131,17 @@ impl MirroredRepository {
     }
 
     /// Fetches the attachments of an image that a gate is about to evaluate. The gate goes by what is here, also if this fails.
-    pub async fn fetch_signatures(&self, manifest: &Manifest) {
+    pub async fn fetch_signatures(&self, manifest: &Manifest) -> Result<(), MirrorError> {
         let is_due = |time: Time| time.after(SIGNATURES_INTERVAL_MS) <= self.app().index.time();
-        if manifest.fetched.is_some() && self.attachments_time(manifest).is_none_or(is_due) {
-            let key = self.image_key(manifest);
-            drop(tokio::time::timeout(SIGNATURES_TIMEOUT, Box::pin(self.fetch_attachments(&key))).await);
+        if manifest.fetched.is_none() {
+            return Err(not_stored());
         }
+        if !self.attachments_time(manifest).is_none_or(is_due) {
+            return Ok(());
+        }
+        let key = self.image_key(manifest);
+        let fetched = tokio::time::timeout(SIGNATURES_TIMEOUT, Box::pin(self.fetch_attachments(&key))).await;
+        fetched.map_err(|_| UpstreamError::unavailable("timed out"))?
     }
 
     /// Leaves an upstream that refuses requests to the clients.
