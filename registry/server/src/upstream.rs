@@ -21,6 +21,7 @@ mod retry;
 #[cfg(feature = "simulation")]
 pub mod simulated;
 pub mod transport;
+mod visibility;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

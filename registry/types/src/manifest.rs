@@ -22,6 +22,8 @@ pub const OCI_IMAGE: &str = "application/vnd.oci.image.manifest.v1+json";
 pub const OCI_INDEX: &str = "application/vnd.oci.image.index.v1+json";
 pub const DOCKER_IMAGE: &str = "application/vnd.docker.distribution.manifest.v2+json";
 pub const DOCKER_LIST: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
+/// All types that the registry can store.
+pub const MANIFEST_TYPES: [&str; 4] = [OCI_INDEX, DOCKER_LIST, OCI_IMAGE, DOCKER_IMAGE];
 
 /// The media types of foreign layers. Clients fetch them from elsewhere, so they need not be in the repository (OCI image specification,
 /// "Layer Media Types", and Docker schema 2).
@@ -191,7 +193,7 @@ fn note_descriptor(descriptor: &Descriptor, claims: &mut DescriptorSizes, flaws:
 }
 
 fn known_media_type(media_type: &str) -> Option<&'static str> {
-    [OCI_IMAGE, OCI_INDEX, DOCKER_IMAGE, DOCKER_LIST].into_iter().find(|known| *known == media_type)
+    MANIFEST_TYPES.into_iter().find(|known| *known == media_type)
 }
 
 fn media_type(header: Option<&str>, field: Option<&str>) -> Result<&'static str, ManifestError> {

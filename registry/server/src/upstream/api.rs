@@ -12,11 +12,10 @@ use super::error::{has_registry_headers, has_type};
 use super::{Identity, Upstream, UpstreamError};
 use roadstead_protocol::query;
 use roadstead_types::digest::Digest;
-use roadstead_types::manifest::{self, DOCKER_IMAGE, DOCKER_LIST, Manifest, ManifestError, OCI_IMAGE, OCI_INDEX};
+use roadstead_types::manifest::{self, MANIFEST_TYPES, Manifest, ManifestError};
 use roadstead_types::reference::Reference;
 use roadstead_types::time::Time;
 
-const MANIFEST_TYPES: [&str; 4] = [OCI_INDEX, DOCKER_LIST, OCI_IMAGE, DOCKER_IMAGE];
 /// What registries should accept ("Pushing Manifests" in the distribution specification).
 const MAX_MANIFEST_BYTES: u64 = 4 << 20;
 
@@ -77,7 +76,7 @@ pub(super) fn rate_limit(headers: &HeaderMap) -> Option<RateLimit> {
     })
 }
 
-/// All types that the registry can store. GHCR answers 404 for an image index without its type.
+/// GHCR answers 404 for an image index without its type.
 pub(super) fn accept_manifests() -> HeaderMap {
     let types = HeaderValue::try_from(MANIFEST_TYPES.join(", ") + ", */*");
     types.into_iter().map(|types| (ACCEPT, types)).collect()

@@ -16,7 +16,7 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 
 /// The most bytes of all pages of a list, and the most pages.
-const MAX_LIST_BYTES: u64 = 16 << 20;
+pub(super) const MAX_LIST_BYTES: u64 = 16 << 20;
 const MAX_LIST_PAGES: usize = 500;
 const TAGS_PER_PAGE: usize = 1000;
 /// A server that cuts a page at a size of its own, and sends no `Link`, cuts it at a multiple of one of these.
@@ -65,7 +65,7 @@ pub fn referrers_tag(subject: &Digest) -> String {
     format!("{}-{:.64}", subject.algorithm().name(), subject.hex())
 }
 
-/// Whether servers answer so for a path that they do not know. Some serve their web UI there.
+/// Whether this is what servers answer for a path that they do not know. Some serve their web UI there.
 fn is_unknown_route(response: &Response) -> bool {
     match response.status().as_u16() {
         200 => has_type(response.headers(), "text/html"),
@@ -203,16 +203,6 @@ impl Upstream {
             bytes: 0,
             may_lack_api: false,
         })
-    }
-
-    /// Succeeds if the repository exists and is visible. It does not count as a pull.
-    pub async fn check_visible(&self, repository: &str, identity: Identity) -> Result<(), UpstreamError> {
-        let response = self.get(self.url(repository, "tags/list?n=1")?, repository, identity).await?;
-        let body = read_document(response, MAX_LIST_BYTES).await?;
-        match serde_json::from_slice::<BTreeMap<String, Option<IgnoredAny>>>(&body) {
-            Ok(fields) if fields.contains_key("tags") || fields.keys().eq(["name"]) => Ok(()),
-            _ => Err(UpstreamError::Invalid("it has sent something that is not a list of tags".into())),
-        }
     }
 
     /// The tags of a repository, sorted.

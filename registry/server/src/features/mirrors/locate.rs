@@ -25,8 +25,17 @@ pub enum Located {
     Cached(Digest),
     Downloaded {
         manifest: Arc<DownloadedManifest>,
-        is_restricted: bool,
+        visibility: Visibility,
     },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Visibility {
+    Public,
+    /// Only the account gets it.
+    Restricted,
+    /// The anonymous request got 429.
+    Unknown,
 }
 
 struct Locator<'l> {
@@ -46,11 +55,11 @@ pub async fn locate(
     let path = repository.path();
     source.check_limit(path)?;
     let locator = Locator { repository, source, reference, has_account: source.upstream.has_account(path).await };
-    let (digest, is_restricted) = match reference {
-        Reference::Digest(digest) if !locator.has_account || source.is_public => (Some(*digest), false),
+    let (digest, mut visibility) = match reference {
+        Reference::Digest(digest) if !locator.has_account || source.is_public => (Some(*digest), Visibility::Public),
         Reference::Digest(digest) => (Some(*digest), locator.find().await?.1),
         Reference::Tag(_) => match locator.find().await {
-            Ok((head, is_restricted)) => (head.digest, is_restricted),
+            Ok((head, visibility)) => (head.digest, visibility),
             Err(error @ MirrorError::Upstream(UpstreamError::NotFound { is_certain: true })) => {
                 Box::pin(locator.confirm_deletion()).await?;
                 return Err(error);
@@ -68,10 +77,10 @@ pub async fn locate(
         return Err(MirrorError::LimitReserved);
     }
     let wanted = digest.map_or_else(|| reference.clone(), Reference::Digest);
-    let manifest = match locator.download(&wanted, is_restricted).await {
+    let manifest = match locator.download(&wanted, visibility).await {
         // Some upstreams serve a manifest only by its tag.
         Err(UpstreamError::NotFound { .. } | UpstreamError::Rejected(_)) if wanted != *reference => {
-            locator.download(reference, is_restricted).await
+            locator.download(reference, visibility).await
         }
         downloaded => downloaded,
     };
@@ -82,7 +91,10 @@ pub async fn locate(
         }
         downloaded => downloaded?,
     };
-    Ok(Located::Downloaded { manifest: Arc::new(manifest), is_restricted })
+    if visibility == Visibility::Unknown {
+        visibility = Box::pin(locator.visibility_of_blobs(&manifest)).await?;
+    }
+    Ok(Located::Downloaded { manifest: Arc::new(manifest), visibility })
 }
 
 impl Locator<'_> {
@@ -114,9 +126,15 @@ impl Locator<'_> {
     }
 
     /// Downloads with the account. A wrong password must not stop the pulls of public images.
-    async fn download(&self, reference: &Reference, is_restricted: bool) -> Result<DownloadedManifest, UpstreamError> {
+    async fn download(
+        &self,
+        reference: &Reference,
+        visibility: Visibility,
+    ) -> Result<DownloadedManifest, UpstreamError> {
         match self.get(reference, Identity::Account).await {
-            Err(error @ (UpstreamError::Login(_) | UpstreamError::Denied(_))) if self.has_account && !is_restricted => {
+            Err(error @ (UpstreamError::Login(_) | UpstreamError::Denied(_)))
+                if self.has_account && visibility == Visibility::Public =>
+            {
                 self.source.warn(self.repository.path(), &error);
                 self.get(reference, Identity::Anonymous).await.map_err(|_| error)
             }
@@ -124,19 +142,21 @@ impl Locator<'_> {
         }
     }
 
-    /// Finds the manifest by HEAD. Also returns whether it is restricted.
-    async fn find(&self) -> Result<(ManifestHead, bool), MirrorError> {
+    /// Finds the manifest by HEAD.
+    async fn find(&self) -> Result<(ManifestHead, Visibility), MirrorError> {
         let identity = if self.has_account { self.source.identity(true) } else { Identity::Anonymous };
         let refusal = match self.head(identity).await {
-            Ok(head) => return Ok((head, false)),
+            Ok(head) => return Ok((head, Visibility::Public)),
             Err(error) if !self.has_account || self.source.is_public => return Err(error.into()),
-            // Others behind the same address have used up the anonymous limit, which does not apply to lists.
+            // Others behind the same address have used up the anonymous limit. At Docker Hub, it applies to neither lists nor blobs
+            // (<https://docs.docker.com/docker-hub/download-rate-limit/>).
             Err(UpstreamError::Limited { .. }) => {
-                let shown = self.source.upstream.check_visible(self.repository.path(), Identity::Anonymous).await;
-                self.source.record_shown(self.repository.path(), &shown);
-                match shown {
-                    Ok(()) => return Ok((self.head(Identity::Account).await?, false)),
-                    Err(error) => error,
+                match self.source.upstream.check_visible(self.repository.path(), Identity::Anonymous).await {
+                    Ok(()) => return Ok((self.head(Identity::Account).await?, Visibility::Unknown)),
+                    Err(error) => {
+                        self.source.record_shown::<()>(self.repository.path(), &Err(error.clone()));
+                        error
+                    }
                 }
             }
             Err(error) => error,
@@ -146,13 +166,35 @@ impl Locator<'_> {
             UpstreamError::Denied(_) | UpstreamError::NotFound { .. } | UpstreamError::Invalid(_)
                 if !self.repository.is_anonymous() =>
             {
-                Ok((self.head(Identity::Account).await?, true))
+                Ok((self.head(Identity::Account).await?, Visibility::Restricted))
             }
             error => Err(error.into()),
         }
     }
 
-    /// Fails if a 404 would delete a cached tag that may exist. Some upstreams answer so to those who may not see a repository, and
+    /// Who gets the blobs of a manifest, or those of one of its platforms. For an anonymous caller, it fails unless everyone does.
+    async fn visibility_of_blobs(&self, manifest: &DownloadedManifest) -> Result<Visibility, MirrorError> {
+        let path = self.repository.path();
+        let shown = async {
+            let platform = match manifest.parsed.parts.children.keys().next() {
+                Some(digest) => Some(self.get(&Reference::Digest(*digest), Identity::Account).await?),
+                None => None,
+            };
+            self.source.upstream.check_blobs_open(path, &platform.as_ref().unwrap_or(manifest).parsed).await
+        };
+        let shown = shown.await;
+        self.source.record_shown(path, &shown);
+        match (shown, self.repository.is_anonymous()) {
+            (Ok(()), _) => Ok(Visibility::Public),
+            (Err(UpstreamError::Denied(reason)), true) => Err(MirrorError::NeedsLogin(reason)),
+            (Err(UpstreamError::Denied(_)), false) => Ok(Visibility::Restricted),
+            // The 404 for a blob must not count as the deletion of a tag.
+            (Err(_), true) => Err(UpstreamError::Limited { retry_after: None, is_used_up: false }.into()),
+            (Err(_), false) => Ok(Visibility::Unknown),
+        }
+    }
+
+    /// Fails if a 404 would delete a cached tag that may exist. Some upstreams answer 404 to those who may not see a repository, and
     /// only a body shows that it is not the answer of a gateway.
     async fn confirm_deletion(&self) -> Result<(), MirrorError> {
         let repository = self.repository;
@@ -162,8 +204,8 @@ impl Locator<'_> {
             return Ok(());
         }
         let hidden = Err(UpstreamError::Denied(Reason::default()).into());
-        // Unlike GET, this does not count as a pull if the tag exists.
-        if self.has_account && self.head(Identity::Account).await.is_ok() {
+        // Unlike GET, this does not count as a pull if the tag exists. For other callers, `find` has tried the account.
+        if self.has_account && repository.is_anonymous() && self.head(Identity::Account).await.is_ok() {
             return hidden;
         }
         match self.get(self.reference, Identity::Account).await {

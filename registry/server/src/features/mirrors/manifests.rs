@@ -8,7 +8,7 @@ use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 
 use super::freshness::{self, Freshness};
-use super::locate::{Located, locate};
+use super::locate::{Located, Visibility, locate};
 use super::prefetch::subject_of;
 use super::single_flight::{Flight, SingleFlight};
 use super::{MirrorError, MirroredRepository, Mirrors};
@@ -77,7 +77,7 @@ pub enum Fetched {
     Stored,
     /// The index has this manifest, but has refused its tag.
     Untagged(Digest, NotStored),
-    /// The index has refused this manifest.
+    /// This manifest is not in the index.
     Passed(Arc<DownloadedManifest>, NotStored),
 }
 
@@ -90,6 +90,8 @@ pub enum NotStored {
     Disk,
     #[error("the index has refused the new manifest")]
     Refused,
+    #[error("the upstream does not tell whether the new manifest is public")]
+    MayBePrivate,
 }
 
 impl NotStored {
@@ -244,8 +246,12 @@ impl MirroredRepository {
             .first(self.path(), None, |source| locate(self, source, reference, is_renewal).boxed())
             .await;
         let digest = match located {
-            Ok(Located::Downloaded { manifest, is_restricted }) => {
-                return self.store(manifest, tag, is_restricted).await;
+            // Stored as restricted, it would close the cached images of a public repository.
+            Ok(Located::Downloaded { manifest, visibility: Visibility::Unknown }) => {
+                return Ok(Some(Fetched::Passed(manifest, NotStored::MayBePrivate)));
+            }
+            Ok(Located::Downloaded { manifest, visibility }) => {
+                return self.store(manifest, tag, visibility == Visibility::Restricted).await;
             }
             Ok(Located::Cached(digest)) => Some(digest),
             Err(MirrorError::Upstream(UpstreamError::NotFound { is_certain: true })) if cached.is_some() => None,

@@ -196,7 +196,7 @@ impl Source {
     /// Whether the upstream shows a repository to everyone.
     pub async fn is_shown(&self, repository: &str) -> bool {
         if !self.shown.contains_key(repository) {
-            self.record_shown(repository, &self.upstream.check_visible(repository, Identity::Anonymous).await);
+            self.record_shown(repository, &Box::pin(self.upstream.check_manifests_open(repository)).await);
         }
         self.shown.contains_key(repository)
     }

@@ -29,6 +29,10 @@ async fn with_private_repository() -> (Team, FakeUpstream, tempfile::NamedTempFi
     (team, upstream, file)
 }
 
+fn limited(words: &str) -> FixedAnswer {
+    FixedAnswer::new(words, 429).header("retry-after", "60")
+}
+
 #[tokio::test]
 async fn what_only_the_account_sees_is_not_for_anonymous_callers() {
     let (team, upstream, _file) = with_private_repository().await;
@@ -127,9 +131,47 @@ async fn the_account_fetches_no_layer_for_anonymous_callers_once_the_repository_
 async fn at_the_anonymous_limit_a_digest_gets_a_blob_only_from_a_public_repository() {
     let (team, upstream, _file) = with_private_repository().await;
     let [public, private] = ["library/app", "corp/app"].map(|name| upstream.add_image(name, "v1", small(name)));
-    upstream.answer([FixedAnswer::new("/blobs/ anonymous", 429).header("retry-after", "60")]);
+    let dangling = FixedAnswer::new("/library/app/tags/list", 200).body(r#"{"tags":["dangling","v1"]}"#);
+    upstream.answer([limited("/blobs/ anonymous"), dangling]);
     assert_eq!(team.registry.get(&blob_path(APP, public.layer_digest)).await.expect(200).body, public.layer);
     team.registry.get(&blob_path(PRIVATE, private.layer_digest)).await.expect(503);
+}
+
+#[tokio::test]
+async fn at_the_anonymous_limit_of_manifests_the_account_fetches_public_images() {
+    let (team, upstream, _file) = with_private_repository().await;
+    let [public, _] = ["library/app", "corp/app"].map(|name| upstream.add_image(name, "v1", small(name)));
+    upstream.add_index("library/app", "all", &[&public.manifest]);
+    // ECR Public refuses HEAD for blobs (aws/containers-roadmap#2671).
+    upstream.answer([limited("/manifests/ anonymous"), FixedAnswer::new("HEAD /blobs/", 401)]);
+    team.registry.get(&manifest_path(APP, "all")).await.expect(200);
+    pull(&team.registry, APP, "v1", &public).await;
+    team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(401);
+}
+
+#[tokio::test]
+async fn a_public_list_of_tags_does_not_open_a_private_repository_at_any_anonymous_limit() {
+    let (manifests, blobs) = ("/manifests/ anonymous", "/blobs/ anonymous");
+    let hidden = FixedAnswer::new(blobs, 404).error("BLOB_UNKNOWN", "");
+    let page = FixedAnswer::new(blobs, 200).header("content-type", "text/html").body("<html></html>").times(2);
+    for (mut answers, statuses) in [
+        (vec![limited(manifests)], [401, 404]),
+        (vec![limited(blobs)], [401, 503]),
+        (vec![limited(manifests), limited(blobs)], [503, 503]),
+        (vec![limited(manifests), page], [503, 404]),
+        (vec![limited(manifests), hidden], [503, 404]),
+    ] {
+        let (team, upstream, _file) = with_private_repository().await;
+        let image = upstream.add_image("corp/app", "v1", small("private"));
+        answers.push(FixedAnswer::new("/tags/list", 200).body(r#"{"tags":["v1"]}"#));
+        upstream.answer(answers);
+        team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(statuses[0]);
+        team.registry.get(&manifest_path(PRIVATE, image.digest)).await.expect(statuses[0]);
+        team.registry.get(&blob_path(PRIVATE, image.layer_digest)).await.expect(statuses[1]);
+        // Neither does the pull of someone who has logged in.
+        pull(&team.carol, PRIVATE, "v1", &image).await;
+        assert_ne!(team.registry.get(&manifest_path(PRIVATE, "v1")).await.status, 200);
+    }
 }
 
 #[tokio::test]
@@ -149,7 +191,7 @@ async fn a_login_page_does_not_show_that_an_image_is_public() {
         let (team, upstream, _file) = with_private_repository().await;
         let image = upstream.add_image("corp/app", "v1", small("private"));
         let page = FixedAnswer::new("anonymous", 200).header("content-type", media_type).body(page);
-        upstream.answer([FixedAnswer::new("/blobs/ anonymous", 429).header("retry-after", "60"), page]);
+        upstream.answer([limited("/blobs/ anonymous"), page]);
         team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(503);
         team.registry.get(&blob_path(PRIVATE, image.layer_digest)).await.expect(503);
         pull(&team.carol, PRIVATE, "v1", &image).await;
