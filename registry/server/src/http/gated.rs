@@ -51,22 +51,24 @@ pub async fn admit(
     };
     match app.admission().pull(call.context.subject(), &guard, (repository, digest), manifest.bytes.clone()).await {
         Err(IndexError::Refused { refusal: Refusal::Gate(refusal), .. }) => {
+            let is_passed_through = is_incomplete && manifest.fetched.is_none();
+            let hint = if is_passed_through || (is_incomplete && !refusal.is_waiting) {
+                "; the mirror could not store it with its signatures, so check its upstream, `bytes`, quotas and free space"
+            } else {
+                ""
+            };
             let details = match app.config.server.public_url.first() {
                 _ if call.headers.contains_key(REPLICATION_HEADER) => {
                     "; to copy all images, name the account of this replication in `readers` of the gate".to_owned()
                 }
-                _ if is_incomplete => {
-                    "; the mirror could not store it with its signatures, so check its upstream, `bytes`, quotas and free space"
-                        .to_owned()
-                }
-                _ if refusal.is_waiting => String::new(),
+                _ if refusal.is_waiting || is_passed_through => String::new(),
                 Some(url) => {
                     let image = ImageName { repository: repository.clone(), tag: None, digest: Some(digest) };
                     format!("; see {}{}", url.trim_end_matches('/'), address(&image))
                 }
                 None => format!("; see `roadstead check {repository}@{digest}`"),
             };
-            Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{refusal}{details}")))
+            Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{refusal}{hint}{details}")))
         }
         result => Ok(result?),
     }

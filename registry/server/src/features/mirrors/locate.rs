@@ -187,9 +187,9 @@ impl Locator<'_> {
         match (shown, self.repository.is_anonymous()) {
             (Ok(()), _) => Ok(Visibility::Public),
             (Err(UpstreamError::Denied(reason)), true) => Err(MirrorError::NeedsLogin(reason)),
-            (Err(UpstreamError::Denied(_)), false) => Ok(Visibility::Restricted),
             // The 404 for a blob must not count as the deletion of a tag.
             (Err(_), true) => Err(UpstreamError::Limited { retry_after: None, is_used_up: false }.into()),
+            // Even a denial can be that of a CDN, for a public image.
             (Err(_), false) => Ok(Visibility::Unknown),
         }
     }

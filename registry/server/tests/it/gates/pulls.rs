@@ -131,7 +131,7 @@ async fn a_mirror_that_cannot_store_a_signed_image_refuses_it_and_names_that_cau
     // Manifests can exceed this limit, but not the blob of a signature.
     cli(&server, "mirror apply prod -", &format!("from: {}\nbytes: 1", upstream.url())).unwrap();
     cli(&server, "quota delete prod", "").unwrap();
-    assert_has(&refusal(pull(client, "prod/app", "1").await), &["not signed", "could not store it"]);
+    assert_has(&refusal(pull(client, "prod/app", "1").await), &["not signed", "could not store it", "; see https://"]);
     cli(&server, "mirror apply prod -", &format!("from: {}", upstream.url())).unwrap();
     pull(client, "prod/app", "1").await.expect(200);
 }

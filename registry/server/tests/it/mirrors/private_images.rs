@@ -150,6 +150,16 @@ async fn at_the_anonymous_limit_of_manifests_the_account_fetches_public_images()
 }
 
 #[tokio::test]
+async fn a_refused_blob_at_the_anonymous_limit_does_not_close_cached_images() {
+    let (team, upstream, _file) = with_private_repository().await;
+    let [old, new] = ["old", "new"].map(|tag| upstream.add_image("library/app", tag, small(tag)));
+    pull(&team.registry, APP, "old", &old).await;
+    upstream.answer([limited("/manifests/ anonymous"), FixedAnswer::new("/blobs/ anonymous", 403)]);
+    pull(&team.carol, APP, "new", &new).await;
+    team.registry.get(&manifest_path(APP, "old")).await.expect(200);
+}
+
+#[tokio::test]
 async fn a_public_list_of_tags_does_not_open_a_private_repository_at_any_anonymous_limit() {
     let (manifests, blobs) = ("/manifests/ anonymous", "/blobs/ anonymous");
     let hidden = FixedAnswer::new(blobs, 404).error("BLOB_UNKNOWN", "");
