@@ -172,7 +172,7 @@ impl Locator<'_> {
         }
     }
 
-    /// Who gets the blobs of a manifest, or those of one of its platforms. For an anonymous caller, it fails unless everyone does.
+    /// Requests a blob of the manifest, or of one of its platforms, anonymously. For an anonymous caller, a refusal is an error.
     async fn visibility_of_blobs(&self, manifest: &DownloadedManifest) -> Result<Visibility, MirrorError> {
         let path = self.repository.path();
         let shown = async {
