@@ -5,6 +5,7 @@ use std::fmt::Display;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -46,30 +47,32 @@ pub type CopyResult<T = ()> = Result<T, CopyError>;
 pub type BlobStream = BoxStream<'static, CopyResult<Bytes>>;
 
 /// A repository that is read.
+#[async_trait]
 pub trait Source: Sync {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>>;
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest>;
     /// None for a source that lists all its manifests.
-    fn referrers(&self, _subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
-        Box::pin(async { Ok(Vec::new()) })
+    async fn referrers(&self, _subject: Digest) -> CopyResult<Vec<Digest>> {
+        Ok(Vec::new())
     }
     /// The bytes from an offset on. The target verifies them.
-    fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>>;
+    async fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> CopyResult<BlobStream>;
     /// Succeeds if the repository has the blob.
-    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult> {
-        Box::pin(async move { self.blob(digest, None, 0).await.map(drop) })
+    async fn confirm_blob(&self, digest: Digest) -> CopyResult {
+        self.blob(digest, None, 0).await.map(drop)
     }
 }
 
 /// A repository that is written.
+#[async_trait]
 pub trait Target: Sync {
     /// The manifest, if it need not be put.
-    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>>;
-    fn was_deleted(&self, _digest: Digest) -> BoxFuture<'_, CopyResult<bool>> {
-        Box::pin(async { Ok(false) })
+    async fn stored(&self, digest: Digest) -> CopyResult<Option<DownloadedManifest>>;
+    async fn was_deleted(&self, _digest: Digest) -> CopyResult<bool> {
+        Ok(false)
     }
     /// Copies a blob, unless it is there. `size` is what a manifest claims.
-    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult>;
-    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult>;
+    async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult;
+    async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult;
 }
 
 /// The copy of one image.

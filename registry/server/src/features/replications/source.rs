@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use http::{HeaderValue, Method, StatusCode};
 
@@ -101,45 +101,41 @@ impl ReplicatedRepository {
     }
 }
 
+#[async_trait]
 impl Source for ReplicatedRepository {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
-        Box::pin(self.download(Reference::Digest(digest)))
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        self.download(Reference::Digest(digest)).await
     }
 
     /// Without the API they are under a tag, which is copied with the others.
-    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
-        Box::pin(async move {
-            if self.has_referrers_api.get() == Some(&false) {
-                return Ok(Vec::new());
+    async fn referrers(&self, subject: Digest) -> CopyResult<Vec<Digest>> {
+        if self.has_referrers_api.get() == Some(&false) {
+            return Ok(Vec::new());
+        }
+        let listed =
+            self.active.limits.patiently(|| self.active.remote.list_referrers_by_api(&self.path, &subject)).await;
+        let listed = listed.map_err(|error| match (convert("referrers of", subject, &error), error) {
+            // A proxy that allows only the paths that it knows will always refuse.
+            (CopyError::Failed(text), UpstreamError::Rejected(_) | UpstreamError::Denied(_)) => {
+                CopyError::Unusable(text)
             }
-            let listed =
-                self.active.limits.patiently(|| self.active.remote.list_referrers_by_api(&self.path, &subject)).await;
-            let listed = listed.map_err(|error| match (convert("referrers of", subject, &error), error) {
-                // A proxy that allows only the paths that it knows will always refuse.
-                (CopyError::Failed(text), UpstreamError::Rejected(_) | UpstreamError::Denied(_)) => {
-                    CopyError::Unusable(text)
-                }
-                (error, _) => error,
-            })?;
-            if *self.has_referrers_api.get_or_init(|| listed.is_some()) != listed.is_some() {
-                return Err(CopyError::Failed("the source answers only some requests for referrers".into()));
-            }
-            Ok(listed.into_iter().flatten().map(|referrer| referrer.digest).collect())
-        })
+            (error, _) => error,
+        })?;
+        if *self.has_referrers_api.get_or_init(|| listed.is_some()) != listed.is_some() {
+            return Err(CopyError::Failed("the source answers only some requests for referrers".into()));
+        }
+        Ok(listed.into_iter().flatten().map(|referrer| referrer.digest).collect())
     }
 
-    fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
-        Box::pin(async move {
-            let mut download = Download { repository: self.clone(), digest, size, offset, response: None };
-            download.request().await?;
-            let next =
-                |mut download: Download| async move { Ok(download.next().await?.map(|bytes| (bytes, download))) };
-            Ok(stream::try_unfold(download, next).boxed())
-        })
+    async fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
+        let mut download = Download { repository: self.clone(), digest, size, offset, response: None };
+        download.request().await?;
+        let next = |mut download: Download| async move { Ok(download.next().await?.map(|bytes| (bytes, download))) };
+        Ok(stream::try_unfold(download, next).boxed())
     }
 
-    fn confirm_blob(&self, digest: Digest) -> BoxFuture<'_, CopyResult> {
-        Box::pin(async move { self.request_blob(Method::HEAD, digest, 0).await.map(drop) })
+    async fn confirm_blob(&self, digest: Digest) -> CopyResult {
+        self.request_blob(Method::HEAD, digest, 0).await.map(drop)
     }
 }
 

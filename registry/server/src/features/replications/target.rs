@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -144,65 +144,57 @@ impl IndexTarget<'_> {
     }
 }
 
+#[async_trait]
 impl Target for IndexTarget<'_> {
-    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
-        Box::pin(async move {
-            match stored_manifest(self.context(), &self.repository.name, Reference::Digest(digest)).await? {
-                None if self.is_dry => Err(CopyError::Unusable(format!("the manifest {digest} is not here"))),
-                stored => Ok(stored),
-            }
-        })
+    async fn stored(&self, digest: Digest) -> CopyResult<Option<DownloadedManifest>> {
+        match stored_manifest(self.context(), &self.repository.name, Reference::Digest(digest)).await? {
+            None if self.is_dry => Err(CopyError::Unusable(format!("the manifest {digest} is not here"))),
+            stored => Ok(stored),
+        }
     }
 
-    fn was_deleted(&self, digest: Digest) -> BoxFuture<'_, CopyResult<bool>> {
-        Box::pin(async move { Ok(self.state(Reference::Digest(digest)).await?.is_deleted()) })
+    async fn was_deleted(&self, digest: Digest) -> CopyResult<bool> {
+        Ok(self.state(Reference::Digest(digest)).await?.is_deleted())
     }
 
-    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {
-        Box::pin(async move {
-            let (context, limits, name) = (self.context(), &self.repository.active.limits, &self.repository.name);
-            if is_mutant!(HollowImage) || self.has_blob(name, digest).await? {
-                return Ok(());
+    async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
+        let (context, limits, name) = (self.context(), &self.repository.active.limits, &self.repository.name);
+        if is_mutant!(HollowImage) || self.has_blob(name, digest).await? {
+            return Ok(());
+        }
+        if self.is_dry {
+            source.confirm_blob(digest).await?;
+            return Err(CopyError::Unusable(format!("the blob {digest} is missing or damaged here")));
+        }
+        let _in_repository = limits.lock(format!("{name}@{digest}")).await;
+        if self.has_blob(name, digest).await? {
+            return Ok(());
+        }
+        let everywhere = limits.lock(digest.to_string()).await;
+        if let Some(from) = self.mount_source(digest).await? {
+            drop(everywhere);
+            // A digest in a manifest gives no access to the blob of another repository.
+            source.confirm_blob(digest).await?;
+            let mount = MountBlob { repository: name.clone(), digest, from: vec![from] };
+            return Ok(context.submit(Command::MountBlob(mount)).await.map(drop)?);
+        }
+        let _transfer = limits.transfer(size).await;
+        match size.filter(|size| *size > CHUNK_BYTES) {
+            Some(size) => Box::pin(self.receive_in_chunks(source, digest, size)).await,
+            None => {
+                Ok(Box::pin(upload::upload_whole(context, name, digest, body(source.blob(digest, size, 0).await?)))
+                    .await?)
             }
-            if self.is_dry {
-                source.confirm_blob(digest).await?;
-                return Err(CopyError::Unusable(format!("the blob {digest} is missing or damaged here")));
-            }
-            let _in_repository = limits.lock(format!("{name}@{digest}")).await;
-            if self.has_blob(name, digest).await? {
-                return Ok(());
-            }
-            let everywhere = limits.lock(digest.to_string()).await;
-            if let Some(from) = self.mount_source(digest).await? {
-                drop(everywhere);
-                // A digest in a manifest gives no access to the blob of another repository.
-                source.confirm_blob(digest).await?;
-                let mount = MountBlob { repository: name.clone(), digest, from: vec![from] };
-                return Ok(context.submit(Command::MountBlob(mount)).await.map(drop)?);
-            }
-            let _transfer = limits.transfer(size).await;
-            match size.filter(|size| *size > CHUNK_BYTES) {
-                Some(size) => Box::pin(self.receive_in_chunks(source, digest, size)).await,
-                None => {
-                    Ok(Box::pin(upload::upload_whole(context, name, digest, body(source.blob(digest, size, 0).await?)))
-                        .await?)
-                }
-            }
-        })
+        }
     }
 
-    fn put_manifest(
-        &self,
-        DownloadedManifest { digest, bytes, mut parsed, .. }: DownloadedManifest,
-    ) -> BoxFuture<'_, CopyResult> {
-        Box::pin(async move {
-            let (name, digests): (_, Vec<_>) = (&self.repository.name, parsed.parts.digests().collect());
-            // As for a push, the entry has the real sizes.
-            let sizes = self.context().query(FindParts { repository: name.clone(), digests: digests.clone() }).await?;
-            parsed.correct(&digests.into_iter().zip(sizes).collect());
-            let put =
-                PutManifest { sparse: is_mutant!(HollowImage), ..manifest_command(name, digest, &bytes, &parsed) };
-            Ok(self.context().submit(Command::PutManifest(Box::new(put))).await.map(drop)?)
-        })
+    async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult {
+        let DownloadedManifest { digest, bytes, mut parsed, .. } = manifest;
+        let (name, digests): (_, Vec<_>) = (&self.repository.name, parsed.parts.digests().collect());
+        // As for a push, the entry has the real sizes.
+        let sizes = self.context().query(FindParts { repository: name.clone(), digests: digests.clone() }).await?;
+        parsed.correct(&digests.into_iter().zip(sizes).collect());
+        let put = PutManifest { sparse: is_mutant!(HollowImage), ..manifest_command(name, digest, &bytes, &parsed) };
+        Ok(self.context().submit(Command::PutManifest(Box::new(put))).await.map(drop)?)
     }
 }

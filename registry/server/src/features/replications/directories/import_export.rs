@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, anyhow, bail, ensure};
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::super::RESTRICTED_REASON;
@@ -224,22 +224,21 @@ impl Import<'_> {
     }
 }
 
+#[async_trait]
 impl Source for Export {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
-        Box::pin(async move {
-            self.contents
-                .files
-                .get(&digest)
-                .filter(|size| **size <= MAX_MANIFEST_BYTES)
-                .ok_or_else(|| CopyError::lost("manifest", digest))?;
-            parse_manifest(digest, self.read(digest).try_collect::<Vec<_>>().await?.concat().into())
-        })
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        self.contents
+            .files
+            .get(&digest)
+            .filter(|size| **size <= MAX_MANIFEST_BYTES)
+            .ok_or_else(|| CopyError::lost("manifest", digest))?;
+        parse_manifest(digest, self.read(digest).try_collect::<Vec<_>>().await?.concat().into())
     }
 
     /// An import sends whole blobs.
-    fn blob(&self, digest: Digest, _: Option<u64>, _: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
+    async fn blob(&self, digest: Digest, _: Option<u64>, _: u64) -> CopyResult<BlobStream> {
         let is_there = self.contents.files.contains_key(&digest) && self.contents.blobs.contains_key(&digest);
-        Box::pin(async move { is_there.then(|| self.read(digest)).ok_or_else(|| CopyError::lost("blob", digest)) })
+        is_there.then(|| self.read(digest)).ok_or_else(|| CopyError::lost("blob", digest))
     }
 }
 
@@ -250,33 +249,26 @@ struct PartialTarget<'t> {
     remote: RemoteRepository<'t>,
 }
 
+#[async_trait]
 impl Target for PartialTarget<'_> {
-    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
-        Box::pin(async move {
-            if self.contents.files.contains_key(&digest) {
-                Ok(None)
-            } else {
-                self.remote.manifest(digest).await.map(Some)
-            }
-        })
+    async fn stored(&self, digest: Digest) -> CopyResult<Option<DownloadedManifest>> {
+        if self.contents.files.contains_key(&digest) { Ok(None) } else { self.remote.manifest(digest).await.map(Some) }
     }
 
-    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {
-        Box::pin(async move {
-            if self.contents.files.contains_key(&digest) {
-                return self.remote.put_blob(source, digest, size).await;
-            }
-            let is_there =
-                match self.contents.omitted.get(&digest).map(|from| self.arguments.local_name(from.as_str()).parse()) {
-                    _ if self.remote.blob_size(digest).await?.is_some() => true,
-                    Some(Ok(from)) => self.remote.mount(digest, &from).await?,
-                    _ => false,
-                };
-            is_there.then_some(()).ok_or_else(|| CopyError::lost("blob", digest))
-        })
+    async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
+        if self.contents.files.contains_key(&digest) {
+            return self.remote.put_blob(source, digest, size).await;
+        }
+        let is_there =
+            match self.contents.omitted.get(&digest).map(|from| self.arguments.local_name(from.as_str()).parse()) {
+                _ if self.remote.blob_size(digest).await?.is_some() => true,
+                Some(Ok(from)) => self.remote.mount(digest, &from).await?,
+                _ => false,
+            };
+        is_there.then_some(()).ok_or_else(|| CopyError::lost("blob", digest))
     }
 
-    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult> {
-        self.remote.put_manifest(manifest)
+    async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult {
+        self.remote.put_manifest(manifest).await
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::bail;
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::header::{CONTENT_TYPE, LOCATION, RANGE};
 use http::{Method, StatusCode};
@@ -145,63 +145,55 @@ impl RemoteRepository<'_> {
     }
 }
 
+#[async_trait]
 impl Source for RemoteRepository<'_> {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
-        Box::pin(async move {
-            let response = send(self.request(Method::GET, &format!("manifests/{digest}"))).await?;
-            parse_manifest(digest, response.bytes().await.map_err(|error| interrupted(request_error(error)))?)
-        })
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        let response = send(self.request(Method::GET, &format!("manifests/{digest}"))).await?;
+        parse_manifest(digest, response.bytes().await.map_err(|error| interrupted(request_error(error)))?)
     }
 
-    fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
-        Box::pin(async move {
-            let rest =
-                |request: RequestBuilder| request.header(RANGE, format!("bytes={offset}-")).timeout(BLOB_TIMEOUT);
-            let mut response = exchange(rest(self.request(Method::GET, &format!("blobs/{digest}")))).await?;
-            // The bucket gets no credentials.
-            if response.status().is_redirection()
-                && let Some(Ok(url)) = response.headers().get(LOCATION).map(|url| url.to_str())
-            {
-                response = exchange(rest(self.registry.remote.client.get(url))).await?;
-            }
-            let next = |mut response: Response| async move {
-                let chunk = tokio::time::timeout(SILENCE_TIMEOUT, response.chunk())
-                    .await
-                    .map_err(|_| interrupted("timed out"))?;
-                Ok(chunk.map_err(|error| interrupted(request_error(error)))?.map(|bytes| (bytes, response)))
-            };
-            Ok(stream::try_unfold(accept(response).await?, next).boxed())
-        })
+    async fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
+        let rest = |request: RequestBuilder| request.header(RANGE, format!("bytes={offset}-")).timeout(BLOB_TIMEOUT);
+        let mut response = exchange(rest(self.request(Method::GET, &format!("blobs/{digest}")))).await?;
+        // The bucket gets no credentials.
+        if response.status().is_redirection()
+            && let Some(Ok(url)) = response.headers().get(LOCATION).map(|url| url.to_str())
+        {
+            response = exchange(rest(self.registry.remote.client.get(url))).await?;
+        }
+        let next = |mut response: Response| async move {
+            let chunk =
+                tokio::time::timeout(SILENCE_TIMEOUT, response.chunk()).await.map_err(|_| interrupted("timed out"))?;
+            Ok(chunk.map_err(|error| interrupted(request_error(error)))?.map(|bytes| (bytes, response)))
+        };
+        Ok(stream::try_unfold(accept(response).await?, next).boxed())
     }
 }
 
+#[async_trait]
 impl Target for RemoteRepository<'_> {
     /// To put a manifest again costs no more than to ask for it.
-    fn stored(&self, _: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
-        Box::pin(async { Ok(None) })
+    async fn stored(&self, _: Digest) -> CopyResult<Option<DownloadedManifest>> {
+        Ok(None)
     }
 
-    fn put_blob<'t>(&'t self, source: &'t dyn Source, digest: Digest, size: Option<u64>) -> BoxFuture<'t, CopyResult> {
-        Box::pin(async move {
-            let Registry { limits, places, sent, .. } = self.registry;
-            let _only_one = limits.lock(digest.to_string()).await;
-            if !self.find(source, digest).await? {
-                let (_transfer, sent) = (limits.transfer(size).await, Arc::clone(sent));
-                let content = source.blob(digest, size, 0).await?.inspect_ok(move |bytes| {
-                    sent.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-                });
-                let request = self.request(Method::POST, &format!("blobs/uploads/?digest={digest}"));
-                send(request.timeout(BLOB_TIMEOUT).body(Body::wrap_stream(content))).await?;
-            }
-            places.insert(digest, self.repository.clone());
-            Ok(())
-        })
+    async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
+        let Registry { limits, places, sent, .. } = self.registry;
+        let _only_one = limits.lock(digest.to_string()).await;
+        if !self.find(source, digest).await? {
+            let (_transfer, sent) = (limits.transfer(size).await, Arc::clone(sent));
+            let content = source.blob(digest, size, 0).await?.inspect_ok(move |bytes| {
+                sent.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            });
+            let request = self.request(Method::POST, &format!("blobs/uploads/?digest={digest}"));
+            send(request.timeout(BLOB_TIMEOUT).body(Body::wrap_stream(content))).await?;
+        }
+        places.insert(digest, self.repository.clone());
+        Ok(())
     }
 
-    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult> {
+    async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult {
         let request = self.request(Method::PUT, &format!("manifests/{}", manifest.digest));
-        Box::pin(async move {
-            send(request.header(CONTENT_TYPE, manifest.parsed.media_type).body(manifest.bytes)).await.map(drop)
-        })
+        send(request.header(CONTENT_TYPE, manifest.parsed.media_type).body(manifest.bytes)).await.map(drop)
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use anyhow::Context;
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt};
 use tokio_util::io::ReaderStream;
 
@@ -151,24 +151,20 @@ impl StoredRepository<'_> {
     }
 }
 
+#[async_trait]
 impl Source for StoredRepository<'_> {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
-        Box::pin(async move {
-            let bytes =
-                self.content(("manifest", "_manifests/revisions"), digest, |path| self.storage.document(path))?;
-            parse_manifest(digest, bytes.into())
-        })
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        let bytes = self.content(("manifest", "_manifests/revisions"), digest, |path| self.storage.document(path))?;
+        parse_manifest(digest, bytes.into())
     }
 
-    fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
-        Box::pin(async move {
-            self.content(("blob", "_layers"), digest, |path| {
-                let (mut file, path) = (open_within(&self.storage.0, path)?, path.to_owned());
-                file.seek(io::SeekFrom::Start(offset))?;
-                Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES)
-                    .map_err(move |error| unreadable(&path, &error))
-                    .boxed())
-            })
+    async fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
+        self.content(("blob", "_layers"), digest, |path| {
+            let (mut file, path) = (open_within(&self.storage.0, path)?, path.to_owned());
+            file.seek(io::SeekFrom::Start(offset))?;
+            Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES)
+                .map_err(move |error| unreadable(&path, &error))
+                .boxed())
         })
     }
 }

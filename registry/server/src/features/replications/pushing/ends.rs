@@ -1,6 +1,6 @@
 //! A pushed repository as both ends of the copier: the source here, and the target in another registry.
 
-use futures::future::BoxFuture;
+use async_trait::async_trait;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -116,93 +116,85 @@ impl<'p> PushedRepository<'p> {
     }
 }
 
+#[async_trait]
 impl Source for PushedRepository<'_> {
-    fn manifest(&self, digest: Digest) -> BoxFuture<'_, CopyResult<DownloadedManifest>> {
-        Box::pin(async move {
-            self.local(Reference::Digest(digest)).await?.ok_or_else(|| CopyError::lost("manifest", digest))
-        })
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        self.local(Reference::Digest(digest)).await?.ok_or_else(|| CopyError::lost("manifest", digest))
     }
 
-    fn referrers(&self, subject: Digest) -> BoxFuture<'_, CopyResult<Vec<Digest>>> {
-        Box::pin(async move {
-            let mut all = Vec::new();
-            loop {
-                let query = ListReferrers {
-                    repository: self.name.clone(),
-                    subject,
-                    artifact_type: None,
-                    last: all.last().copied(),
-                    limit: REFERRERS_PER_QUERY,
-                };
-                let page = self.pass.active.context.query(query).await?;
-                all.extend(page.items.iter().map(|referrer| referrer.digest));
-                if !page.more {
-                    return Ok(all);
-                }
+    async fn referrers(&self, subject: Digest) -> CopyResult<Vec<Digest>> {
+        let mut all = Vec::new();
+        loop {
+            let query = ListReferrers {
+                repository: self.name.clone(),
+                subject,
+                artifact_type: None,
+                last: all.last().copied(),
+                limit: REFERRERS_PER_QUERY,
+            };
+            let page = self.pass.active.context.query(query).await?;
+            all.extend(page.items.iter().map(|referrer| referrer.digest));
+            if !page.more {
+                return Ok(all);
             }
-        })
+        }
     }
 
-    fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> BoxFuture<'_, CopyResult<BlobStream>> {
-        Box::pin(async move { self.local_blob(digest).await.map(|blob| self.read(&blob, offset..blob.size)) })
+    async fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
+        self.local_blob(digest).await.map(|blob| self.read(&blob, offset..blob.size))
     }
 }
 
+#[async_trait]
 impl Target for PushedRepository<'_> {
     /// A referrer counts only if the target lists it.
-    fn stored(&self, digest: Digest) -> BoxFuture<'_, CopyResult<Option<DownloadedManifest>>> {
-        Box::pin(async move {
-            let manifest = self.manifest(digest).await?;
-            let mut is_there = self.remote_digest(&Reference::Digest(digest)).await?.is_some();
-            if let Some(subject) = manifest.parsed.subject.filter(|_| is_there) {
-                let listed = self.ask(|| self.pass.active.remote.list_referrers(&self.path, &subject, Account)).await?;
-                is_there = listed.iter().any(|referrer| referrer.digest == digest);
-            }
-            if self.pass.is_dry && !is_there {
-                return Err(CopyError::Unusable(format!("the target lacks the manifest {digest}")));
-            }
-            Ok(is_there.then_some(manifest))
-        })
+    async fn stored(&self, digest: Digest) -> CopyResult<Option<DownloadedManifest>> {
+        let manifest = self.manifest(digest).await?;
+        let mut is_there = self.remote_digest(&Reference::Digest(digest)).await?.is_some();
+        if let Some(subject) = manifest.parsed.subject.filter(|_| is_there) {
+            let listed = self.ask(|| self.pass.active.remote.list_referrers(&self.path, &subject, Account)).await?;
+            is_there = listed.iter().any(|referrer| referrer.digest == digest);
+        }
+        if self.pass.is_dry && !is_there {
+            return Err(CopyError::Unusable(format!("the target lacks the manifest {digest}")));
+        }
+        Ok(is_there.then_some(manifest))
     }
 
-    fn put_blob<'t>(&'t self, _: &'t dyn Source, digest: Digest, _: Option<u64>) -> BoxFuture<'t, CopyResult> {
-        Box::pin(async move {
-            let (active, blob) = (&self.pass.active, self.local_blob(digest).await?);
-            let is_there = || async {
-                CopyResult::Ok(
-                    self.find(|| active.remote.blob(Method::HEAD, &self.path, &digest, None, Account)).await?.is_some(),
-                )
-            };
-            if is_there().await? {
-                active.places.insert(digest, self.path.clone());
+    async fn put_blob(&self, _: &dyn Source, digest: Digest, _: Option<u64>) -> CopyResult {
+        let (active, blob) = (&self.pass.active, self.local_blob(digest).await?);
+        let is_there = || async {
+            CopyResult::Ok(
+                self.find(|| active.remote.blob(Method::HEAD, &self.path, &digest, None, Account)).await?.is_some(),
+            )
+        };
+        if is_there().await? {
+            active.places.insert(digest, self.path.clone());
+            return Ok(());
+        }
+        if self.pass.is_dry {
+            return Err(CopyError::Unusable(format!("the target lacks the blob {digest}")));
+        }
+        let _in_repository = active.limits.lock(format!("{}@{digest}", self.name)).await;
+        let everywhere = active.limits.lock(digest.to_string()).await;
+        if let Some(from) = active.places.get(&digest) {
+            drop(everywhere);
+            // Not all registries mount.
+            let mount = || active.remote.mount(&self.path, digest, &from);
+            if is_there().await? || (from != self.path && self.ask(mount).await.unwrap_or(false)) {
                 return Ok(());
             }
-            if self.pass.is_dry {
-                return Err(CopyError::Unusable(format!("the target lacks the blob {digest}")));
-            }
-            let _in_repository = active.limits.lock(format!("{}@{digest}", self.name)).await;
-            let everywhere = active.limits.lock(digest.to_string()).await;
-            if let Some(from) = active.places.get(&digest) {
-                drop(everywhere);
-                // Not all registries mount.
-                let mount = || active.remote.mount(&self.path, digest, &from);
-                if is_there().await? || (from != self.path && self.ask(mount).await.unwrap_or(false)) {
-                    return Ok(());
-                }
-            }
-            let _transfer = active.limits.transfer(Some(blob.size)).await;
-            Box::pin(self.send_blob(&blob)).await?;
-            active.places.insert(digest, self.path.clone());
-            Ok(())
-        })
+        }
+        let _transfer = active.limits.transfer(Some(blob.size)).await;
+        Box::pin(self.send_blob(&blob)).await?;
+        active.places.insert(digest, self.path.clone());
+        Ok(())
     }
 
-    fn put_manifest(&self, manifest: DownloadedManifest) -> BoxFuture<'_, CopyResult> {
-        Box::pin(async move {
-            match (self.put(&Reference::Digest(manifest.digest), &manifest).await?, manifest.parsed.subject) {
-                (false, Some(subject)) => self.add_to_referrers_tag(subject, &manifest).await,
-                _ => Ok(()),
-            }
-        })
+    async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult {
+        match (self.put(&Reference::Digest(manifest.digest), &manifest).await?, manifest.parsed.subject) {
+            (false, Some(subject)) => self.add_to_referrers_tag(subject, &manifest).await,
+            _ => Ok(()),
+        }
     }
 }
