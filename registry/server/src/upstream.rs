@@ -139,7 +139,7 @@ impl Upstream {
         let mut headers = headers.clone();
         headers.extend(self.headers.clone());
         let request = Request {
-            sender: RetryingSender { transport: &self.transport, delays_ms, last_refusal: &self.last_refusal },
+            sender: RetryingSender { delays_ms, ..self.sender() },
             method,
             headers,
             body,
@@ -201,7 +201,7 @@ impl Upstream {
             }
             let challenge = match Challenge::of(response.headers()) {
                 // gcr.io sends its challenge only there.
-                None if is_first && !self.login.has_challenge() => Challenge::of(self.ping().await?.headers()),
+                None if is_first && self.login.challenge().is_none() => Challenge::of(self.ping().await?.headers()),
                 challenge => challenge,
             };
             let has_new_scope = challenge.is_some_and(|challenge| self.login.set_challenge(challenge, repository));

@@ -93,6 +93,10 @@ impl UpstreamError {
         Self::Unavailable(text.into(), Reason::default())
     }
 
+    pub fn wrong_blob() -> Self {
+        Self::Invalid("it has sent a blob with a wrong digest".into())
+    }
+
     /// The error for a response that is not a success.
     pub(super) async fn of(response: Response) -> Self {
         let (status, headers) = (response.status(), response.headers().clone());

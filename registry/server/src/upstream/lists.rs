@@ -188,26 +188,13 @@ impl Pager<'_> {
 }
 
 impl Upstream {
-    fn pager<'p>(
-        &'p self,
-        repository: &'p str,
-        resource: &str,
-        identity: Identity,
-    ) -> Result<Pager<'p>, UpstreamError> {
-        Ok(Pager {
-            upstream: self,
-            repository,
-            identity,
-            list: self.url(repository, resource)?,
-            pages: 0,
-            bytes: 0,
-            may_lack_api: false,
-        })
+    const fn pager<'p>(&'p self, repository: &'p str, list: Url, identity: Identity) -> Pager<'p> {
+        Pager { upstream: self, repository, identity, list, pages: 0, bytes: 0, may_lack_api: false }
     }
 
     /// The tags of a repository, sorted.
     pub async fn list_tags(&self, repository: &str, identity: Identity) -> Result<Vec<Tag>, UpstreamError> {
-        let tags = self.pager(repository, "tags/list", identity)?.names().await?;
+        let tags = self.pager(repository, self.url(repository, "tags/list")?, identity).names().await?;
         Ok(tags.into_iter().filter_map(|tag| tag.parse().ok()).collect())
     }
 
@@ -216,15 +203,7 @@ impl Upstream {
     pub async fn list_repositories(&self) -> Result<Vec<String>, UpstreamError> {
         let mut list = self.root.clone();
         list.set_path(&format!("{}{CATALOG}", self.root.path()));
-        let pager = Pager {
-            upstream: self,
-            repository: CATALOG,
-            identity: Identity::Account,
-            list,
-            pages: 0,
-            bytes: 0,
-            may_lack_api: false,
-        };
+        let pager = self.pager(CATALOG, list, Identity::Account);
         Ok(pager.names().await?.iter().filter_map(|name| name.strip_prefix(&self.prefix)).map(str::to_owned).collect())
     }
 
@@ -235,7 +214,7 @@ impl Upstream {
         subject: &Digest,
     ) -> Result<Option<Vec<Referrer>>, UpstreamError> {
         use UpstreamError::{Denied, NotFound, Rejected};
-        let mut api = self.pager(repository, &format!("referrers/{subject}"), Identity::Account)?;
+        let mut api = self.pager(repository, self.url(repository, &format!("referrers/{subject}"))?, Identity::Account);
         match api.referrers().await {
             Err(NotFound { is_certain: true }) => Ok(Some(Vec::new())),
             Err(NotFound { .. } | Rejected(_)) if api.may_lack_api => Ok(None),
@@ -252,13 +231,13 @@ impl Upstream {
         identity: Identity,
     ) -> Result<Vec<Referrer>, UpstreamError> {
         use UpstreamError::{Denied, NotFound, Rejected};
-        let mut api = self.pager(repository, &format!("referrers/{subject}"), identity)?;
+        let mut api = self.pager(repository, self.url(repository, &format!("referrers/{subject}"))?, identity);
         let refusal = match api.referrers().await {
             Err(error @ (NotFound { .. } | Denied(_) | Rejected(_))) if api.pages == 0 => error,
             listed => return listed,
         };
         let tag = format!("manifests/{}", referrers_tag(subject));
-        match self.pager(repository, &tag, identity)?.referrers().await {
+        match self.pager(repository, self.url(repository, &tag)?, identity).referrers().await {
             Err(_) if matches!(refusal, Rejected(_)) && !api.may_lack_api => Err(refusal),
             // It answers 404 for what it lacks, so it has referrers to hide.
             Err(NotFound { is_certain: true }) if matches!(refusal, Denied(_)) => Err(refusal),

@@ -82,12 +82,8 @@ impl Login {
         !matches!(self.account.credential(repository).await, Ok(None))
     }
 
-    fn challenge(&self) -> Option<Challenge> {
+    pub fn challenge(&self) -> Option<Challenge> {
         self.challenge.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub fn has_challenge(&self) -> bool {
-        self.challenge().is_some()
     }
 
     fn scopes(&self, repository: &str) -> Vec<String> {

@@ -16,6 +16,7 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 
 const BLOB_TYPE: &str = "application/octet-stream";
+const NO_CONTENT: (&str, Bytes) = (BLOB_TYPE, Bytes::new());
 
 /// How a blob is sent. No size of chunks suits all registries, and Artifactory has refused a PUT with content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,21 +65,18 @@ impl Upstream {
     pub async fn mount(&self, repository: &str, digest: Digest, from: &str) -> Result<bool, UpstreamError> {
         let url = self.url(repository, &format!("blobs/uploads/?mount={digest}&from={}{from}", self.prefix))?;
         let both = format!("{repository}{MOUNTED_FROM}{}{from}", self.prefix);
-        Ok(self.write(Method::POST, url, &both, (BLOB_TYPE, Bytes::new())).await?.status() == StatusCode::CREATED)
+        Ok(self.write(Method::POST, url, &both, NO_CONTENT).await?.status() == StatusCode::CREATED)
     }
 
     /// Returns where to send the blob.
     pub async fn begin_upload(&self, repository: &str) -> Result<Url, UpstreamError> {
         let url = self.url(repository, "blobs/uploads/")?;
-        let response =
-            self.write(Method::POST, url, repository, (BLOB_TYPE, Bytes::new())).await.map_err(
-                |error| match error {
-                    UpstreamError::NotFound { .. } => UpstreamError::Rejected(format!(
-                        "it lacks the repository {repository}; create it or its project there"
-                    )),
-                    error => error,
-                },
-            )?;
+        let response = self.write(Method::POST, url, repository, NO_CONTENT).await.map_err(|error| match error {
+            UpstreamError::NotFound { .. } => {
+                UpstreamError::Rejected(format!("it lacks the repository {repository}; create it or its project there"))
+            }
+            error => error,
+        })?;
         location(&response)
     }
 
@@ -113,13 +111,13 @@ impl Upstream {
     }
 
     pub async fn finish_upload(&self, repository: &str, url: Url, digest: Digest) -> Result<(), UpstreamError> {
-        self.write(Method::PUT, with_digest(url, digest), repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+        self.write(Method::PUT, with_digest(url, digest), repository, NO_CONTENT).await.map(drop)
     }
 
     /// The location of an upload to a Roadstead, which never changes, and how many bytes it has.
     pub async fn upload_status(&self, repository: &str, id: &str) -> Result<(Url, u64), UpstreamError> {
         let url = self.url(repository, &format!("blobs/uploads/{id}"))?;
-        let response = self.write(Method::GET, url.clone(), repository, (BLOB_TYPE, Bytes::new())).await?;
+        let response = self.write(Method::GET, url.clone(), repository, NO_CONTENT).await?;
         let last = header_text(response.headers(), RANGE.as_str())
             .and_then(|range| range.strip_prefix("0-")?.parse::<u64>().ok());
         // `0-0` is an empty one.
@@ -153,6 +151,6 @@ impl Upstream {
 
     pub async fn delete_tag(&self, repository: &str, tag: &Tag) -> Result<(), UpstreamError> {
         let url = self.url(repository, &format!("manifests/{tag}"))?;
-        self.write(Method::DELETE, url, repository, (BLOB_TYPE, Bytes::new())).await.map(drop)
+        self.write(Method::DELETE, url, repository, NO_CONTENT).await.map(drop)
     }
 }

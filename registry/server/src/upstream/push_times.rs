@@ -26,8 +26,8 @@ struct HarborTag {
 impl Upstream {
     /// By tag. Empty for other registries.
     pub async fn push_times(&self, repository: &str) -> Result<BTreeMap<String, Time>, UpstreamError> {
-        let (base, name) = (self.base(), format!("{}{repository}", self.prefix));
-        let (ours, harbors) = tokio::try_join!(self.roadstead_times(&name), self.harbor_times(base, &name))?;
+        let name = format!("{}{repository}", self.prefix);
+        let (ours, harbors) = tokio::try_join!(self.roadstead_times(&name), self.harbor_times(&name))?;
         Ok(ours.into_iter().chain(harbors).collect())
     }
 
@@ -45,9 +45,9 @@ impl Upstream {
     }
 
     /// `listArtifacts` in Harbor's `api/v2.0/swagger.yaml`, which wants the slashes of a name encoded twice.
-    async fn harbor_times(&self, base: &str, name: &str) -> Result<Vec<(String, Time)>, UpstreamError> {
+    async fn harbor_times(&self, name: &str) -> Result<Vec<(String, Time)>, UpstreamError> {
         let Some((project, rest)) = name.split_once('/') else { return Ok(Vec::new()) };
-        let (mut times, rest) = (Vec::new(), rest.replace('/', "%252F"));
+        let (mut times, base, rest) = (Vec::new(), self.base(), rest.replace('/', "%252F"));
         for page in 1..=MAX_PAGES {
             let url = format!(
                 "{base}/api/v2.0/projects/{project}/repositories/{rest}/artifacts?page={page}&page_size={HARBOR_PAGE_SIZE}"

@@ -49,7 +49,7 @@ impl Upstream {
         let response = self.blob(Method::GET, repository, digest, None, Anonymous).await?;
         let bytes = read_document(response, MAX_TRIED_BLOB_BYTES).await?;
         if Digest::with_algorithm(digest.algorithm(), &bytes) != *digest {
-            return Err(UpstreamError::Invalid("it has sent a blob with a wrong digest".into()));
+            return Err(UpstreamError::wrong_blob());
         }
         Ok(())
     }
