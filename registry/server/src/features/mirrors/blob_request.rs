@@ -45,7 +45,7 @@ impl MirroredRepository {
     /// Returns the response, and the URL of the upstream that has sent it.
     pub(super) async fn request_blob(&self, request: &BlobRequest) -> Result<(Response, String), MirrorError> {
         let response = self.mirror.sources.first(self.path(), Some(&request.digest), |source| {
-            async move { Ok((self.request_blob_from(source, request).await?, source.url().to_owned())) }.boxed()
+            async move { Ok((self.request_blob_from(source, request).await?, source.url.clone())) }.boxed()
         });
         response.await
     }

@@ -108,15 +108,13 @@ impl MirroredRepository {
         let (transfers, app) = (&self.mirrors.transfers, self.app());
         let seconds = app.config.mirrors.lease_seconds.saturating_add(app.config.mirrors.timeout_seconds);
         let timeout = FIRST_BYTES_TIMEOUT.saturating_add(Duration::from_secs(seconds));
-        match transfers.store_trial() {
-            None => {}
+        if let Some(is_due) = transfers.store_trial() {
             // No client depends on this download, since it will probably fail.
-            Some(true) => {
+            if is_due {
                 let mut progress = transfers.join(self, digest, size);
                 tokio::spawn(tokio::time::timeout(timeout, async move { progress.changed().await }));
-                return Err(TransferError::NotStored);
             }
-            Some(false) => return Err(TransferError::NotStored),
+            return Err(TransferError::NotStored);
         }
         let wanted = part.clone().unwrap_or(0..size);
         let length = Some(wanted.end - wanted.start);

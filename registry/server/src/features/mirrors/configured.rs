@@ -102,9 +102,8 @@ impl Mirrors {
         let index = &self.app.index;
         // A registry without mirrors needs no quorum here.
         if configured.0.is_empty() {
-            match index.query_allow_stale(GetMirrors { known: 0 }).await {
-                Err(IndexError::Unsupported { .. }) => return Ok(()),
-                answer if answer.as_ref().is_ok_and(|answer| answer.answer.is_none()) => return Ok(()),
+            match index.query_allow_stale(GetMirrors { known: 0 }).await.map(|answer| answer.answer) {
+                Ok(None) | Err(IndexError::Unsupported { .. }) => return Ok(()),
                 _ => {}
             }
         }
@@ -133,16 +132,14 @@ impl Mirrors {
                     .await;
             let (failure, delay) = match read.unwrap_or_else(|error| Err(error.into())) {
                 Ok(configured) if applied.as_ref() == Some(&configured) => (None, FILE_CHECK_INTERVAL),
-                Ok(configured) => match self.apply_configured(&configured).await {
-                    Ok(()) => {
-                        applied = Some(configured);
-                        (None, FILE_CHECK_INTERVAL)
+                Ok(configured) => {
+                    let result = self.apply_configured(&configured).await;
+                    applied = result.is_ok().then_some(configured);
+                    match result {
+                        Ok(()) => (None, FILE_CHECK_INTERVAL),
+                        Err(error) => (Some(error.to_string()), REFUSAL_RETRY_DELAY),
                     }
-                    Err(error) => {
-                        applied = None;
-                        (Some(error.to_string()), REFUSAL_RETRY_DELAY)
-                    }
-                },
+                }
                 Err(error) => (Some(format!("{error:#}")), FILE_CHECK_INTERVAL),
             };
             report(failure.clone());

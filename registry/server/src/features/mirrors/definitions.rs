@@ -45,10 +45,7 @@ impl ActiveMirrors {
 }
 
 #[derive(Debug)]
-pub struct Definitions(Arc<DefinitionsCache>);
-
-#[derive(Debug)]
-struct DefinitionsCache {
+pub struct Definitions {
     current: ArcSwap<ActiveMirrors>,
     /// Held by the task that asks the index.
     refreshing: Arc<Mutex<()>>,
@@ -58,24 +55,24 @@ struct DefinitionsCache {
 }
 
 impl Definitions {
-    pub(super) async fn load(index: Index, network: Arc<Network>, metrics: MirrorMetrics) -> Self {
+    pub(super) async fn load(index: Index, network: Arc<Network>, metrics: MirrorMetrics) -> Arc<Self> {
         let current = ArcSwap::from_pointee(ActiveMirrors { all: Vec::new(), revision: 0, checked: Instant::now() });
-        let cache = DefinitionsCache { current, refreshing: Arc::default(), index, network, metrics };
+        let cache = Self { current, refreshing: Arc::default(), index, network, metrics };
         while cache.refresh().await.is_err() {
             tokio::time::sleep(LOAD_RETRY_DELAY).await;
         }
-        Self(Arc::new(cache))
+        Arc::new(cache)
     }
 
     /// The mirrors. Under load they are refreshed in the background, so only the first request after a pause waits.
-    pub async fn current(&self) -> Arc<ActiveMirrors> {
-        let current = self.0.current.load_full();
+    pub async fn current(self: &Arc<Self>) -> Arc<ActiveMirrors> {
+        let current = self.current.load_full();
         let age = current.checked.elapsed();
         if age < MAX_DEFINITIONS_AGE / 2 {
             return current;
         }
-        if let Ok(refreshing) = Arc::clone(&self.0.refreshing).try_lock_owned() {
-            let cache = Arc::clone(&self.0);
+        if let Ok(refreshing) = Arc::clone(&self.refreshing).try_lock_owned() {
+            let cache = Arc::clone(self);
             tokio::spawn(async move {
                 if !matches!(tokio::time::timeout(REFRESH_TIMEOUT, cache.refresh()).await, Ok(Ok(()))) {
                     cache.keep(Instant::now());
@@ -86,18 +83,18 @@ impl Definitions {
         if age < MAX_DEFINITIONS_AGE {
             return current;
         }
-        drop(self.0.refreshing.lock().await);
-        self.0.current.load_full()
+        drop(self.refreshing.lock().await);
+        self.current.load_full()
     }
 
     /// Reads the definitions until they have a change. The index node that answers may not have applied it yet.
     pub(super) async fn wait_for(&self, has_change: impl Fn(&ActiveMirrors) -> bool) -> Result<(), IndexError> {
         let waiting = async {
             loop {
-                let refreshing = self.0.refreshing.lock().await;
-                self.0.refresh().await?;
+                let refreshing = self.refreshing.lock().await;
+                self.refresh().await?;
                 drop(refreshing);
-                if has_change(&self.0.current.load_full()) {
+                if has_change(&self.current.load_full()) {
                     return Ok(());
                 }
                 tokio::time::sleep(CHANGE_POLL_INTERVAL).await;
@@ -106,9 +103,7 @@ impl Definitions {
         let late = |_| Err(IndexError::Unavailable { reason: "its node lacks the change of the mirrors".into() });
         tokio::time::timeout(CHANGE_TIMEOUT, waiting).await.unwrap_or_else(late)
     }
-}
 
-impl DefinitionsCache {
     fn keep(&self, checked: Instant) {
         let current = self.current.load();
         self.current.store(Arc::new(ActiveMirrors { all: current.all.clone(), revision: current.revision, checked }));

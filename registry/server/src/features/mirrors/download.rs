@@ -11,6 +11,7 @@ use http_body_util::StreamBody;
 use tokio::time::Instant;
 
 use super::MirrorError;
+use super::blob_request::Audience;
 use super::progress::TransferError;
 use super::transfer::Transfer;
 use super::upstream_body::UpstreamBody;
@@ -24,7 +25,7 @@ use roadstead_index::IndexError;
 use roadstead_protocol::command::{HashState, Outcome, Refusal};
 use roadstead_protocol::mirror::{CacheFillLease, FinishFill, MirrorCommand, RecordFill};
 use roadstead_store::cache::Origin;
-use roadstead_types::segment::{Segment, SegmentLocation};
+use roadstead_types::segment::Segment;
 
 /// Segments have 1, 4, 16 and then 64 MiB, so that readers in other processes begin early.
 const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
@@ -37,7 +38,7 @@ const SEGMENTS_PER_TIME_STEP: usize = 250;
 pub struct Download<'t> {
     pub transfer: &'t Transfer,
     pub lease: CacheFillLease,
-    pub is_restricted: bool,
+    pub audience: Audience,
 }
 
 /// What is known about the body that [`BodyReader`] consumes.
@@ -111,12 +112,11 @@ impl Download<'_> {
     }
 
     async fn receive_all(&self, hash: Option<HashState>) -> Result<(), Abort> {
-        let Transfer { repository, digest, size, .. } = self.transfer;
+        let Transfer { digest, size, .. } = self.transfer;
         let damaged = |_| Abort { error: TransferError::Interrupted, discard: true };
         let mut hasher =
             hash.as_ref().map_or_else(|| Ok(Hasher::new(digest.algorithm())), Hasher::restore).map_err(damaged)?;
-        let body =
-            UpstreamBody::open(repository.clone(), (*digest, *size), self.is_restricted, hasher.length()).await?;
+        let body = UpstreamBody::open(self.transfer, self.audience, hasher.length()).await?;
         let status = Arc::new(Mutex::default());
         let (mut reader, mut previous) = (self.reader(body, Arc::clone(&status)), None);
         loop {
@@ -174,8 +174,8 @@ impl Download<'_> {
             Ok(outcome) => return Ok(outcome),
             Err(error) => error,
         };
-        if let (true, SegmentLocation::Object(key)) = (error.had_no_effect(), &segment.place) {
-            drop(self.transfer.repository.app().store.delete(key).await); // otherwise it is an orphan
+        if let Some(key) = upload::object_key(segment).filter(|_| error.had_no_effect()) {
+            drop(self.transfer.repository.app().store.delete(&key).await); // otherwise it is an orphan
         }
         Err(match error {
             IndexError::Refused { refusal: Refusal::QuotaExceeded { .. }, .. } | IndexError::Full { .. } => {
@@ -202,8 +202,7 @@ impl Download<'_> {
             received.discard().await;
             tracing::warn!(upstream = source, repository = %repository.name, %digest, "an upstream has sent a blob with wrong bytes");
             repository.mirror.sources.record_wrong_blob(source, *digest);
-            let wrong = MirrorError::from(UpstreamError::Invalid("it has sent a blob with a wrong digest".into()));
-            return Err(Abort { error: wrong.into(), discard: true });
+            return Err(Abort { error: TransferError::Failed(UpstreamError::wrong_blob().into()), discard: true });
         }
         let committed = self.commit(received).await;
         // Only now, so that a client that has the whole blob can count on the cache. If that has failed, the bytes are still right.

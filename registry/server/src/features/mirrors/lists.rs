@@ -35,17 +35,26 @@ pub struct UpstreamList<T> {
     pub error: Option<MirrorError>,
 }
 
+/// Requests a list from one upstream. `S` is what the list is about within its repository.
+type ListFn<S, T> = for<'u> fn(&'u Upstream, &'u str, &'u S, Identity) -> BoxFuture<'u, Result<Vec<T>, UpstreamError>>;
+const TAGS: ListFn<(), Tag> = |upstream, path, (), identity| upstream.list_tags(path, identity).boxed();
+const REFERRERS: ListFn<Digest, Referrer> =
+    |upstream, path, subject, identity| upstream.list_referrers(path, subject, identity).boxed();
+
+/// A repository, a subject, and whether the caller is anonymous.
+type ListKey<S> = (RepositoryName, S, bool);
+
 #[derive(Debug)]
-struct ListCache<K: Eq + Hash + Send + Sync + 'static, T: Send + Sync + 'static> {
-    lists: Cache<K, (Instant, Arc<[T]>)>,
-    fetches: SingleFlight<K, Arc<[T]>>,
+struct ListCache<S: Eq + Hash + Send + Sync + 'static, T: Send + Sync + 'static> {
+    list: ListFn<S, T>,
+    lists: Cache<ListKey<S>, (Instant, Arc<[T]>)>,
+    fetches: SingleFlight<ListKey<S>, Arc<[T]>>,
 }
 
-/// The keys tell whether the caller is anonymous.
 #[derive(Debug)]
 pub(super) struct UpstreamLists {
-    tags: ListCache<(RepositoryName, bool), Tag>,
-    referrers: ListCache<(RepositoryName, Digest, bool), Referrer>,
+    tags: ListCache<(), Tag>,
+    referrers: ListCache<Digest, Referrer>,
 }
 
 /// What the caller of a list can accept.
@@ -65,32 +74,24 @@ impl UpstreamLists {
             referrer.annotations.iter().map(|(key, value)| 64 + key.len() + value.len()).sum()
         };
         Self {
-            tags: ListCache::new(timeout, |tag: &Tag| 32 + tag.as_str().len()),
-            referrers: ListCache::new(timeout, move |referrer| 400 + annotations(referrer)),
+            tags: ListCache::new(TAGS, timeout, |tag: &Tag| 32 + tag.as_str().len()),
+            referrers: ListCache::new(REFERRERS, timeout, move |referrer| 400 + annotations(referrer)),
         }
     }
 }
 
-impl<K: Clone + Eq + Hash + Send + Sync + 'static, T: Clone + Send + Sync + 'static> ListCache<K, T> {
-    fn new(timeout: Duration, bytes: impl Fn(&T) -> usize + Send + Sync + 'static) -> Self {
-        let weigh = move |_: &K, (_, items): &(Instant, Arc<[T]>)| {
+impl<S: Copy + Eq + Hash + Send + Sync + 'static, T: Clone + Send + Sync + 'static> ListCache<S, T> {
+    fn new(list: ListFn<S, T>, timeout: Duration, bytes: impl Fn(&T) -> usize + Send + Sync + 'static) -> Self {
+        let weigh = move |_: &ListKey<S>, (_, items): &(Instant, Arc<[T]>)| {
             u32::try_from(512 + items.iter().map(&bytes).sum::<usize>()).unwrap_or(u32::MAX)
         };
-        Self {
-            lists: Cache::builder()
-                .max_capacity(LIST_CACHE_BYTES)
-                .weigher(weigh)
-                .eviction_policy(EvictionPolicy::lru())
-                .build(),
-            fetches: SingleFlight::new(timeout),
-        }
+        let lists =
+            Cache::builder().max_capacity(LIST_CACHE_BYTES).weigher(weigh).eviction_policy(EvictionPolicy::lru());
+        Self { list, lists: lists.build(), fetches: SingleFlight::new(timeout) }
     }
 
-    async fn get<F>(&self, key: K, repository: &MirroredRepository, request: ListRequest, list: F) -> UpstreamList<T>
-    where
-        F: for<'u> Fn(&'u Upstream, &'u str, Identity) -> BoxFuture<'u, Result<Vec<T>, UpstreamError>>,
-        F: Send + Sync + 'static,
-    {
+    async fn get(&self, repository: &MirroredRepository, subject: S, request: ListRequest) -> UpstreamList<T> {
+        let key = (repository.name.clone(), subject, repository.is_anonymous());
         let fresh = repository.mirror.defined.mirror.fresh.map_or(MAX_LIST_AGE, Duration::from_millis);
         let fresh = if request.is_continued { fresh.max(PAGING_TIME) } else { fresh };
         let cached = self.lists.get(&key);
@@ -98,10 +99,10 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, T: Clone + Send + Sync + 'sta
         if let Some((_, items)) = cached.clone().filter(|(at, _)| at.elapsed() < fresh) {
             return UpstreamList { items: Some(items), error: None };
         }
-        let (repository, lists, stored_key) = (repository.clone(), self.lists.clone(), key.clone());
+        let (repository, list, lists, stored_key) = (repository.clone(), self.list, self.lists.clone(), key.clone());
         let fetch = async move {
             let began = Instant::now();
-            let items: Arc<[T]> = repository.request_list(&list).await?.into();
+            let items: Arc<[T]> = repository.request_list(list, &subject).await?.into();
             lists.insert(stored_key, (began, Arc::clone(&items)));
             Ok(items)
         };
@@ -114,16 +115,13 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, T: Clone + Send + Sync + 'sta
 
 impl MirroredRepository {
     /// Asks the upstreams for a list. Only the last one can say that it is empty. A wrong password must not hide the lists of public repositories.
-    async fn request_list<T: Send, F>(&self, list: &F) -> Result<Vec<T>, MirrorError>
-    where
-        F: for<'u> Fn(&'u Upstream, &'u str, Identity) -> BoxFuture<'u, Result<Vec<T>, UpstreamError>> + Sync,
-    {
+    async fn request_list<S: Sync, T: Send>(&self, list: ListFn<S, T>, subject: &S) -> Result<Vec<T>, MirrorError> {
         let path = self.path();
         let listed = self.mirror.sources.first(path, None, |source| {
             async move {
-                let items = match list(&source.upstream, path, source.identity(self.is_anonymous())).await {
+                let items = match list(&source.upstream, path, subject, source.identity(self.is_anonymous())).await {
                     Err(error @ UpstreamError::Login(_)) => {
-                        list(&source.upstream, path, Identity::Anonymous).await.map_err(|_| error)?
+                        list(&source.upstream, path, subject, Identity::Anonymous).await.map_err(|_| error)?
                     }
                     listed => listed?,
                 };
@@ -141,12 +139,7 @@ impl MirroredRepository {
     pub async fn upstream_tags(&self, is_cached: bool, is_continued: bool) -> UpstreamList<Tag> {
         let timeout = self.check_timeout() * TAG_LIST_TIMEOUT_FACTOR;
         let request = ListRequest { is_continued, has_fallback: is_cached, timeout };
-        let key = (self.name.clone(), self.is_anonymous());
-        self.mirrors
-            .lists
-            .tags
-            .get(key, self, request, |upstream, path, identity| upstream.list_tags(path, identity).boxed())
-            .await
+        self.mirrors.lists.tags.get(self, (), request).await
     }
 
     /// Tells an anonymous caller that the account of the registry may see what the upstream has denied.
@@ -163,7 +156,7 @@ impl MirroredRepository {
 
     /// The referrers that the upstream has now. They are not remembered, so that a signature that comes a moment later is found.
     pub(super) async fn current_referrers(&self, subject: Digest) -> Result<Vec<Referrer>, MirrorError> {
-        self.request_list(&referrers_of(subject)).await
+        self.request_list(REFERRERS, &subject).await
     }
 
     /// The items are `None` only if nothing is known. Clients ask for referrers during a pull, so in all other cases this waits no longer
@@ -171,8 +164,7 @@ impl MirroredRepository {
     pub async fn upstream_referrers(&self, subject: Digest, is_continued: bool) -> UpstreamList<Referrer> {
         let has_fallback = self.has_attachments(subject).await;
         let request = ListRequest { is_continued, has_fallback, timeout: self.check_timeout() };
-        let key = (self.name.clone(), subject, self.is_anonymous());
-        let mut list = self.mirrors.lists.referrers.get(key, self, request, referrers_of(subject)).await;
+        let mut list = self.mirrors.lists.referrers.get(self, subject, request).await;
         let is_hidden = matches!(
             list.error,
             Some(MirrorError::Upstream(UpstreamError::NotFound { .. } | UpstreamError::Denied(_)))
@@ -186,13 +178,4 @@ impl MirroredRepository {
         }
         list
     }
-}
-
-fn referrers_of(
-    subject: Digest,
-) -> impl for<'u> Fn(&'u Upstream, &'u str, Identity) -> BoxFuture<'u, Result<Vec<Referrer>, UpstreamError>>
-+ Send
-+ Sync
-+ 'static {
-    move |upstream, path, identity| async move { upstream.list_referrers(path, &subject, identity).await }.boxed()
 }

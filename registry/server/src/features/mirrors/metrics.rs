@@ -43,7 +43,7 @@ pub struct MirrorMetrics {
 /// The metrics of one mirror.
 #[derive(Clone, Debug)]
 pub struct MirrorCounters {
-    name: String,
+    pub(super) name: String,
     all: MirrorMetrics,
     /// By [`Served`].
     requests: [IntCounter; 6],

@@ -83,7 +83,7 @@ impl From<IndexError> for MirrorError {
 #[derive(Debug)]
 pub struct Mirrors {
     app: Arc<App>,
-    pub definitions: Definitions,
+    pub definitions: Arc<Definitions>,
     /// They reach their sources as mirrors do, and also answer requests for what is missing.
     pub replications: Replicator,
     manifests: manifests::ManifestFetches,

@@ -32,7 +32,7 @@ impl Verifier {
         loop {
             let Some(chunk) = self.content.chunk().await? else {
                 if self.hasher.take().is_some_and(|hasher| hasher.digest().ok() != Some(self.digest)) {
-                    return Err(UpstreamError::Invalid("it has sent a blob with a wrong digest".into()));
+                    return Err(UpstreamError::wrong_blob());
                 }
                 return Ok(self.held.take());
             };

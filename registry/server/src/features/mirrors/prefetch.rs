@@ -86,6 +86,10 @@ impl MirroredRepository {
         manifest.fetched.and_then(|fetched| fetched.attachments).max(here)
     }
 
+    fn are_attachments_due(&self, manifest: &Manifest, interval_ms: u64) -> bool {
+        self.attachments_time(manifest).is_none_or(|time| time.after(interval_ms) <= self.app().index.time())
+    }
+
     /// Whether the cached attachments of a manifest are all that the upstream had, recently enough to answer without it.
     pub(super) async fn has_attachments(&self, subject: Digest) -> bool {
         let cached = self.cached(Reference::Digest(subject)).await.ok().flatten();
@@ -122,25 +126,21 @@ impl MirroredRepository {
     async fn complete(&self, digest: Digest, is_attachment: bool) -> Result<(), MirrorError> {
         let _pending = self.mirrors.prefetches.pending.try_acquire().map_err(|_| not_stored())?;
         let Some(manifest) = self.cached(Reference::Digest(digest)).await? else { return Ok(()) };
-        let is_due = |time: Time| time.after(ATTACHMENTS_INTERVAL_MS) <= self.app().index.time();
-        let (is_needed, key) =
-            (!is_attachment && self.attachments_time(&manifest).is_none_or(is_due), self.image_key(&manifest));
-        let attachments = async { if is_needed { self.fetch_attachments(&key).await } else { Ok(()) } };
+        let is_needed = !is_attachment && self.are_attachments_due(&manifest, ATTACHMENTS_INTERVAL_MS);
+        let attachments = async { if is_needed { self.fetch_attachments(&manifest).await } else { Ok(()) } };
         let (blobs, attachments) = tokio::join!(self.fetch_blobs(Reference::Digest(digest)), attachments);
         blobs.and(attachments)
     }
 
     /// Fetches the attachments of an image that a gate is about to evaluate. The gate goes by what is here, also if this fails.
     pub async fn fetch_signatures(&self, manifest: &Manifest) -> Result<(), MirrorError> {
-        let is_due = |time: Time| time.after(SIGNATURES_INTERVAL_MS) <= self.app().index.time();
         if manifest.fetched.is_none() {
             return Err(not_stored());
         }
-        if !self.attachments_time(manifest).is_none_or(is_due) {
+        if !self.are_attachments_due(manifest, SIGNATURES_INTERVAL_MS) {
             return Ok(());
         }
-        let key = self.image_key(manifest);
-        let fetched = tokio::time::timeout(SIGNATURES_TIMEOUT, Box::pin(self.fetch_attachments(&key))).await;
+        let fetched = tokio::time::timeout(SIGNATURES_TIMEOUT, Box::pin(self.fetch_attachments(manifest))).await;
         fetched.map_err(|_| UpstreamError::unavailable("timed out"))?
     }
 
@@ -212,8 +212,8 @@ impl MirroredRepository {
         }
     }
 
-    async fn fetch_attachments(&self, key: &ImageKey) -> Result<(), MirrorError> {
-        let (digest, index) = (key.1, &self.app().index);
+    async fn fetch_attachments(&self, manifest: &Manifest) -> Result<(), MirrorError> {
+        let (digest, index) = (manifest.digest, &self.app().index);
         let stem = digest.to_string().replace(':', "-");
         let tag = |suffix: &&str| format!("{stem}{suffix}").parse().ok().map(Reference::Tag);
         let tags = ATTACHMENT_SUFFIXES.iter().rev().filter_map(tag).collect();
@@ -222,7 +222,7 @@ impl MirroredRepository {
         let referrers = self.current_referrers(digest).await?;
         let referrers = referrers.into_iter().map(|referrer| Reference::Digest(referrer.digest)).collect();
         self.fetch_whole(referrers).await.and(tagged)?;
-        self.mirrors.prefetches.attachments.insert(key.clone(), index.time());
+        self.mirrors.prefetches.attachments.insert(self.image_key(manifest), index.time());
         if index.query(GetStatus).await?.level >= DRAFT_LEVEL {
             self.submit(MirrorCommand::RecordAttachments { repository: self.name.clone(), digest }).await?;
         }

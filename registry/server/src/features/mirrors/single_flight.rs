@@ -25,12 +25,6 @@ pub struct Flight<T> {
     result: watch::Receiver<Option<Result<T, MirrorError>>>,
 }
 
-impl<K, T> SingleFlight<K, T> {
-    pub fn new(timeout: Duration) -> Self {
-        Self { running: Arc::default(), timeout }
-    }
-}
-
 /// Removes the key of a task, even if that panics.
 struct Landing<K: Eq + Hash, T>(Running<K, T>, K);
 
@@ -45,6 +39,10 @@ fn timed_out() -> MirrorError {
 }
 
 impl<K: Clone + Eq + Hash + Send + 'static, T: Clone + Send + Sync + 'static> SingleFlight<K, T> {
+    pub fn new(timeout: Duration) -> Self {
+        Self { running: Arc::default(), timeout }
+    }
+
     /// The running task with this key, or else a new one that does `work`.
     pub fn join(&self, key: K, work: impl Future<Output = Result<T, MirrorError>> + Send + 'static) -> Flight<T> {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);

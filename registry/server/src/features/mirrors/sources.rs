@@ -38,8 +38,7 @@ pub struct Source {
     pub upstream: Upstream,
     /// Whether anonymous callers get what the account sees.
     pub is_public: bool,
-    mirror: String,
-    url: String,
+    pub url: String,
     state: Mutex<SourceState>,
     /// Until when each repository is left alone.
     pauses: Cache<String, Instant>,
@@ -74,7 +73,6 @@ impl Sources {
             Some(Source {
                 upstream: upstream.ok()?,
                 is_public: source.is_public,
-                mirror: defined.name.clone(),
                 url: source.url.clone(),
                 state: Mutex::default(),
                 pauses: Cache::builder()
@@ -175,10 +173,6 @@ impl Source {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn url(&self) -> &str {
-        &self.url
-    }
-
     /// As whom to request something that anonymous callers will or will not get.
     pub const fn identity(&self, is_for_anonymous: bool) -> Identity {
         if is_for_anonymous && !self.is_public { Identity::Anonymous } else { Identity::Account }
@@ -227,7 +221,7 @@ impl Source {
 
     /// Logs a failure that an administrator should know about.
     pub fn warn(&self, repository: &str, error: &UpstreamError) {
-        let (mirror, upstream, text) = (&self.mirror, &self.url, error.to_string());
+        let (mirror, upstream, text) = (&self.counters.name, &self.url, error.to_string());
         let is_due = match error {
             UpstreamError::NotFound { .. } => return,
             UpstreamError::Denied(reason) if reason.is_empty() => false,
@@ -269,7 +263,7 @@ impl Source {
         };
         self.counters.set_remaining(&self.url, remaining);
         let Some(limit) = news else { return };
-        let command = MirrorCommand::SetLimit { mirror: self.mirror.clone(), url: self.url.clone(), limit };
+        let command = MirrorCommand::SetLimit { mirror: self.counters.name.clone(), url: self.url.clone(), limit };
         if let Err(error) = self.index.submit(None, Command::Mirror(Box::new(command))).await {
             tracing::debug!(%error, "could not share the pull limit of an upstream");
         }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::blob_request::Audience;
 use super::download::Download;
 use super::progress::{Progress, TransferError};
 use super::recent::RecentMemory;
@@ -141,11 +142,11 @@ impl Transfer {
         let mut acquiring = pin!(Fuse::terminated());
         loop {
             let before = self.progress.borrow().recorded();
-            let Some((fill, is_restricted)) = self.poll(&lease, &mut followed).await? else { return Ok(()) };
+            let Some((fill, audience)) = self.poll(&lease, &mut followed).await? else { return Ok(()) };
             let now = self.repository.app().index.time();
             match fill {
                 Some(fill) if fill.holder == holder => {
-                    return Download { transfer: self, lease, is_restricted }.run(fill.hash).await;
+                    return Download { transfer: self, lease, audience }.run(fill.hash).await;
                 }
                 _ if self.transfers().stopping.is_cancelled() => return Err(TransferError::Interrupted),
                 Some(fill) if fill.until > now => {
@@ -178,13 +179,13 @@ impl Transfer {
         }
     }
 
-    /// Publishes what the index has. Returns the fill and whether the repository is restricted, or `None` if the blob is stored.
+    /// Publishes what the index has. Returns the fill and who gets the blob, or `None` if the blob is stored.
     /// `followed` is the id of the fill whose segments readers may have seen.
     async fn poll(
         &self,
         lease: &CacheFillLease,
         followed: &mut Option<u64>,
-    ) -> Result<Option<(Option<CacheFill>, bool)>, TransferError> {
+    ) -> Result<Option<(Option<CacheFill>, Audience)>, TransferError> {
         let known = followed.map(|id| (id, self.progress.borrow().recorded()));
         let query = GetCacheFill { repository: self.repository.name.clone(), digest: self.digest, known };
         match self.repository.app().index.query(query).await.map_err(MirrorError::from)? {
@@ -207,7 +208,7 @@ impl Transfer {
                         self.progress.send_modify(|progress| progress.add_segments(fill.segments.drain(..)));
                     }
                 }
-                Ok(Some((fill, is_restricted)))
+                Ok(Some((fill, Audience::of_listed(is_restricted))))
             }
             _ => Err(TransferError::Interrupted),
         }

@@ -7,6 +7,7 @@ use http::{HeaderValue, Method, StatusCode};
 
 use super::blob_request::{Audience, BlobRequest};
 use super::progress::TransferError;
+use super::transfer::Transfer;
 use super::{MirrorError, MirroredRepository};
 use crate::upstream::UpstreamError;
 use crate::upstream::api::content_range;
@@ -22,7 +23,7 @@ pub struct UpstreamBody {
     repository: MirroredRepository,
     digest: Digest,
     size: u64,
-    is_restricted: bool,
+    audience: Audience,
     /// The offset of the next byte.
     pub offset: u64,
     /// The response, and the offset of its next byte. That is earlier than `offset` if the upstream has ignored the range.
@@ -32,21 +33,16 @@ pub struct UpstreamBody {
 }
 
 impl UpstreamBody {
-    pub async fn open(
-        repository: MirroredRepository,
-        (digest, size): (Digest, u64),
-        is_restricted: bool,
-        offset: u64,
-    ) -> Result<Self, TransferError> {
-        let mut body = Self { repository, digest, size, is_restricted, offset, response: None, source: String::new() };
+    pub async fn open(transfer: &Transfer, audience: Audience, offset: u64) -> Result<Self, TransferError> {
+        let (repository, digest, size) = (transfer.repository.clone(), transfer.digest, transfer.size);
+        let mut body = Self { repository, digest, size, audience, offset, response: None, source: String::new() };
         body.request().await?;
         Ok(body)
     }
 
     async fn request(&mut self) -> Result<(), TransferError> {
         let range = HeaderValue::try_from(format!("bytes={}-", self.offset)).ok().filter(|_| self.offset > 0);
-        let audience = Audience::of_listed(self.is_restricted);
-        let request = BlobRequest { method: Method::GET, digest: self.digest, range, audience };
+        let request = BlobRequest { method: Method::GET, digest: self.digest, range, audience: self.audience };
         let (response, source) = self.repository.request_blob(&request).await?;
         let part = match response.status() {
             StatusCode::OK => None,
