@@ -15,9 +15,11 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
+use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
+use tokio_util::io::ReaderStream;
 
-use super::copier::{CopyError, CopyResult};
+use super::copier::{BlobStream, CopyError, CopyResult};
 use crate::cli::Failure;
 use crate::cli::api::ApiArgs;
 use crate::cli::terminal::Progress;
@@ -94,6 +96,11 @@ async fn with_progress<T>(text: impl Fn() -> String, work: impl Future<Output = 
 
 fn unreadable(path: &Path, error: &io::Error) -> CopyError {
     CopyError::Unusable(format!("could not read {}: {error}", path.display()))
+}
+
+fn stream_file(file: File, path: PathBuf) -> BlobStream {
+    let content = ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES);
+    content.map_err(move |error| unreadable(&path, &error)).boxed()
 }
 
 /// Follows no link out of `root`, which is canonical.

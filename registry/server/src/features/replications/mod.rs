@@ -37,7 +37,7 @@ pub use copier::CopyError;
 use limits::Limits;
 use metrics::Metrics;
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::command::{Command, Outcome};
+use roadstead_protocol::command::Command;
 use roadstead_protocol::replication::{
     ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
 };
@@ -203,8 +203,8 @@ impl ActiveReplication {
         found.map(|(_, record)| record).ok_or_else(|| CopyError::Stopped("the replication was changed".into()))
     }
 
-    async fn submit(&self, command: ReplicationCommand) -> Result<Outcome, IndexError> {
-        Box::pin(self.context.submit(Command::Replication(Box::new(command)))).await
+    async fn submit(&self, command: ReplicationCommand) -> Result<(), IndexError> {
+        Box::pin(self.context.submit(Command::Replication(Box::new(command)))).await.map(drop)
     }
 }
 
@@ -212,15 +212,8 @@ impl ReplicatedRepository {
     /// Has a manifest copied next, and before the replication finishes.
     pub async fn add_miss(&self, reference: &Reference, digest: Digest) -> Result<(), IndexError> {
         let tag = if let Reference::Tag(tag) = reference { Some(tag.clone()) } else { None };
-        self.active
-            .submit(ReplicationCommand::AddMiss {
-                name: self.active.name.clone(),
-                repository: self.name.clone(),
-                digest,
-                tag,
-            })
-            .await
-            .map(drop)
+        let (name, repository) = (self.active.name.clone(), self.name.clone());
+        self.active.submit(ReplicationCommand::AddMiss { name, repository, digest, tag }).await
     }
 
     pub async fn copy_parts(&self, manifest: &Manifest) -> Result<(), CopyError> {

@@ -65,7 +65,7 @@ impl Pass {
     }
 
     pub async fn commit(&self, commit: Commit) -> CopyResult {
-        Ok(self.active.submit(ReplicationCommand::Commit(commit)).await.map(drop)?)
+        Ok(self.active.submit(ReplicationCommand::Commit(commit)).await?)
     }
 
     /// A copy that was restored beside its original would undo the pushes of that, or delete what it was restored for.
@@ -192,13 +192,8 @@ impl Pass {
                     }
                     _ => false,
                 };
-                self.active
-                    .submit(ReplicationCommand::SettleMiss {
-                        holder: self.holder.clone(),
-                        miss: Miss { has_failed, ..miss },
-                    })
-                    .await?;
-                Ok(())
+                let miss = Miss { has_failed, ..miss };
+                Ok(self.active.submit(ReplicationCommand::SettleMiss { holder: self.holder.clone(), miss }).await?)
             })
         })
         .await

@@ -187,13 +187,8 @@ impl<'p> RepositoryPass<'p> {
             None => None,
         };
         let tags = vec![CopiedTag { tag: tag.clone(), digest, pushed, before: state.digest() }];
-        active
-            .submit(ReplicationCommand::CopyTags {
-                holder: Some(holder.clone()),
-                repository: repository.name.clone(),
-                tags,
-            })
-            .await?;
+        let (holder, repository) = (Some(holder.clone()), repository.name.clone());
+        active.submit(ReplicationCommand::CopyTags { holder, repository, tags }).await?;
         Ok(Compared::Copied)
     }
 

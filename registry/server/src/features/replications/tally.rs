@@ -22,7 +22,7 @@ impl Tally {
         counts.copied += copied;
     }
 
-    pub fn missing(&self, image: &str, reason: &impl ToString) {
+    pub fn missing(&self, image: &str, reason: &dyn ToString) {
         self.differs(false, image, &reason.to_string());
     }
 

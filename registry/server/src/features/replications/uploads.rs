@@ -28,6 +28,6 @@ impl ActiveReplication {
 
     pub(super) async fn record_upload(&self, name: &RepositoryName, digest: Digest, id: Option<String>) -> CopyResult {
         let command = ReplicationCommand::SetUpload { name: self.name.clone(), blob: format!("{name}@{digest}"), id };
-        Ok(self.submit(command).await.map(drop)?)
+        Ok(self.submit(command).await?)
     }
 }

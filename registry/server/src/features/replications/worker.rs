@@ -68,24 +68,13 @@ impl HeldLease {
     }
 
     async fn claim(&self, duration: Duration) -> Result<(), IndexError> {
-        let running = self
-            .running
-            .iter()
-            .filter_map(
-                |(work, (_, tally))| if let Work::Task(task) = work { Some((*task, tally.counts())) } else { None },
-            )
-            .collect();
+        let running = self.running.iter().filter_map(|(work, (_, tally))| match work {
+            Work::Task(task) => Some((*task, tally.counts())),
+            Work::Misses | Work::Events => None,
+        });
+        let (running, backlog) = (running.collect(), self.active.limits.backlog());
         let (holder, revision, milliseconds) = (self.holder.clone(), self.active.revision, duration.as_millis() as u64);
-        self.active
-            .submit(ReplicationCommand::Claim {
-                holder,
-                revision,
-                milliseconds,
-                running,
-                backlog: self.active.limits.backlog(),
-            })
-            .await
-            .map(drop)
+        self.active.submit(ReplicationCommand::Claim { holder, revision, milliseconds, running, backlog }).await
     }
 
     async fn hold(mut self, stop: CancellationToken) {
@@ -184,7 +173,7 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
             Pass::new(&active, &holder, false).new_misses().await?;
         }
     }
-    Ok(record(task, result).await.map(drop)?)
+    Ok(record(task, result).await?)
 }
 
 /// Returns [`Report::position`].

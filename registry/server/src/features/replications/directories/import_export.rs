@@ -79,7 +79,8 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
     if tags.len() > MAX_TAG_MOVES {
         eprintln!("roadstead: {} tags change, in steps of {MAX_TAG_MOVES}", tags.len());
     }
-    import.commit(&names, &tags, false).await?;
+    let committed = import.commit(&names, &tags, false).await;
+    committed.context("the content is stored, but the tags are not set; import it again when this is fixed")?;
 
     let (after, tally) = (import.present().await?, Tally::default());
     for (key, item) in wanted.iter().filter(|(_, item)| item.tag.is_some()) {
@@ -135,21 +136,8 @@ impl Import<'_> {
         for (tags, repositories) in of_tags.chain(names.chunks(MAX_TAG_MOVES).map(|names| (Vec::new(), names.to_vec())))
         {
             let checkpoint = self.export.contents.checkpoint.clone();
-            self.client
-                .send(
-                    ImportExport {},
-                    &ExportedTags { checkpoint, tags, repositories, dry_run, force: self.arguments.force },
-                )
-                .await
-                .map_err(|error| {
-                    if dry_run {
-                        error
-                    } else {
-                        error.context(
-                            "the content is stored, but the tags are not set; import it again when this is fixed",
-                        )
-                    }
-                })?;
+            let step = ExportedTags { checkpoint, tags, repositories, dry_run, force: self.arguments.force };
+            self.client.send(ImportExport {}, &step).await?;
         }
         Ok(())
     }
@@ -196,11 +184,7 @@ impl Import<'_> {
     async fn stage(&self, manifests: &[InventoryItem]) -> anyhow::Result<()> {
         let done = Cell::new(0);
         let copies = stream::iter(manifests).map(async |item| {
-            let target = PartialTarget {
-                arguments: self.arguments,
-                contents: &self.export.contents,
-                remote: self.registry.repository(&item.repository),
-            };
+            let target = PartialTarget { import: self, remote: self.registry.repository(&item.repository) };
             let copied = Copier::new(self.export, &target).manifest(item.digest, None, 0).await;
             done.update(|done| done + 1);
             copied.with_context(|| format!("could not import {}, so no tag has moved", item.key()))
@@ -244,27 +228,30 @@ impl Source for Export {
 
 /// A repository that finds in its registry what the export leaves out.
 struct PartialTarget<'t> {
-    arguments: &'t ImportArgs,
-    contents: &'t Contents,
+    import: &'t Import<'t>,
     remote: RemoteRepository<'t>,
 }
 
 #[async_trait]
 impl Target for PartialTarget<'_> {
     async fn stored(&self, digest: Digest) -> CopyResult<Option<DownloadedManifest>> {
-        if self.contents.files.contains_key(&digest) { Ok(None) } else { self.remote.manifest(digest).await.map(Some) }
+        if self.import.export.contents.files.contains_key(&digest) {
+            Ok(None)
+        } else {
+            self.remote.manifest(digest).await.map(Some)
+        }
     }
 
     async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
-        if self.contents.files.contains_key(&digest) {
+        let contents = &self.import.export.contents;
+        if contents.files.contains_key(&digest) {
             return self.remote.put_blob(source, digest, size).await;
         }
-        let is_there =
-            match self.contents.omitted.get(&digest).map(|from| self.arguments.local_name(from.as_str()).parse()) {
-                _ if self.remote.blob_size(digest).await?.is_some() => true,
-                Some(Ok(from)) => self.remote.mount(digest, &from).await?,
-                _ => false,
-            };
+        let is_there = match contents.omitted.get(&digest).map(|from| self.import.local_name(from)) {
+            _ if self.remote.blob_size(digest).await?.is_some() => true,
+            Some(Ok(from)) => self.remote.mount(digest, &from).await?,
+            _ => false,
+        };
         is_there.then_some(()).ok_or_else(|| CopyError::lost("blob", digest))
     }
 

@@ -8,11 +8,9 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::Context;
 use async_trait::async_trait;
-use futures::{StreamExt, TryStreamExt};
-use tokio_util::io::ReaderStream;
 
 use super::super::copier::{BlobStream, CopyError, CopyResult, Source};
-use super::{READ_BYTES, open_within, parse_manifest, unreadable};
+use super::{open_within, parse_manifest, stream_file, unreadable};
 use crate::upstream::api::DownloadedManifest;
 use roadstead_config::input::text;
 use roadstead_types::digest::Digest;
@@ -160,11 +158,9 @@ impl Source for StoredRepository<'_> {
 
     async fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
         self.content(("blob", "_layers"), digest, |path| {
-            let (mut file, path) = (open_within(&self.storage.0, path)?, path.to_owned());
+            let mut file = open_within(&self.storage.0, path)?;
             file.seek(io::SeekFrom::Start(offset))?;
-            Ok(ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES)
-                .map_err(move |error| unreadable(&path, &error))
-                .boxed())
+            Ok(stream_file(file, path.to_owned()))
         })
     }
 }

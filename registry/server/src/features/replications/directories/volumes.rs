@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use tokio_util::io::ReaderStream;
 
 use super::super::copier::{BlobStream, CopyError, CopyResult};
 use super::layout::{CONTENTS_FILE, Contents, VOLUME_FILE, VolumeLabel, read_json};
-use super::{READ_BYTES, open_within, unreadable};
+use super::{open_within, stream_file, unreadable};
 use crate::push::resumable_hash::Hasher;
 use roadstead_types::digest::Digest;
 
@@ -71,10 +70,7 @@ impl Export {
             let volume = volume.ok_or_else(|| CopyError::Unusable(format!("no volume has {}", part.path)))?;
             let path = volume.join(part.path);
             let file = open_within(volume, &path).map_err(|error| unreadable(&path, &error))?;
-            CopyResult::Ok(
-                ReaderStream::with_capacity(tokio::fs::File::from_std(file), READ_BYTES)
-                    .map_err(move |error| unreadable(&path, &error)),
-            )
+            CopyResult::Ok(stream_file(file, path))
         });
         files.try_flatten().boxed()
     }

@@ -3,13 +3,15 @@
 use super::super::ActiveReplication;
 use super::super::copier::{CopyError, CopyResult};
 use crate::upstream::{UpstreamError, if_offered};
+use roadstead_api::endpoint::Endpoint;
 use roadstead_api::inventory::{ListInventory, ListInventoryChanges};
 use roadstead_protocol::replication::{Checkpoint, InventoryChanges, InventoryItem, InventoryPage, ItemKey};
 
 impl ActiveReplication {
-    /// Credentials can be those of a path.
-    fn account_path(&self) -> &str {
-        self.replication.repositories.first().map_or("", |pattern| pattern.as_str())
+    async fn call<E: Endpoint<Body = ()>>(&self, request: E) -> Result<E::Response, UpstreamError> {
+        // Credentials can be those of a path.
+        let path = self.replication.repositories.first().map_or("", |pattern| pattern.as_str());
+        self.limits.patiently(|| self.remote.call(&request, path)).await
     }
 
     fn unreadable(&self, error: &UpstreamError) -> CopyError {
@@ -25,8 +27,7 @@ impl ActiveReplication {
     }
 
     async fn request_page(&self, last: Option<ItemKey>) -> Result<InventoryPage, UpstreamError> {
-        let request = ListInventory { repository: self.replication.repositories.iter().cloned().collect(), last };
-        self.limits.patiently(|| self.remote.call(&request, self.account_path())).await
+        self.call(ListInventory { repository: self.replication.repositories.iter().cloned().collect(), last }).await
     }
 
     /// The state of the source, if it is a Roadstead that can be followed.
@@ -62,8 +63,7 @@ impl ActiveReplication {
             after: after.clone(),
             wait: Some(wait_seconds),
         };
-        let answer = self.limits.patiently(|| self.remote.call(&request, self.account_path())).await;
-        let mut changes = answer.map_err(|error| self.unreadable(&error))?;
+        let mut changes = self.call(request).await.map_err(|error| self.unreadable(&error))?;
         if let InventoryChanges::Entries { entries, .. } = &mut changes {
             entries.iter_mut().try_for_each(|entry| self.rename(&mut entry.items))?;
         }
