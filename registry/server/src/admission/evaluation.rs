@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::rules::{CompiledGate, ExceptionScope, Exceptions};
-use roadstead_api::gates::{GateResult, UnscannedRule, VulnerabilityRule};
+use roadstead_api::gates::{GateResult, UnscannedRule};
 use roadstead_config::input::quantities::format_milliseconds;
 use roadstead_protocol::scan::ScanState;
 use roadstead_protocol::scan::queries::PlatformScan;
@@ -35,9 +35,7 @@ pub type Signed = Result<String, String>;
 pub fn evaluate(gate: &CompiledGate, facts: &Facts<'_>, signed: Option<Signed>, exceptions: &Exceptions) -> GateResult {
     let mut objections = Objections::default();
     objections.certain.extend(signed.clone().and_then(Result::err));
-    if let Some(rule) = &gate.spec.vulnerabilities {
-        objections.add_vulnerabilities((rule, gate.max_database_age), facts, exceptions);
-    }
+    objections.add_vulnerabilities(gate, facts, exceptions);
     let Objections { certain, pending, exceptions: mut used } = objections;
     let (mut waiting, mut reasons) = (certain.is_empty() && !pending.is_empty(), [certain, pending].concat());
     let scope = ExceptionScope { repository: facts.repository, digests: &facts.digests, now: facts.now };
@@ -65,12 +63,8 @@ struct Objections {
 }
 
 impl Objections {
-    fn add_vulnerabilities(
-        &mut self,
-        (rule, max_age): (&VulnerabilityRule, u64),
-        facts: &Facts<'_>,
-        exceptions: &Exceptions,
-    ) {
+    fn add_vulnerabilities(&mut self, gate: &CompiledGate, facts: &Facts<'_>, exceptions: &Exceptions) {
+        let (Some(rule), max_age) = (&gate.spec.vulnerabilities, gate.max_database_age) else { return };
         let (mut found, mut unscanned) = (BTreeSet::new(), Vec::new());
         for (scan, findings) in &facts.platforms {
             let on = scan.platform.as_ref().map(|platform| format!(" on {platform:.40}")).unwrap_or_default();

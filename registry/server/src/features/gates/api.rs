@@ -30,10 +30,6 @@ impl ApiContext<'_> {
         let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
         Ok(self.query(query).await?.into_option().ok_or_else(|| missing(format!("there is no image {image}")))?.digest)
     }
-
-    async fn is_mirrored(&self, repository: &RepositoryName) -> bool {
-        self.mirror_of(repository).await.is_some()
-    }
 }
 
 impl Handler for api::CheckImage {
@@ -54,7 +50,7 @@ pub(super) async fn check(context: ApiContext<'_>, request: &api::CheckImage, is
     if context.precheck(Verb::Pull, &repository).await.is_err() {
         context.precheck(Verb::Push, &repository).await?;
     }
-    let (rules, is_pull) = (Rules::current(context.index).await?, context.is_mirrored(&repository).await);
+    let (rules, is_pull) = (Rules::current(context.index).await?, context.mirror_of(&repository).await.is_some());
     let applies = |gate: &&Arc<CompiledGate>| match &tag {
         _ if is_pull => gate.scope.pulls && gate.scope.covers(&repository),
         Some(tag) if !gate.scope.pulls => gate.scope.guards(&repository, tag),
@@ -83,7 +79,7 @@ impl Handler for api::ReportGate {
         let mut names: Vec<RepositoryName> = last.iter().filter_map(|name| name.parse().ok()).collect();
         loop {
             for repository in names.iter().filter(|name| gate.scope.covers(name)) {
-                let is_pull = context.is_mirrored(repository).await;
+                let is_pull = context.mirror_of(repository).await.is_some();
                 let query = ListTags { repository: repository.clone(), last: last_tag.take(), limit: left };
                 for tag in context.index.query(query).await?.into_iter().flat_map(|page| page.items) {
                     let is_guarded = gate.scope.pulls || (!is_pull && gate.scope.guards(repository, &tag));

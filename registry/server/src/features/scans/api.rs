@@ -21,8 +21,10 @@ use roadstead_protocol::scan::queries::{
     self, GetScanStatus, GetScans, ListRunning, ListUnscanned, PlatformScan, RunningPage, Unscanned,
 };
 use roadstead_protocol::scan::{ScanCommand, ScanState};
+use roadstead_store::StoreError;
 use roadstead_store::blob_reader::ReadError;
 use roadstead_types::digest::Digest;
+use roadstead_types::finding::FindingCounts;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
 use roadstead_types::time::{Time, rfc3339};
@@ -117,15 +119,14 @@ pub(crate) fn warnings(status: &queries::ScanStatus, now: Time) -> Vec<String> {
     .collect()
 }
 
+async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
+}
+
 /// The error for an object that the store does not return.
 fn unreadable(error: ReadError, what: &str) -> ApiError {
     match error {
-        ReadError::Store(error)
-            if !matches!(
-                error,
-                roadstead_store::StoreError::NotFound { .. } | roadstead_store::StoreError::Truncated { .. }
-            ) =>
-        {
+        ReadError::Store(error) if !matches!(error, StoreError::NotFound { .. } | StoreError::Truncated { .. }) => {
             error.into()
         }
         _ => missing(format!("{what} is lost or damaged in the store")),
@@ -181,9 +182,15 @@ impl Handler for api::GetScannedSbom {
         let gzip = gzip.map_err(|error| unreadable(error, &format!("run `roadstead scan {image}`, since its SBOM")))?;
         let parse =
             move || anyhow::Ok(RawValue::from_string(String::from_utf8(roadstead_scanner::sbom::decompress(&gzip)?)?)?);
-        let parsed = tokio::task::spawn_blocking(parse).await.map_err(|error| internal_error().cause(error))?;
-        parsed.map(Sbom).map_err(|error| internal_error().cause(error))
+        compute(parse).await?.map(Sbom).map_err(|error| internal_error().cause(error))
     }
+}
+
+/// `None` if it is not scanned.
+pub(super) fn counts(scan: &PlatformFindings) -> Option<FindingCounts> {
+    let mut counts = FindingCounts::default();
+    scan.findings.as_ref()?.iter().for_each(|it| counts.add(it.finding.severity, it.finding.fixed.is_some()));
+    Some(counts)
 }
 
 /// `linux/arm64` also means `linux/arm64/v8`.

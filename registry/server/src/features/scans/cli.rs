@@ -3,7 +3,7 @@
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use super::api::is_platform;
+use super::api::{counts, is_platform};
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, print_warnings};
 use crate::cli::names::Hosted;
@@ -17,7 +17,7 @@ use roadstead_api::scans::{
     ImageFindings, ListAffected, RequestScan, ScanStatus,
 };
 use roadstead_protocol::scan::ScanState;
-use roadstead_types::finding::{Finding, FindingCounts, Severity};
+use roadstead_types::finding::{Finding, Severity};
 
 /// The most tags in a row.
 const MAX_SHOWN_TAGS: usize = 3;
@@ -66,15 +66,11 @@ pub(crate) fn vulnerabilities(arguments: &VulnerabilitiesArgs) -> Result<(), Fai
 fn print_findings(found: &ImageFindings, is_filtered: bool) {
     for platform in &found.platforms {
         let name = platform.platform.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
-        let Some(findings) = &platform.findings else {
+        let Some((findings, counts)) = platform.findings.as_ref().zip(counts(platform)) else {
             let reason = platform.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
             print_line(&format!("{name}{}{reason}", platform.state));
             continue;
         };
-        let mut counts = FindingCounts::default();
-        for FindingBody { finding, .. } in findings {
-            counts.add(finding.severity, finding.fixed.is_some());
-        }
         print_line(&format!("{name}{counts}{}", if is_filtered { " of those asked for" } else { "" }));
         let row = |FindingBody { finding, exception }: &FindingBody| {
             let Finding { advisory, severity, package, version, fixed, .. } = finding.clone();

@@ -5,11 +5,12 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Overall;
+use super::{Overall, compute};
 use crate::admission::rules::{ExceptionScope, Rules};
 use crate::api::{ApiContext, ApiResult, Handler};
-use crate::api_error::{bad_request, internal_error};
+use crate::api_error::bad_request;
 use crate::request_context::denied;
+use crate::web::forms::given;
 use roadstead_api::scans::{self as api, Affected, AffectedImage, AffectedPackage, RunningAdvisory, RunningFindings};
 use roadstead_api::uses::ImageUseBody;
 use roadstead_protocol::scan::queries::{ImagePlace, LocateImages};
@@ -36,17 +37,9 @@ fn position(text: &str) -> ApiResult<Position> {
     parsed.ok_or_else(|| bad_request("last must be the `next` of the previous page"))
 }
 
-fn given(text: Option<&String>) -> Option<String> {
-    text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty())
-}
-
-async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
-}
-
 async fn search(request: &api::ListAffected, context: ApiContext<'_>) -> ApiResult<BTreeMap<Digest, Match>> {
-    let [advisory, package, version] =
-        [&request.advisory, &request.package, &request.version].map(|text| given(text.as_ref()));
+    let [advisory, package, version] = [&request.advisory, &request.package, &request.version]
+        .map(|text| text.as_deref().and_then(given).map(str::to_owned));
     if advisory.is_some() == package.is_some() || (version.is_some() && package.is_none()) {
         return Err(bad_request(
             "name either an advisory, such as CVE-2021-44228, or a package with an optional version",

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::StatusCode;
 
-use super::unreadable;
+use super::{compute, unreadable};
 use crate::admission::inventory::read_segments;
 use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
@@ -105,9 +105,7 @@ impl Handler for api::FinishScan {
         let (reading, new) = match result {
             ScanResult::Read { sbom, engine } => {
                 let gzip = decode(&sbom)?;
-                let check = move || roadstead_scanner::sbom::packages(&gzip).map(|_| gzip);
-                let checked =
-                    tokio::task::spawn_blocking(check).await.map_err(|error| internal_error().cause(error))?;
+                let checked = compute(move || roadstead_scanner::sbom::packages(&gzip).map(|_| gzip)).await?;
                 let sbom = context.write_object(checked.map_err(|error| bad_request(error.to_string()))?).await?;
                 (Reading::Read { sbom: sbom.clone(), engine }, Some(sbom))
             }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use askama::Template;
 use serde::Deserialize;
 
+use super::super::api::counts;
 use super::{Badge, findings_table, if_available};
 use crate::features::gates::web::GateResults;
 use crate::web::frame::{Frame, Moment, query};
@@ -12,7 +13,6 @@ use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageError, render};
 use roadstead_api::scans::{GetVulnerabilities, PlatformFindings};
 use roadstead_protocol::scan::{ScanState, ScanSummary};
-use roadstead_types::finding::FindingCounts;
 use roadstead_types::image_name::ImageName;
 
 #[derive(Debug, Default, Deserialize)]
@@ -50,12 +50,6 @@ struct Shown<'p> {
     /// In HTML. `None` if no finding matches.
     table: Option<String>,
     next: Option<String>,
-}
-
-fn counts(scan: &PlatformFindings) -> Option<FindingCounts> {
-    let mut counts = FindingCounts::default();
-    scan.findings.as_ref()?.iter().for_each(|it| counts.add(it.finding.severity, it.finding.fixed.is_some()));
-    Some(counts)
 }
 
 fn badges(t: &Texts, scan: &PlatformFindings) -> Vec<Badge> {
