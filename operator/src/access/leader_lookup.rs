@@ -5,19 +5,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use roadstead_protocol::feature_level::ACCESS_LEVEL;
 
 use super::ReconcileError;
 use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
-use crate::kubernetes::names::Names;
-use crate::registry::admin_client::AdminClient;
-use crate::registry::certificates::rotation;
+use crate::registry::admin_client::{AdminClient, find_leader};
 use crate::registry::observe;
-use crate::registry::observe::index_nodes;
-use crate::registry::plan::inputs;
 use crate::runtime::operator::Operator;
 
 /// How long a leader is cached.
@@ -65,17 +60,12 @@ impl AdminClientCache {
 
 /// Why a Registry has no connection, regardless of the state of its index. Pure.
 fn why_unavailable(registry: Option<&Registry>, namespace: &str, name: &str) -> Option<Unavailable> {
+    let gone = |why: String| Some(Unavailable::Gone(ReconcileError::new("RegistryMissing", why)));
     let Some(registry) = registry else {
-        return Some(Unavailable::Gone(ReconcileError::new(
-            "RegistryMissing",
-            format!("there is no Registry {name} in the namespace {namespace}"),
-        )));
+        return gone(format!("there is no Registry {name} in the namespace {namespace}"));
     };
     if registry.metadata.deletion_timestamp.is_some() {
-        return Some(Unavailable::Gone(ReconcileError::new(
-            "RegistryMissing",
-            format!("the Registry {name} is being deleted"),
-        )));
+        return gone(format!("the Registry {name} is being deleted"));
     }
     if registry.spec.is_single() {
         let message = format!(
@@ -114,16 +104,9 @@ pub async fn connect(
     if let Some(admin_client) = admin_clients.get(&uid, hostname, Instant::now()) {
         return Ok(admin_client.with_changing(is_changing));
     }
-    let names = Names::of(&registry);
     let observed = observe::index(&operator.client, &registry).await;
     let observed = observed.map_err(|error| not_ready(error_text(&error)))?;
-    let identity = rotation::identity(&registry, &observed, Timestamp::now().as_second()).map_err(not_ready)?;
-    let dialer = index_nodes::dialer(&names, &observed.pods, identity);
-    let statuses = index_nodes::statuses(&names, &observed, &dialer).await;
-    let view = inputs::view(&registry, &observed, &statuses, "", Timestamp::now());
-    let leader = view
-        .leader()
-        .ok_or_else(|| not_ready(format!("the index of {name} has no leader that a majority of its nodes follows")))?;
+    let (leader, dialer) = find_leader(&registry, &observed).await.map_err(|error| not_ready(error.message))?;
     if leader.level_in_force < ACCESS_LEVEL {
         let message = format!(
             "accounts need the feature level {ACCESS_LEVEL}, but the index of {name} has {}: the operator enables it once all index nodes support \

@@ -29,12 +29,11 @@ use std::time::Duration;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::core::{DeserializeGuard, PartialObjectMeta};
+use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
-use kube::runtime::events::EventType;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Config, watcher};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use roadstead_api::StoredKinds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -50,7 +49,7 @@ use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
 use crate::registry::admin_client::AdminClient;
 use crate::runtime::clock::now;
 use crate::runtime::operator::{BLOCKED_RETRY, ControllerError, NAMESPACE_BUSY_RETRY, Operator, RESYNC_INTERVAL};
-use crate::runtime::problem;
+use crate::runtime::problem::Problem;
 use crate::runtime::reconcile_error::ReconcileError;
 use crate::runtime::shutdown;
 use crate::runtime::watch_errors::WatchErrors;
@@ -59,6 +58,7 @@ use reconcile::Reconciliation;
 
 /// The annotation on an object that makes it adopt an existing account or policy of its name.
 pub const ADOPT_ANNOTATION: &str = "roadstead.dev/adopt";
+const EVENT_ACTION: &str = "Access";
 /// The time limit of a reconciliation.
 const ACCESS_RECONCILE_TIMEOUT: Duration = Duration::from_mins(2);
 
@@ -186,7 +186,7 @@ struct Context {
 pub async fn run(operator: Operator, namespace: Option<String>) {
     let context = Context { operator, admin_clients: AdminClientCache::default() };
     tokio::join!(
-        run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryUser>>| controller),
+        run_controller::<RegistryUser>(&context, namespace.as_ref(), identity),
         run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryRobot>>| {
             // A pull secret that is changed or deleted is restored immediately.
             let secrets = api::<PartialObjectMeta<Secret>>(&context.operator.client, namespace.as_ref());
@@ -199,7 +199,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
                 },
             )
         }),
-        run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryPolicy>>| controller),
+        run_controller::<RegistryPolicy>(&context, namespace.as_ref(), identity),
         Box::pin(run_controller::<RegistryQuota>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryIssuer>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),
@@ -252,18 +252,14 @@ async fn reconcile_object<K: AccessResource>(
     context: &Context,
 ) -> Result<Action, ControllerError> {
     let Context { operator, admin_clients } = context;
-    let (name, namespace) = (watched.name_any(), watched.namespace().unwrap_or_default());
-    // Read the object again: its status has the records of the last reconciliation, and the watch may lag behind.
-    let api = Api::<DeserializeGuard<K>>::namespaced(operator.client.clone(), &namespace);
-    let Some(fresh) = api.get_opt(&name).await.map_err(ControllerError::Read)? else {
-        return Ok(Action::await_change());
-    };
-    let object = fresh.0.map_err(|invalid| ControllerError::Unreadable(invalid.error))?;
+    let Some(object) = operator.read(watched).await? else { return Ok(Action::await_change()) };
     let is_deleted = object.meta().deletion_timestamp.is_some();
     if is_deleted && !object.finalizers().iter().any(|one| one == ACCESS_FINALIZER) {
         return Ok(Action::await_change()); // other finalizers hold the object
     }
-    let admin_client = leader_lookup::connect(operator, admin_clients, &namespace, object.registry()).await;
+    let namespace = watched.namespace().unwrap_or_default();
+    let connect = || leader_lookup::connect(operator, admin_clients, &namespace, object.registry());
+    let admin_client = connect().await;
     let previous_client = admin_client.as_ref().ok().cloned();
     let mut reconciliation = Reconciliation::new(&object, operator);
     let result = if is_deleted {
@@ -275,9 +271,7 @@ async fn reconcile_object<K: AccessResource>(
         let result = reconciliation.apply(admin_client).await;
         // The leader has changed: retry with the new one instead of reporting an error.
         if result.is_err() && previous_client.is_some_and(|previous_client| previous_client.is_broken()) {
-            reconciliation
-                .apply(leader_lookup::connect(operator, admin_clients, &namespace, object.registry()).await)
-                .await
+            reconciliation.apply(connect().await).await
         } else {
             result
         }
@@ -294,10 +288,7 @@ async fn reconcile_object<K: AccessResource>(
     };
     let (uid, now) = (object.uid().unwrap_or_default(), now());
     if let Some(ReconcileError { reason, message, .. }) = &failure {
-        let warning = problem::Problem::without_numbers(reason, "", message, message.clone());
-        for unreported in operator.event_dedup.unreported(&uid, &[warning], now) {
-            reconciliation.publish_event(EventType::Warning, &unreported.reason, &unreported.message).await;
-        }
+        operator.warn_once(&object, EVENT_ACTION, &[Problem::of_error(reason, message)]).await;
     }
     reconciliation.write().await?;
     let failure = failure.map(|error| error.message);

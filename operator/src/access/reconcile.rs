@@ -194,7 +194,7 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
     }
 
     pub async fn publish_event(&self, kind: EventType, reason: &str, note: &str) {
-        self.operator.publish_event(self.object, "Access", kind, reason, note).await;
+        self.operator.publish_event(self.object, super::EVENT_ACTION, kind, reason, note).await;
     }
 
     /// Publishes an event for a change.

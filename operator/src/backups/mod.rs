@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::core::{DeserializeGuard, PartialObjectMeta};
+use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::{Config, watcher};
@@ -23,17 +23,15 @@ use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKU
 use crate::crd::backup::{Backup, RegistryBackupStatus, Verification};
 use crate::crd::{Registry, RegistryBackup};
 use crate::kubernetes::error_text::error_text;
-use crate::kubernetes::names::Names;
-use crate::kubernetes::requests::WATCH_PAGE_SIZE;
+use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
 use crate::kubernetes::stable_text::stable_text;
-use crate::registry::certificates::rotation;
+use crate::registry::admin_client::find_leader;
 use crate::registry::observe;
-use crate::registry::observe::index_nodes;
-use crate::registry::plan::inputs;
 use crate::runtime::clock::now;
 use crate::runtime::operator::{ControllerError, NAMESPACE_BUSY_RETRY, Operator, remove_metrics_of_deleted};
-use crate::runtime::problem;
+use crate::runtime::problem::Problem;
 use crate::runtime::progress::{self, Unfinished};
+use crate::runtime::reconcile_error::ReconcileError;
 use crate::runtime::shutdown;
 use crate::runtime::watch_errors::WatchErrors;
 
@@ -46,24 +44,21 @@ const BACKUP_CALL_TIMEOUT: Duration = Duration::from_secs(20);
 const BACKUP_RECONCILE_TIMEOUT: Duration = Duration::from_mins(2);
 /// The maximum size of the list of backups, in bytes.
 const MAX_BACKUP_LIST_BYTES: usize = 4 << 20;
+const EVENT_ACTION: &str = "Backup";
 const SUSPENDED_MESSAGE: &str = "no backups are made while spec.suspend is true or spec.retention.count is 0";
 /// Conditions mention a backup that is overdue for longer than this.
 const MAX_OVERDUE_SECONDS: i64 = 3600;
 
 type Watched = PartialObjectMeta<RegistryBackup>;
-type Read = DeserializeGuard<RegistryBackup>;
 
 /// Runs the controller until the process is asked to stop.
 pub async fn run(operator: Operator, namespace: Option<String>) {
-    let client = operator.client.clone();
-    let watched_namespace = namespace.clone();
-    let api: Api<Watched> =
-        namespace.map_or_else(|| Api::all(client.clone()), |namespace| Api::namespaced(client.clone(), &namespace));
+    let api = api::<Watched>(&operator.client, namespace.as_ref());
     let metrics = operator.metrics.clone();
     let watches = WatchErrors::new("backups", &metrics);
     let controller = Controller::new(api, watcher::Config::default().page_size(WATCH_PAGE_SIZE));
     let metrics_cleanup =
-        remove_metrics_of_deleted(controller.store(), |is_there| metrics.retain_backups(is_there), watched_namespace);
+        remove_metrics_of_deleted(controller.store(), |is_there| metrics.retain_backups(is_there), namespace);
     let reconciliations = controller
         .with_config(Config::default().debounce(Duration::from_millis(100)).concurrency(16))
         .graceful_shutdown_on(shutdown::requested())
@@ -85,12 +80,7 @@ async fn reconcile(watched: Arc<Watched>, operator: Arc<Operator>) -> Result<Act
 }
 
 async fn reconcile_object(watched: &Watched, operator: &Operator) -> Result<Action, ControllerError> {
-    let (name, namespace) = (watched.name_any(), watched.namespace().unwrap_or_default());
-    let api = Api::<Read>::namespaced(operator.client.clone(), &namespace);
-    let Some(fresh) = api.get_opt(&name).await.map_err(ControllerError::Read)? else {
-        return Ok(Action::await_change());
-    };
-    let backup = fresh.0.map_err(|invalid| ControllerError::Unreadable(invalid.error))?;
+    let Some(backup) = operator.read(watched).await? else { return Ok(Action::await_change()) };
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change()); // the backups in the bucket are kept
     }
@@ -104,20 +94,17 @@ async fn reconcile_object(watched: &Watched, operator: &Operator) -> Result<Acti
     let overdue = reconciliation.update_overdue_metric(now_seconds);
     let (min_delay, failure) = match result {
         Ok(wait) => (wait, None),
-        Err(BackupError { reason, message, retry_after }) => {
+        Err(ReconcileError { reason, message, .. }) => {
             // The message has the due time instead of the delay, which would change every minute.
             let since = Timestamp::from_second(now_seconds - overdue).ok().filter(|_| overdue > MAX_OVERDUE_SECONDS);
             let overdue_note = since.map_or_else(String::new, |since| format!("; a backup is overdue since {since}"));
             reconciliation.set_condition("False", reason, &format!("{message}{overdue_note}"));
-            (retry_after, Some((reason, message)))
+            (if reason == "NameTaken" { MAX_POLL_INTERVAL } else { FAILURE_RETRY_DELAY }, Some((reason, message)))
         }
     };
     let (uid, now) = (backup.uid().unwrap_or_default(), now());
     if let Some((reason, message)) = &failure {
-        let warning = problem::Problem::without_numbers(reason, "", message, message.clone());
-        for unreported in operator.event_dedup.unreported(&uid, &[warning], now) {
-            reconciliation.publish_event(EventType::Warning, &unreported.reason, &unreported.message).await;
-        }
+        operator.warn_once(&backup, EVENT_ACTION, &[Problem::of_error(reason, message)]).await;
     }
     reconciliation.write().await?;
     let failure = failure.map(|(_, message)| message);
@@ -137,17 +124,6 @@ fn error_policy(watched: Arc<Watched>, error: &ControllerError, operator: Arc<Op
     ))
 }
 
-/// Why a reconciliation failed.
-struct BackupError {
-    reason: &'static str,
-    message: String,
-    retry_after: Duration,
-}
-
-fn backup_error(reason: &'static str, message: impl Into<String>) -> BackupError {
-    BackupError { reason, message: message.into(), retry_after: FAILURE_RETRY_DELAY }
-}
-
 /// The state of a reconciliation.
 struct BackupReconciliation<'a> {
     backup: &'a RegistryBackup,
@@ -158,11 +134,11 @@ struct BackupReconciliation<'a> {
 impl BackupReconciliation<'_> {
     /// Creates the backup that is due, and deletes the ones that are no longer retained. Returns the time until the
     /// next reconciliation.
-    async fn reconcile(&mut self) -> Result<Duration, BackupError> {
+    async fn reconcile(&mut self) -> Result<Duration, ReconcileError> {
         let spec = &self.backup.spec;
         let name = self.backup.name_any();
         let cron = spec.schedule.as_ref().map(|text| schedule::read(text)).transpose();
-        let cron = cron.map_err(|error| backup_error("InvalidSchedule", error))?;
+        let cron = cron.map_err(|error| ReconcileError::new("InvalidSchedule", error))?;
         let (leader, leader_time) = self.leader().await?;
         let now = Timestamp::now().as_second();
         // The retention uses the earlier of two clocks, so that one wrong clock cannot delete backups.
@@ -185,7 +161,7 @@ impl BackupReconciliation<'_> {
                 "the bucket already has a backup {name} of {made}, which is older than this object: choose another name, or delete that backup by \
                  setting spec.retention.count to 0"
             );
-            return Err(BackupError { reason: "NameTaken", message, retry_after: MAX_POLL_INTERVAL });
+            return Err(ReconcileError::new("NameTaken", message));
         }
 
         // The backup that is due: with a schedule, the one for the last scheduled time; otherwise a single one.
@@ -224,7 +200,7 @@ impl BackupReconciliation<'_> {
         }
         if cron.is_some() || spec.retention.deletes_all() {
             // Only now, so that backups are still made.
-            crate::crd::no_value::check(self.backup).map_err(|why| backup_error("Refused", why))?;
+            crate::crd::no_value::check(self.backup).map_err(|why| ReconcileError::new("Refused", why))?;
             let kept: Vec<(&str, i64)> = own
                 .iter()
                 .filter(|pin| pin.snapshot.is_some())
@@ -310,7 +286,7 @@ impl BackupReconciliation<'_> {
     }
 
     /// Updates the condition. Returns the time until the next reconciliation.
-    async fn update_condition(&mut self, leader: &Peer, own: &[&PinnedBackup]) -> Result<Duration, BackupError> {
+    async fn update_condition(&mut self, leader: &Peer, own: &[&PinnedBackup]) -> Result<Duration, ReconcileError> {
         if let Some(unfinished) = own.iter().find(|pin| pin.snapshot.is_none()) {
             let writing: Vec<String> = call_leader(leader, BACKUP_WRITING_PATH, &()).await?;
             if !writing.contains(&unfinished.name) {
@@ -346,32 +322,24 @@ impl BackupReconciliation<'_> {
     }
 
     /// The leader of the registry's index, and its clock in seconds since the Unix epoch.
-    async fn leader(&self) -> Result<(Peer, i64), BackupError> {
+    async fn leader(&self) -> Result<(Peer, i64), ReconcileError> {
         let client = &self.operator.client;
         let namespace = self.backup.namespace().unwrap_or_default();
         let name = &self.backup.spec.registry;
         let registry = Api::<Registry>::namespaced(client.clone(), &namespace).get_opt(name).await;
-        let registry = registry.map_err(|error| backup_error("ReadFailed", error.to_string()))?;
+        let registry = registry.map_err(|error| ReconcileError::new("ReadFailed", error.to_string()))?;
         let registry = registry.ok_or_else(|| {
-            backup_error("RegistryMissing", format!("there is no Registry {name} in the namespace {namespace}"))
+            ReconcileError::new("RegistryMissing", format!("there is no Registry {name} in the namespace {namespace}"))
         })?;
         if registry.spec.is_single() {
-            return Err(backup_error(
+            return Err(ReconcileError::new(
                 "NotPossible",
                 "a registry on storage.claim does not support backups: take snapshots of its volume instead",
             ));
         }
-        let names = Names::of(&registry);
         let observed = observe::index(client, &registry).await;
-        let observed = observed.map_err(|error| backup_error("ReadFailed", error.to_string()))?;
-        let identity = rotation::identity(&registry, &observed, Timestamp::now().as_second());
-        let identity = identity.map_err(|error| backup_error("CertificatesFailed", error))?;
-        let dialer = index_nodes::dialer(&names, &observed.pods, identity);
-        let statuses = index_nodes::statuses(&names, &observed, &dialer).await;
-        let view = inputs::view(&registry, &observed, &statuses, "", Timestamp::now());
-        let leader = view.leader().ok_or_else(|| {
-            backup_error("NoLeader", format!("the index of {name} has no leader that a majority of its nodes follows"))
-        })?;
+        let observed = observed.map_err(|error| ReconcileError::new("ReadFailed", error.to_string()))?;
+        let (leader, dialer) = find_leader(&registry, &observed).await?;
         Ok((Peer::with_answer_limit(&leader.name, dialer, MAX_BACKUP_LIST_BYTES), (leader.wall / 1000) as i64))
     }
 
@@ -395,7 +363,7 @@ impl BackupReconciliation<'_> {
     }
 
     async fn publish_event(&self, kind: EventType, reason: &str, note: &str) {
-        self.operator.publish_event(self.backup, "Backup", kind, reason, note).await;
+        self.operator.publish_event(self.backup, EVENT_ACTION, kind, reason, note).await;
     }
 }
 
@@ -411,9 +379,9 @@ async fn call_leader<Q: serde::Serialize, A: serde::de::DeserializeOwned>(
     leader: &Peer,
     path: &str,
     message: &Q,
-) -> Result<A, BackupError> {
+) -> Result<A, ReconcileError> {
     leader.call(path, message, BACKUP_CALL_TIMEOUT).await.map_err(|error| match &error {
-        CallError::Fault { fault: Fault::Refused { reason }, .. } => backup_error("Refused", reason.clone()),
-        _ => backup_error("CallFailed", error.to_string()),
+        CallError::Fault { fault: Fault::Refused { reason }, .. } => ReconcileError::new("Refused", reason.clone()),
+        _ => ReconcileError::new("CallFailed", error.to_string()),
     })
 }

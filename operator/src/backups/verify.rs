@@ -13,13 +13,14 @@ use kube::runtime::events::EventType;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use super::{BackupError, BackupReconciliation, MAX_POLL_INTERVAL, backup_error, schedule};
+use super::{BackupReconciliation, MAX_POLL_INTERVAL, schedule};
 use crate::crd::API_VERSION;
 use crate::crd::backup::Verification;
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::pod_state::last_log_message;
 use crate::kubernetes::redact::Redact;
 use crate::kubernetes::stable_text::stable_text;
+use crate::runtime::reconcile_error::ReconcileError;
 
 /// The annotation of a Job with the name of the backup.
 const BACKUP_ANNOTATION: &str = "roadstead.dev/backup";
@@ -31,16 +32,16 @@ const JOB_DEADLINE_SECONDS: i64 = 12 * 3600;
 /// Starts a verification that is due, and records the result of a finished one. Returns the time until the next check.
 pub(super) async fn reconcile_verification(
     reconciliation: &mut BackupReconciliation<'_>,
-) -> Result<Duration, BackupError> {
+) -> Result<Duration, ReconcileError> {
     let Some(text) = &reconciliation.backup.spec.verify else { return Ok(MAX_POLL_INTERVAL) };
     let cron = schedule::read(text)
-        .map_err(|error| backup_error("InvalidSchedule", error.replace("spec.schedule", "spec.verify")))?;
+        .map_err(|error| ReconcileError::new("InvalidSchedule", error.replace("spec.schedule", "spec.verify")))?;
     let client = &reconciliation.operator.client;
     let namespace = reconciliation.backup.namespace().unwrap_or_default();
     let jobs = Api::<Job>::namespaced(client.clone(), &namespace);
     let name = format!("{}-verify", reconciliation.backup.name_any());
     let failed = |what: &str, error: kube::Error| {
-        backup_error("VerifyFailed", format!("could not {what} the Job {name}: {}", error_text(&error)))
+        ReconcileError::new("VerifyFailed", format!("could not {what} the Job {name}: {}", error_text(&error)))
     };
     let now = Timestamp::now();
     if let Some(job) = jobs.get_opt(&name).await.map_err(|error| failed("read", error))? {
@@ -61,7 +62,7 @@ pub(super) async fn reconcile_verification(
         reconciliation.status.verification =
             Some(Verification { backup, finished: Some(Time(now)), readable: is_readable, message: why });
         // Save the result before deleting the Job, which is its only record.
-        reconciliation.write().await.map_err(|error| backup_error("VerifyFailed", error_text(&error)))?;
+        reconciliation.write().await.map_err(|error| ReconcileError::new("VerifyFailed", error_text(&error)))?;
         jobs.delete(&name, &DeleteParams::background()).await.map_err(|error| failed("delete", error))?;
         return Ok(MAX_POLL_INTERVAL);
     }
@@ -78,7 +79,8 @@ pub(super) async fn reconcile_verification(
     let set = Api::<StatefulSet>::namespaced(client.clone(), &namespace).get(&set).await;
     let set = set.map_err(|error| failed("read the StatefulSet of the index for", error))?;
     let job = job(reconciliation, &name, &newest.name, &json!(set));
-    let job = job.ok_or_else(|| backup_error("VerifyFailed", "the StatefulSet of the index has no container"))?;
+    let job =
+        job.ok_or_else(|| ReconcileError::new("VerifyFailed", "the StatefulSet of the index has no container"))?;
     jobs.create(&PostParams::default(), &job).await.map_err(|error| failed("create", error))?;
     Ok(JOB_POLL_INTERVAL)
 }

@@ -6,13 +6,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use k8s_openapi::jiff::Timestamp;
 use roadstead_api::call;
 use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
-use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
+use roadstead_protocol::rpc::messages::{ApiCall, ApiReply, NodeStatus};
 use roadstead_protocol::rpc::paths::API_RPC_PATH;
 
+use super::certificates::rotation;
+use super::observe::{Observed, index_nodes};
+use super::plan::inputs;
+use crate::crd::Registry;
+use crate::kubernetes::names::Names;
 use crate::runtime::reconcile_error::ReconcileError;
 
 /// The time limit of a call. A call may have to hash a password.
@@ -92,6 +98,21 @@ impl AdminClient {
         let reply = self.exchange(&request, &()).await?;
         if reply.status == 404 { Ok(None) } else { read(&reply).map(Some) }
     }
+}
+
+/// Finds the leader among the observed pods of an index, and the way to call it.
+pub async fn find_leader(
+    registry: &Registry,
+    observed: &Observed,
+) -> Result<(NodeStatus, Arc<dyn Dialer>), ReconcileError> {
+    let names = Names::of(registry);
+    let identity = rotation::identity(registry, observed, Timestamp::now().as_second());
+    let identity = identity.map_err(|why| ReconcileError::new("CertificatesFailed", why))?;
+    let dialer = index_nodes::dialer(&names, &observed.pods, identity);
+    let statuses = index_nodes::statuses(&names, observed, &dialer).await;
+    let view = inputs::view(registry, observed, &statuses, "", Timestamp::now());
+    let why = || format!("the index of {} has no leader that a majority of its nodes follows", names.name);
+    Ok((view.leader().cloned().ok_or_else(|| ReconcileError::new("NoLeader", why()))?, dialer))
 }
 
 fn read<D: Document>(reply: &ApiReply) -> Result<D, ReconcileError> {

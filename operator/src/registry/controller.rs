@@ -11,7 +11,6 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
-use kube::runtime::events::EventType;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{Config, watcher};
 
@@ -121,13 +120,7 @@ async fn reconcile(watched: Arc<Watched>, reconciler: Arc<Reconciler>) -> Result
     operator.metrics.reconciliations.with_label_values(&[label]).observe(started.elapsed().as_secs_f64());
     if let Err(error) = &result {
         // Without a result there is no status to write: only an event can tell users.
-        let why = error_text(error);
-        let problem = Problem::without_numbers("LookFailed", "", &why, why.clone());
-        for problem in operator.event_dedup.unreported(&uid, &[problem], now()) {
-            operator
-                .publish_event(&*watched, EVENT_ACTION, EventType::Warning, &problem.reason, &problem.message)
-                .await;
-        }
+        operator.warn_once(&*watched, EVENT_ACTION, &[Problem::of_error("LookFailed", &error_text(error))]).await;
     }
     result
 }

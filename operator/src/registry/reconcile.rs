@@ -17,9 +17,8 @@ mod validated;
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
-use kube::core::DeserializeGuard;
+use kube::ResourceExt;
 use kube::runtime::controller::Action;
-use kube::{Api, ResourceExt};
 use roadstead_protocol::rpc::dial::Dialer;
 
 use super::controller::{Reconciler, Watched};
@@ -53,12 +52,10 @@ impl Reconciler {
         self.report(&registry, applied).await
     }
 
-    /// Reads the Registry again, since the watch may lag behind the last status update. `None` means that it was
-    /// deleted.
+    /// Reads the Registry, or forgets it if it was deleted.
     async fn read(&self, watched: &Watched) -> Result<Option<Registry>, ControllerError> {
         let names = Names { name: watched.name_any(), namespace: watched.namespace().unwrap_or_default() };
-        let api = Api::<DeserializeGuard<Registry>>::namespaced(self.operator.client.clone(), &names.namespace);
-        let Some(found) = api.get_opt(&names.name).await.map_err(ControllerError::Read)? else {
+        let Some(registry) = self.operator.read(watched).await? else {
             self.operator.metrics.forget(&names.namespace, &names.name);
             let uid = watched.uid().unwrap_or_default();
             self.hostnames.forget(&uid);
@@ -68,7 +65,6 @@ impl Reconciler {
             }
             return Ok(None);
         };
-        let registry = found.0.map_err(|invalid| ControllerError::Unreadable(invalid.error))?;
         if registry.metadata.deletion_timestamp.is_some() {
             // Kubernetes deletes the objects that a Registry owns. Other Registries do not wait for its update.
             self.rollouts.finish(&registry.uid().unwrap_or_default());

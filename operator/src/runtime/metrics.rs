@@ -53,6 +53,12 @@ struct Measured {
 impl Metrics {
     pub fn new() -> prometheus::Result<Self> {
         let registry = roadstead_config::telemetry::metrics_registry()?;
+        let counters =
+            |options, labels: &[&str]| prometheus::register_int_counter_vec_with_registry!(options, labels, registry);
+        let gauges =
+            |options, labels: &[&str]| prometheus::register_int_gauge_vec_with_registry!(options, labels, registry);
+        let by_registry = |name: &str, help: &str| gauges(Opts::new(name, help), &["namespace", "name"]);
+        let by_secret = |name: &str, help: &str| gauges(Opts::new(name, help), &["namespace", "name", "secret"]);
         let metrics = Self {
             reconciliations: HistogramVec::new(
                 HistogramOpts::new(
@@ -61,22 +67,22 @@ impl Metrics {
                 ),
                 &["result"],
             )?,
-            writes: IntCounterVec::new(
+            writes: counters(
                 Opts::new("roadstead_operator_writes_total", "Objects created, updated and deleted, by kind"),
                 &["kind"],
             )?,
-            api_writes: IntCounterVec::new(
+            api_writes: counters(
                 Opts::new("roadstead_operator_api_writes_total", "Write requests to the API server, by method"),
                 &["method"],
             )?,
-            api_requests: IntCounterVec::new(
+            api_requests: counters(
                 Opts::new(
                     "roadstead_operator_api_requests_total",
                     "Requests to the API server, by method (WATCH for watches)",
                 ),
                 &["method"],
             )?,
-            steps: IntCounterVec::new(
+            steps: counters(
                 Opts::new(
                     "roadstead_operator_steps_total",
                     "Steps that changed the index of a registry, by name and result",
@@ -87,7 +93,7 @@ impl Metrics {
                 "roadstead_operator_unreadable_total",
                 "Reconciliations of objects that could not be parsed",
             )?,
-            watch_errors: IntCounterVec::new(
+            watch_errors: counters(
                 Opts::new("roadstead_operator_watch_errors_total", "Failed watch and list requests"),
                 &["watch"],
             )?,
@@ -121,20 +127,8 @@ impl Metrics {
             registry,
         };
         metrics.registry.register(Box::new(metrics.reconciliations.clone()))?;
-        metrics.registry.register(Box::new(metrics.writes.clone()))?;
-        metrics.registry.register(Box::new(metrics.api_writes.clone()))?;
-        metrics.registry.register(Box::new(metrics.api_requests.clone()))?;
-        metrics.registry.register(Box::new(metrics.steps.clone()))?;
         metrics.registry.register(Box::new(metrics.unreadable_objects.clone()))?;
-        metrics.registry.register(Box::new(metrics.watch_errors.clone()))?;
         metrics.registry.register(Box::new(metrics.leads.clone()))?;
-        for gauges in metrics.registry_gauges() {
-            metrics.registry.register(Box::new(gauges.clone()))?;
-        }
-        for gauges in metrics.certificate_gauges() {
-            metrics.registry.register(Box::new(gauges.clone()))?;
-        }
-        metrics.registry.register(Box::new(metrics.backup_overdue.clone()))?;
         Ok(metrics)
     }
 
@@ -209,14 +203,6 @@ impl Metrics {
     fn measured(&self) -> std::sync::MutexGuard<'_, Measured> {
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn by_registry(name: &str, help: &str) -> prometheus::Result<IntGaugeVec> {
-    IntGaugeVec::new(Opts::new(name, help), &["namespace", "name"])
-}
-
-fn by_secret(name: &str, help: &str) -> prometheus::Result<IntGaugeVec> {
-    IntGaugeVec::new(Opts::new(name, help), &["namespace", "name", "secret"])
 }
 
 #[cfg(test)]

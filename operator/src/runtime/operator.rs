@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::api::{Patch, PatchParams};
+use kube::core::{DeserializeGuard, PartialObjectMeta};
 use kube::runtime::events::{Event, EventType, Reporter};
 use kube::runtime::reflector::Store;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -14,9 +15,11 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::backoff::Backoff;
+use super::clock::now;
 use super::event_dedup::EventDedup;
 use super::metrics::Metrics;
 use super::namespace_limit::NamespaceLimit;
+use super::problem::Problem;
 use crate::crd::API_VERSION;
 use crate::kubernetes::api_discovery::InstalledApis;
 use crate::kubernetes::apply::Applier;
@@ -80,6 +83,16 @@ impl Operator {
         }
     }
 
+    /// Reads the whole object again, since the watch may lag behind the last status update. `None` means that it was deleted.
+    pub async fn read<K>(&self, watched: &PartialObjectMeta<K>) -> Result<Option<K>, ControllerError>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()> + Clone + Debug + DeserializeOwned,
+    {
+        let api = Api::<DeserializeGuard<K>>::namespaced(self.client.clone(), &watched.namespace().unwrap_or_default());
+        let found = api.get_opt(&watched.name_any()).await.map_err(ControllerError::Read)?;
+        found.map(|found| found.0.map_err(|invalid| ControllerError::Unreadable(invalid.error))).transpose()
+    }
+
     /// Writes the status of this object, but not of another one that has replaced it under the same name. Returns the
     /// new resource version.
     pub async fn write_status<K, S>(&self, object: &K, status: &S) -> Result<Option<String>, ControllerError>
@@ -107,6 +120,13 @@ impl Operator {
         let (reason, note, action) = (reason.into(), Some(note.into()), action.into());
         let event = Event { type_: kind, reason, note, action, secondary: None };
         self.events.publish(event, &object.object_ref(&())).await;
+    }
+
+    /// Publishes a warning for each problem that was not reported yet.
+    pub async fn warn_once(&self, object: &impl Resource<DynamicType = ()>, action: &str, problems: &[Problem]) {
+        for problem in self.event_dedup.unreported(&object.uid().unwrap_or_default(), problems, now()) {
+            self.publish_event(object, action, EventType::Warning, &problem.reason, &problem.message).await;
+        }
     }
 }
 

@@ -26,14 +26,18 @@ impl Problem {
 
     /// A problem that is identified by its reason alone.
     pub fn of_reason(reason: &str, message: impl Into<String>) -> Self {
-        let message = stable_text(&message.into());
-        Self { reason: reason.into(), identity: reason.into(), message, grace_period: Duration::ZERO }
+        Self { identity: reason.into(), ..Self::new(reason, message) }
+    }
+
+    /// A problem that is identified by its reason, and by its message without numbers.
+    pub fn of_error(reason: &str, message: &str) -> Self {
+        Self::without_numbers(reason, "", message, message)
     }
 
     /// A problem that is identified by its reason, `what`, and `why` without its numbers.
     pub fn without_numbers(reason: &str, what: &str, why: &str, message: impl Into<String>) -> Self {
         let identity = format!("{reason} {what} {}", without_numbers(&stable_text(why)));
-        Self { reason: reason.into(), identity, message: stable_text(&message.into()), grace_period: Duration::ZERO }
+        Self { identity, ..Self::new(reason, message) }
     }
 
     /// The problem without secrets in its message.

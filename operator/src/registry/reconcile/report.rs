@@ -4,7 +4,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
-use kube::runtime::events::EventType;
 
 use super::applied::Applied;
 use crate::crd::Registry;
@@ -110,12 +109,7 @@ impl Reconciler {
         let others = spread(registry, observed).into_iter().chain(scanning::condition(registry, observed, found));
         let redact = Redact::with_secrets(observed.secrets.values());
         problems.extend(others.filter(|condition| condition.is("False")).map(|it| it.into_problem().redacted(&redact)));
-        let uid = registry.uid().unwrap_or_default();
-        for problem in self.operator.event_dedup.unreported(&uid, &problems, now()) {
-            self.operator
-                .publish_event(registry, EVENT_ACTION, EventType::Warning, &problem.reason, &problem.message)
-                .await;
-        }
+        self.operator.warn_once(registry, EVENT_ACTION, &problems).await;
     }
 
     fn update_metrics(&self, registry: &Registry, found: &Findings<'_>, is_ready: bool) {
