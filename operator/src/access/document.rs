@@ -101,22 +101,31 @@ impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
         found: Found,
         (wanted, version): (&R::Spec, &(impl Serialize + Sync)),
     ) -> Result<(), ReconcileError> {
-        let (name, noun) = (self.object.name_any(), R::NOUN);
-        if self.ownership(&name, found != Found::Nothing, found == Found::Same) == Ownership::Unmanaged {
-            return Err(self.already_exists(noun, &name));
-        }
-        self.record_name(&name).await?;
+        let name = self.object.name_any();
+        self.claim(&name, found).await?;
         // The registry does not return secrets, so only the record tells whether they have changed.
         if found != Found::Same || !self.is_applied(&name, version) {
             admin_client.send(R::put(&name), wanted).await?;
-            if found == Found::Nothing {
-                self.publish_change("Created", &format!("the {noun} {name} of {}", self.object.registry())).await;
-            } else {
-                self.record_updated(noun, &name, version).await;
-            }
+            self.publish_put(&name, found, version).await;
         }
         self.record_applied(&name, version);
         Ok(())
+    }
+
+    /// Records the name of the document, unless the registry has one that this object does not manage.
+    pub(super) async fn claim(&mut self, name: &str, found: Found) -> Result<(), ReconcileError> {
+        if self.ownership(name, found != Found::Nothing, found == Found::Same) == Ownership::Unmanaged {
+            return Err(self.already_exists(R::NOUN, name));
+        }
+        self.record_name(name).await
+    }
+
+    pub(super) async fn publish_put(&mut self, name: &str, found: Found, version: &impl Serialize) {
+        if found == Found::Nothing {
+            self.publish_about("Created", R::NOUN, name).await;
+        } else {
+            self.record_updated(R::NOUN, name, version).await;
+        }
     }
 
     /// Deletes the document that this object has put.
@@ -128,7 +137,7 @@ impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
             && (sum.is_some() || !is_refused)
             && admin_client.call(R::delete(&self.object.name_any())).await?.is_some()
         {
-            self.publish_change("Deleted", &format!("the {} {name} of {}", R::NOUN, self.object.registry())).await;
+            self.publish_about("Deleted", R::NOUN, name).await;
         }
         Ok(())
     }

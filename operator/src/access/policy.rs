@@ -9,9 +9,9 @@ use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
 
-use super::document::{ReconciledKind, read_spec};
+use super::document::{Found, ReconciledKind, read_spec, refused};
 use super::reconcile::Reconciliation;
-use super::{AccessStatus, Ownership, ReconcileError, Reconciled};
+use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryPolicy;
 use crate::crd::access::Applied;
 use crate::crd::document::DocumentSpec;
@@ -24,32 +24,24 @@ impl ReconciledKind for Policies {
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.name_any();
-        let wanted = read(&reconciliation.object.spec).map_err(|why| ReconcileError::new("Refused", why))?;
+        let wanted = read(&reconciliation.object.spec).map_err(refused)?;
         let found = admin_client.call(Self::get(&name)).await?.map(|found| found.policy);
+        let found = Found::compare(found.as_ref(), &wanted);
         // A policy that is already applied stays valid, whatever names it contains.
-        if found.as_ref() != Some(&wanted) {
+        if found != Found::Same {
             let problems = policy_name_problems(&wanted, &assigned_groups(&issuers(admin_client).await?));
             if !problems.is_empty() {
                 // The issuer that provides the names may be a part of the same change.
-                return Err(ReconcileError::new("Refused", problems.join("; ")).with_time(SETTLE_TIME));
+                return Err(refused(problems.join("; ")).with_time(SETTLE_TIME));
             }
         }
-        if reconciliation.ownership(&name, found.is_some(), found.as_ref() == Some(&wanted)) == Ownership::Unmanaged {
-            return Err(reconciliation.already_exists("policy", &name));
-        }
-        reconciliation.record_name(&name).await?;
-        if found.as_ref() != Some(&wanted) {
+        reconciliation.claim(&name, found).await?;
+        if found != Found::Same {
             let applied = admin_client.send(Self::put(&name), &wanted).await?;
             for warning in &applied.warnings {
                 reconciliation.publish_event(EventType::Warning, "Doubtful", warning).await;
             }
-            if found.is_some() {
-                reconciliation.record_updated("policy", &name, &wanted).await;
-            } else {
-                reconciliation
-                    .publish_change("Created", &format!("the policy {name} of {}", reconciliation.object.spec.registry))
-                    .await;
-            }
+            reconciliation.publish_put(&name, found, &wanted).await;
         }
         reconciliation.record_applied(&name, &wanted);
         Ok(Reconciled::new(format!("the policy {name} is applied, with {} rules", wanted.rules.len())))
@@ -59,22 +51,18 @@ impl ReconciledKind for Policies {
         reconciliation: &mut Reconciliation<'_, RegistryPolicy>,
         admin_client: Option<&AdminClient>,
     ) -> Result<(), ReconcileError> {
-        let (Some(admin_client), Some(Applied { name, sum })) =
-            (admin_client, reconciliation.status.applied().cloned())
-        else {
+        let (Some(admin_client), Some(Applied { name, sum })) = (admin_client, &reconciliation.status.applied) else {
             return Ok(());
         };
         if sum.is_none() {
             // The creation was never confirmed: the existing policy may not belong to this object.
-            let found = admin_client.call(Self::get(&name)).await?;
+            let found = admin_client.call(Self::get(name)).await?;
             if found.map(|found| found.policy) != read(&reconciliation.object.spec).ok() {
                 return Ok(());
             }
         }
-        if admin_client.call(Self::delete(&name)).await?.is_some() {
-            reconciliation
-                .publish_change("Deleted", &format!("the policy {name} of {}", reconciliation.object.spec.registry))
-                .await;
+        if admin_client.call(Self::delete(name)).await?.is_some() {
+            reconciliation.publish_about("Deleted", Self::NOUN, name).await;
         }
         Ok(())
     }

@@ -141,11 +141,15 @@ impl DesiredPullSecret {
     }
 }
 
+pub async fn read(client: &Client, namespace: &str, name: &str) -> Result<Option<Secret>, ReconcileError> {
+    let live = Api::namespaced(client.clone(), namespace).get_opt(name).await;
+    live.map_err(|error| ReconcileError::api(&format!("read the Secret {name} in {namespace}"), &error))
+}
+
 /// Deletes a pull secret if it belongs to this robot. Returns whether it existed.
 pub async fn remove(client: &Client, namespace: &str, name: &str, owner: &str) -> Result<bool, ReconcileError> {
     let api = Api::<Secret>::namespaced(client.clone(), namespace);
-    let live = api.get_opt(name).await;
-    let live = live.map_err(|error| ReconcileError::api(&format!("read the Secret {name} in {namespace}"), &error))?;
+    let live = read(client, namespace, name).await?;
     let Some(live) = live.filter(|live| belongs_to(live, owner)) else { return Ok(false) };
     match api.delete(name, &with_uid(&live.uid().unwrap_or_default())).await {
         Ok(_) => Ok(true),

@@ -163,7 +163,7 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
     /// someone changed the registry.
     pub async fn record_updated(&mut self, kind: &str, name: &str, what: &impl Serialize) {
         if self.record_applied(name, what) {
-            self.publish_change("Changed", &format!("the {kind} {name} of {}", self.object.registry())).await;
+            self.publish_about("Changed", kind, name).await;
         } else {
             self.publish_change("Corrected", &format!("the {kind} {name}, which was changed in the registry")).await;
         }
@@ -195,6 +195,11 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
 
     pub async fn publish_event(&self, kind: EventType, reason: &str, note: &str) {
         self.operator.publish_event(self.object, super::EVENT_ACTION, kind, reason, note).await;
+    }
+
+    /// Publishes an event for a change of something in the registry, such as the `user` of this name.
+    pub async fn publish_about(&self, reason: &str, noun: &str, name: &str) {
+        self.publish_change(reason, &format!("the {noun} {name} of {}", self.object.registry())).await;
     }
 
     /// Publishes an event for a change.

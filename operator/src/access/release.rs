@@ -42,7 +42,7 @@ impl AccessResource for RegistryRelease {
             let changes = admin_client.send(Release {}, &release).await?;
             reconciliation.status.position =
                 changes.positions.first().and_then(|position| i64::try_from(*position).ok());
-            reconciliation.publish_change("Released", &format!("the release {name} of {}", spec.registry)).await;
+            reconciliation.publish_about("Released", "release", &name).await;
         }
         reconciliation.record_applied(&name, &release);
         Ok(Reconciled::new(format!("the release {name} was made")))

@@ -6,11 +6,12 @@ use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
-use roadstead_api::accounts::{ChangeAccountFields, CreateAccount, NewAccount};
+use roadstead_api::accounts::{ChangeAccountFields, NewAccount};
 use roadstead_api::grants::GrantBody;
 use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken, Token};
 use roadstead_protocol::access::messages::AccountKind::Robot;
 
+use super::document::refused;
 use super::pull_secret::{self, DesiredPullSecret};
 use super::reconcile::Reconciliation;
 use super::token_rotation::{self, ROTATE_ANNOTATION, TokenAction, TokenState};
@@ -41,18 +42,12 @@ impl AccessResource for RegistryRobot {
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.robot_name();
-        let fields = fields(reconciliation.object, &reconciliation.title())
-            .map_err(|why| ReconcileError::new("Refused", why))?;
+        let fields = fields(reconciliation.object, &reconciliation.title()).map_err(refused)?;
         if let Some(existing) = user::find_account(reconciliation, admin_client, Robot, &name, &fields).await? {
             user::update_account(reconciliation, admin_client, Robot, &existing, &fields).await?;
         } else {
-            reconciliation.record_name(&name).await?;
-            let new = NewAccount { name: name.clone(), password: None, change: fields.clone() };
-            admin_client.send(CreateAccount { kind: Robot }, &new).await?;
-            reconciliation.record_applied(&name, &fields);
-            reconciliation
-                .publish_change("Created", &format!("the robot {name} of {}", reconciliation.object.spec.registry))
-                .await;
+            let new = NewAccount { name: name.clone(), password: None, change: fields };
+            user::create_account(reconciliation, admin_client, Robot, &new).await?;
         }
         TokenRotation { reconciliation, admin_client, name }.reconcile().await
     }
@@ -85,11 +80,9 @@ fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, Str
     Ok(ChangeAccountFields {
         description: Some(title.to_owned()),
         disabled: Some(robot.spec.disabled),
-        administrator: None,
         expires: Some(None),
-        groups: None,
         grants: Some(grants),
-        scanner: None,
+        ..ChangeAccountFields::default()
     })
 }
 
@@ -105,15 +98,12 @@ async fn delete_pull_secrets(
     reconciliation: &mut Reconciliation<'_, RegistryRobot>,
     is_unwanted: impl Fn(&SecretLocation) -> bool,
 ) -> Vec<ReconcileError> {
-    let (owner, mut errors) = (owner_id(reconciliation), Vec::new());
+    let (owner, mut errors) = (owner_id(reconciliation.object), Vec::new());
     for location in reconciliation.status.secrets.clone().into_iter().filter(is_unwanted) {
         match pull_secret::remove(&reconciliation.operator.client, &location.namespace, &location.name, &owner).await {
             Ok(was_there) => {
                 if was_there {
-                    reconciliation.operator.metrics.writes.with_label_values(&["Secret"]).inc();
-                    reconciliation
-                        .publish_change("Deleted", &format!("the Secret {} in {}", location.name, location.namespace))
-                        .await;
+                    report_write(reconciliation, "Deleted", &location.namespace, &location.name).await;
                 }
                 reconciliation.status.secrets.retain(|recorded| *recorded != location);
             }
@@ -124,13 +114,14 @@ async fn delete_pull_secrets(
 }
 
 /// The value of the annotation that marks the pull secrets of this robot.
-fn owner_id(reconciliation: &Reconciliation<'_, RegistryRobot>) -> String {
-    format!(
-        "{}/{}/{}",
-        reconciliation.namespace(),
-        reconciliation.object.name_any(),
-        reconciliation.object.uid().unwrap_or_default()
-    )
+fn owner_id(robot: &RegistryRobot) -> String {
+    format!("{}/{}/{}", robot.namespace().unwrap_or_default(), robot.name_any(), robot.uid().unwrap_or_default())
+}
+
+/// Counts a change of a pull secret, and publishes an event.
+async fn report_write(reconciliation: &Reconciliation<'_, RegistryRobot>, reason: &str, namespace: &str, name: &str) {
+    reconciliation.operator.metrics.writes.with_label_values(&["Secret"]).inc();
+    reconciliation.publish_change(reason, &format!("the Secret {name} in {namespace}")).await;
 }
 
 /// A namespace that should and may have the pull secret, and the Secret that it has now.
@@ -198,10 +189,8 @@ async fn existing_secret(
         })?;
         pull_secret::check_consent(robot_namespace, namespace, found.as_ref())?;
     }
-    let live = Api::<Secret>::namespaced(client.clone(), namespace).get_opt(secret).await;
-    let live =
-        live.map_err(|error| ReconcileError::api(&format!("read the Secret {secret} in {namespace}"), &error))?;
-    if live.as_ref().is_some_and(|live| !pull_secret::belongs_to(live, &owner_id(reconciliation))) {
+    let live = pull_secret::read(client, namespace, secret).await?;
+    if live.as_ref().is_some_and(|live| !pull_secret::belongs_to(live, &owner_id(reconciliation.object))) {
         let message = format!(
             "the Secret {secret} in {namespace} does not belong to this robot: delete it, or set another spec.pullSecret.name"
         );
@@ -229,13 +218,10 @@ impl TokenRotation<'_, '_> {
             return Ok(Reconciled::new(format!("the robot {} matches this object", self.name)));
         };
         let period = token_rotation::parse_period(&wanted.rotate).ok_or_else(|| {
-            ReconcileError::new(
-                "Refused",
-                format!(
-                    "spec.pullSecret.rotate: {:?} is not a duration from 10m to 365d; write it as 12h or 7d",
-                    wanted.rotate
-                ),
-            )
+            refused(format!(
+                "spec.pullSecret.rotate: {:?} is not a duration from 10m to 365d; write it as 12h or 7d",
+                wanted.rotate
+            ))
         })?;
         let secret = self.reconciliation.object.pull_secret_name(&wanted);
         let (targets, mut errors) = target_namespaces(self.reconciliation, &wanted, &secret).await;
@@ -351,7 +337,7 @@ impl TokenRotation<'_, '_> {
         let wanted = DesiredPullSecret {
             name: secret.to_owned(),
             robot: self.reconciliation.object.name_any(),
-            owner: owner_id(self.reconciliation),
+            owner: owner_id(self.reconciliation.object),
             config: pull_secret::docker_config(&self.admin_client.hostname, &self.name, token),
             until,
         };
@@ -361,10 +347,7 @@ impl TokenRotation<'_, '_> {
                 Ok(change) => {
                     written += 1;
                     if let Some(reason) = change {
-                        self.reconciliation.operator.metrics.writes.with_label_values(&["Secret"]).inc();
-                        self.reconciliation
-                            .publish_change(reason, &format!("the Secret {secret} in {namespace}"))
-                            .await;
+                        report_write(self.reconciliation, reason, namespace, secret).await;
                     }
                 }
                 Err(error) => errors.push(error),

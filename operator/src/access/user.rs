@@ -43,17 +43,13 @@ impl AccessResource for RegistryUser {
         let fields = fields(reconciliation.object, &reconciliation.title());
         let password = password(reconciliation).await;
         let found = find_account(reconciliation, admin_client, AccountKind::User, &name, &fields).await?;
+        let reconciled = Reconciled::new(format!("the user {name} matches this object"));
         let Some(found) = found else {
             let (password, version) = password?;
-            reconciliation.record_name(&name).await?;
-            let new = NewAccount { name: name.clone(), password: Some(password), change: fields.clone() };
-            admin_client.send(CreateAccount { kind: AccountKind::User }, &new).await?;
+            let new = NewAccount { name, password: Some(password), change: fields };
+            create_account(reconciliation, admin_client, AccountKind::User, &new).await?;
             reconciliation.status.password = Some(version);
-            reconciliation.record_applied(&name, &fields);
-            reconciliation
-                .publish_change("Created", &format!("the user {name} of {}", reconciliation.object.spec.registry))
-                .await;
-            return Ok(reconciled(&name));
+            return Ok(reconciled);
         };
         // Permissions do not depend on the password: an account can be disabled even if its Secret is missing.
         update_account(reconciliation, admin_client, AccountKind::User, &found, &fields).await?;
@@ -63,7 +59,7 @@ impl AccessResource for RegistryUser {
             reconciliation.status.password = Some(version);
             reconciliation.publish_change("PasswordSet", &format!("the password of the user {name}")).await;
         }
-        Ok(reconciled(&name))
+        Ok(reconciled)
     }
 
     async fn remove(
@@ -72,10 +68,6 @@ impl AccessResource for RegistryUser {
     ) -> Result<(), ReconcileError> {
         delete_account(reconciliation, admin_client, AccountKind::User).await
     }
-}
-
-fn reconciled(name: &str) -> Reconciled {
-    Reconciled::new(format!("the user {name} matches this object"))
 }
 
 /// The desired settings of the account.
@@ -157,6 +149,19 @@ pub(super) async fn find_account<K: AccessResource>(
     }
 }
 
+pub(super) async fn create_account<K: AccessResource>(
+    reconciliation: &mut Reconciliation<'_, K>,
+    admin_client: &AdminClient,
+    kind: AccountKind,
+    new: &NewAccount,
+) -> Result<(), ReconcileError> {
+    reconciliation.record_name(&new.name).await?;
+    admin_client.send(CreateAccount { kind }, new).await?;
+    reconciliation.record_applied(&new.name, &new.change);
+    reconciliation.publish_about("Created", kind.into_str(), &new.name).await;
+    Ok(())
+}
+
 /// Updates an existing account to match the object.
 pub(super) async fn update_account<K: AccessResource>(
     reconciliation: &mut Reconciliation<'_, K>,
@@ -200,12 +205,7 @@ pub(super) async fn delete_account<K: AccessResource>(
         }
     }
     if admin_client.call(DeleteAccount { kind, name: name.clone() }).await?.is_some() {
-        reconciliation
-            .publish_change(
-                "Deleted",
-                &format!("the {} {name} of {}", kind.into_str(), reconciliation.object.registry()),
-            )
-            .await;
+        reconciliation.publish_about("Deleted", kind.into_str(), &name).await;
     }
     Ok(())
 }
