@@ -48,6 +48,11 @@ pub enum Component {
 }
 
 impl Component {
+    /// The component that serves clients.
+    pub fn for_clients(registry: &Registry) -> Self {
+        if registry.spec.is_single() { Self::All } else { Self::Registry }
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Registry => "registry",

@@ -81,8 +81,7 @@ pub(super) async fn offer(
         (status, _) => return Err(refused(status, &reply.body)),
     };
     let data = BTreeMap::from([("token".to_owned(), offer.token)]);
-    let object =
-        secret(registry, &name, "Opaque", &BTreeMap::from([(EXPIRES_ANNOTATION.to_owned(), offer.expires)]), data);
+    let object = secret(registry, &name, "Opaque", Some((EXPIRES_ANNOTATION, offer.expires)), data);
     let live = live.map(|secret| serde_json::to_value(secret).unwrap_or(serde_json::Value::Null));
     Ok(applier.put(&names.namespace, &object, live).await?)
 }

@@ -84,7 +84,7 @@ impl Scanners<'_> {
         let connection = Connection { address, trust: self.trust, token_id: &token.id };
         let mut objects = scanner::build(registry, self.config, scanning, connection);
         let data = BTreeMap::from([(TOKEN_KEY.to_owned(), token.text())]);
-        objects.push(secrets::secret(registry, &names.scanner(), "Opaque", &BTreeMap::new(), data));
+        objects.push(secrets::secret(registry, &names.scanner(), "Opaque", None, data));
         let live = Live { objects: &observed.scanners.objects, secrets: &observed.secrets };
         let applied = self.operator.applier.apply(registry, &objects, &live, &self.operator.installed_apis).await;
         changes.extend(applied.map_err(apply_failed)?);

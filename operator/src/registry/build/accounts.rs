@@ -11,7 +11,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
         .iter()
         .map(|component| {
             let body = json!({ "automountServiceAccountToken": false });
-            let mut account = context.object("v1", "ServiceAccount", &context.names.workload(*component), body);
+            let mut account = context.object("ServiceAccount", &context.names.workload(*component), body);
             if let Some(identity) = identity {
                 account["metadata"]["annotations"] = json!(identity.service_account_annotations);
             }

@@ -21,5 +21,5 @@ pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
             }],
         }
     });
-    Some(context.object("autoscaling/v2", "HorizontalPodAutoscaler", &context.names.registry(), body))
+    Some(context.object("HorizontalPodAutoscaler", &context.names.registry(), body))
 }

@@ -6,5 +6,5 @@ use super::{BuildContext, PlanDecisions};
 
 pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Option<Value> {
     let trust = decisions.clients_trust.as_ref()?;
-    Some(context.object("v1", "ConfigMap", &context.names.ca_config_map(), json!({ "data": { "ca.crt": trust } })))
+    Some(context.object("ConfigMap", &context.names.ca_config_map(), json!({ "data": { "ca.crt": trust } })))
 }

@@ -26,7 +26,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
                     "selector": { "matchLabels": context.names.selector(*component) },
                 }
             });
-            context.object("policy/v1", "PodDisruptionBudget", &context.names.workload(*component), body)
+            context.object("PodDisruptionBudget", &context.names.workload(*component), body)
         })
         .collect()
 }

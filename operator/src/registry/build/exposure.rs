@@ -22,7 +22,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
         if context.observed.timeouts == Timeouts::Supported {
             body["spec"]["rules"][0]["timeouts"] = json!({ "request": "0s" });
         }
-        let mut route = context.object("gateway.networking.k8s.io/v1", "HTTPRoute", &name, body);
+        let mut route = context.object("HTTPRoute", &name, body);
         if context.observed.timeouts == Timeouts::Rejected {
             route["metadata"]["annotations"] = json!({ WITHOUT_TIMEOUTS_ANNOTATION: "true" });
         }
@@ -37,7 +37,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
         let body = json!({
             "spec": { "targetRefs": [{ "group": "", "kind": "Service", "name": name }], "validation": trust }
         });
-        objects.push(context.object("gateway.networking.k8s.io/v1", "BackendTLSPolicy", &name, body));
+        objects.push(context.object("BackendTLSPolicy", &name, body));
     }
     if let Some(cert_manager) = &spec.tls.cert_manager {
         let body = json!({
@@ -51,7 +51,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
                 "privateKey": { "algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always" },
             }
         });
-        objects.push(context.object("cert-manager.io/v1", "Certificate", &context.names.tls(), body));
+        objects.push(context.object("Certificate", &context.names.tls(), body));
     }
     objects
 }

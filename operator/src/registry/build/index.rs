@@ -1,5 +1,6 @@
-//! Builds the StatefulSet of the index nodes. With `OnDelete` it replaces no pod by itself: the plan restarts one at a
-//! time.
+//! Builds the StatefulSet of the index nodes, or of a registry that runs as a single pod. The volumes outlive the pods.
+
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -8,42 +9,25 @@ use crate::crd::index::Volume;
 use crate::kubernetes::names::Component;
 
 pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Value {
-    let mut template = pods::template(context, Component::Index);
+    let component = context.stateful();
+    // With `OnDelete`, Kubernetes replaces no pod: the plan restarts one at a time. A single pod has no other node to take over.
+    let (replicas, update) =
+        if context.is_single() { (1, "RollingUpdate") } else { (decisions.index_pods, "OnDelete") };
+    let mut template = pods::template(context, component);
     if decisions.restores
+        && !context.is_single()
         && let Some(container) = restore::container(context, &template["spec"]["containers"][0])
     {
         template["spec"]["initContainers"] = json!([container]);
     }
-    let update = json!({ "type": "OnDelete" });
-    stateful_set(
-        context,
-        Component::Index,
-        decisions.index_pods,
-        &update,
-        &template,
-        &context.registry.spec.index.volume,
-        decisions,
-    )
-}
-
-/// Builds a StatefulSet whose pods have a volume each. The volumes outlive the pods.
-pub(super) fn stateful_set(
-    context: &BuildContext<'_>,
-    component: Component,
-    replicas: u32,
-    update: &Value,
-    template: &Value,
-    volume: &Volume,
-    decisions: &PlanDecisions,
-) -> Value {
     // The volume claim templates of a StatefulSet are immutable.
-    let volume = decisions.set_volume.as_ref().unwrap_or(volume);
+    let volume = decisions.set_volume.as_ref().unwrap_or(context.registry.spec.volume());
     let body = json!({
         "spec": {
             "replicas": replicas,
             "serviceName": context.names.index(),
             "podManagementPolicy": "Parallel",
-            "updateStrategy": update,
+            "updateStrategy": { "type": update },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "revisionHistoryLimit": 3,
             "selector": { "matchLabels": context.names.selector(component) },
@@ -51,13 +35,12 @@ pub(super) fn stateful_set(
             "volumeClaimTemplates": [claim(context, component, volume)],
         }
     });
-    context.object("apps/v1", "StatefulSet", &context.names.workload(component), body)
+    context.object("StatefulSet", &context.names.workload(component), body)
 }
 
 /// The volume claim template.
 fn claim(context: &BuildContext<'_>, component: Component, volume: &Volume) -> Value {
-    let mut labels = context.names.labels();
-    labels.extend(context.names.selector(component));
+    let labels = context.labels(component, &BTreeMap::new());
     let mut spec = json!({
         "accessModes": ["ReadWriteOnce"],
         "volumeMode": "Filesystem",

@@ -31,7 +31,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
     if let Some(class) = &ingress.class_name {
         body["spec"]["ingressClassName"] = json!(class);
     }
-    let mut object = context.object("networking.k8s.io/v1", "Ingress", &name, body);
+    let mut object = context.object("Ingress", &name, body);
     let mut annotations = for_controllers(&name);
     annotations.extend(ingress.annotations.clone());
     object["metadata"]["annotations"] = json!(annotations);

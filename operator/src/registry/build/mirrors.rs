@@ -10,7 +10,7 @@ use crate::crd::mirrors::Mirror;
 use crate::registry::secret_refs::DOCKER_CONFIG_KEY;
 use roadstead_api::mirrors::MirrorsFile;
 
-const DIRECTORY: &str = "/etc/roadstead/mirrors";
+pub(super) const DIRECTORY: &str = "/etc/roadstead/mirrors";
 const DEFINITIONS_FILE: &str = "mirrors.json";
 
 pub(super) fn config_map(context: &BuildContext<'_>) -> Option<Value> {
@@ -18,7 +18,7 @@ pub(super) fn config_map(context: &BuildContext<'_>) -> Option<Value> {
     let registry = Some(format!("{}/{}", names.namespace, names.name));
     let file = MirrorsFile { registry, mirrors: mirrors.iter().map(Mirror::body).collect() };
     let body = json!({ "data": { DEFINITIONS_FILE: format!("{:#}\n", json!(file)) } });
-    Some(context.object("v1", "ConfigMap", &names.mirrors_config_map(), body))
+    Some(context.object("ConfigMap", &names.mirrors_config_map(), body))
 }
 
 /// The configuration keys with the paths of the files.
@@ -27,10 +27,6 @@ pub(super) fn keys(context: &BuildContext<'_>) -> Vec<(&'static str, String)> {
         secrets(context).into_iter().map(|name| format!("{DIRECTORY}/{}", path_of(name))).collect();
     let file = mirrors(context).map(|_| ("mirrors.file", format!("{DIRECTORY}/{DEFINITIONS_FILE}")));
     file.into_iter().chain((!credentials.is_empty()).then(|| ("mirrors.credentials", credentials.join(",")))).collect()
-}
-
-pub(super) fn mount(context: &BuildContext<'_>) -> Option<Value> {
-    volume(context).map(|_| json!({ "name": "mirrors", "mountPath": DIRECTORY, "readOnly": true }))
 }
 
 pub(super) fn volume(context: &BuildContext<'_>) -> Option<Value> {

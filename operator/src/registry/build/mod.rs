@@ -21,10 +21,11 @@ mod restore;
 mod revision;
 pub mod scanner;
 mod services;
-mod single;
 #[cfg(test)]
 mod tests;
 mod variable;
+
+use std::collections::BTreeMap;
 
 pub use environment::{is_managed_key, ldap_keys};
 pub use observed_state::ObservedState;
@@ -35,7 +36,7 @@ use serde_json::{Value, json};
 use crate::crd::index::Volume;
 use crate::crd::{API_VERSION, Registry};
 use crate::kubernetes::names::{Component, Names};
-use crate::kubernetes::object::Object;
+use crate::kubernetes::object::{Kind, Object};
 
 /// The configuration of the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -153,10 +154,8 @@ pub fn build(registry: &Registry, config: &OperatorConfig, decisions: &PlanDecis
     values.extend(services::build(&context));
     values.extend(disruption::build(&context));
     values.extend(mirrors::config_map(&context));
-    if context.is_single() {
-        values.push(single::build(&context, decisions));
-    } else {
-        values.push(index::build(&context, decisions));
+    values.push(index::build(&context, decisions));
+    if !context.is_single() {
         values.push(registry::build(&context, decisions.is_bootstrapped));
         values.extend(autoscaler::build(&context));
     }
@@ -198,22 +197,28 @@ impl BuildContext<'_> {
         if self.is_single() { &[Component::All] } else { &[Component::Index, Component::Registry] }
     }
 
-    /// The component that serves clients.
-    fn clients(&self) -> Component {
-        if self.is_single() { Component::All } else { Component::Registry }
+    /// The component whose pods have the volumes.
+    fn stateful(&self) -> Component {
+        if self.is_single() { Component::All } else { Component::Index }
+    }
+
+    /// The labels of the pods or claims of a component. They take precedence over the `own` ones of the user.
+    fn labels(&self, component: Component, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        own.clone().into_iter().chain(self.names.labels()).chain(self.names.selector(component)).collect()
     }
 
     fn image(&self) -> &str {
         self.registry.spec.image.as_deref().unwrap_or(&self.config.image)
     }
 
-    fn object(&self, api_version: &str, kind: &str, name: &str, body: Value) -> Value {
-        object(self.registry, self.names, api_version, kind, name, body)
+    fn object(&self, kind: &str, name: &str, body: Value) -> Value {
+        object(self.registry, kind, name, body)
     }
 }
 
 /// Builds an object with the common metadata. Its owner reference makes Kubernetes delete it with the Registry.
-pub fn object(registry: &Registry, names: &Names, api_version: &str, kind: &str, name: &str, body: Value) -> Value {
+pub fn object(registry: &Registry, kind: &str, name: &str, body: Value) -> Value {
+    let (names, api_version) = (Names::of(registry), Kind::named(kind).map(|kind| kind.api_version()));
     let owner = json!({
         "apiVersion": API_VERSION,
         "kind": "Registry",

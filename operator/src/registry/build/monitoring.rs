@@ -12,5 +12,5 @@ pub(super) fn build(context: &BuildContext<'_>) -> Value {
             "endpoints": [{ "port": "admin", "path": "/metrics", "interval": "30s" }],
         }
     });
-    context.object("monitoring.coreos.com/v1", "ServiceMonitor", &context.names.registry(), body)
+    context.object("ServiceMonitor", &context.names.registry(), body)
 }

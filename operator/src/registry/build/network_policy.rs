@@ -35,7 +35,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
                     "ingress": ingress,
                 }
             });
-            context.object("networking.k8s.io/v1", "NetworkPolicy", &context.names.workload(*component), body)
+            context.object("NetworkPolicy", &context.names.workload(*component), body)
         })
         .collect()
 }

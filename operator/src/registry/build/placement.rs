@@ -67,6 +67,9 @@ pub(super) fn place(
         spec["topologySpreadConstraints"] =
             json!([spread_over("topology.kubernetes.io/zone"), spread_over("kubernetes.io/hostname")]);
     }
+    if let Some(class) = &pods.priority_class_name {
+        spec["priorityClassName"] = json!(class);
+    }
     if !pods.node_selector.is_empty() {
         spec["nodeSelector"] = json!(pods.node_selector);
     }

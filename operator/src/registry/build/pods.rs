@@ -9,6 +9,7 @@ use super::environment::{self, DATA_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_D
 use super::revision::Revision;
 use super::{BuildContext, mirrors, placement};
 use crate::crd::pods::Pods;
+use crate::crd::storage::S3;
 use crate::kubernetes::names::{
     ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, TEMPLATE_ANNOTATION,
 };
@@ -29,11 +30,10 @@ pub(super) fn template(context: &BuildContext<'_>, component: Component) -> Valu
 }
 
 fn template_of_revision(context: &BuildContext<'_>, component: Component, revision: Revision) -> Value {
-    let pods = context.pods(component);
+    let pods =
+        if component == Component::Index { &context.registry.spec.index.pods } else { &context.registry.spec.pods };
     let spec = spec(context, component, pods, revision);
-    let mut labels = pods.labels.clone();
-    labels.extend(context.names.labels());
-    labels.extend(context.names.selector(component));
+    let labels = context.labels(component, &pods.labels);
     let mut template = json!({ "metadata": { "labels": labels, "annotations": pods.annotations }, "spec": spec });
     if let Some(keys) = context.keys.for_component(component) {
         template["metadata"]["annotations"][KEYS_ANNOTATION] = json!(keys);
@@ -57,6 +57,7 @@ pub(super) fn hash(value: &Value) -> String {
 }
 
 fn spec(context: &BuildContext<'_>, component: Component, pods: &Pods, revision: Revision) -> Value {
+    let (volumes, mounts) = volumes(context, component, revision);
     let mut spec = json!({
         "serviceAccountName": context.names.workload(component),
         // The pods only need the API server to verify the tokens of clients.
@@ -66,12 +67,10 @@ fn spec(context: &BuildContext<'_>, component: Component, pods: &Pods, revision:
         "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
         "securityContext": merged(security_context(context), pods.security_context.as_ref()),
         "containers": [container(context, component, pods, revision)],
-        "volumes": volumes(context, component, revision),
+        "volumes": volumes,
     });
+    spec["containers"][0]["volumeMounts"] = json!(mounts);
     placement::place(&mut spec, context, component, pods, revision);
-    if let Some(class) = &pods.priority_class_name {
-        spec["priorityClassName"] = json!(class);
-    }
     if !pods.image_pull_secrets.is_empty() {
         spec["imagePullSecrets"] = json!(pods.image_pull_secrets);
     }
@@ -106,28 +105,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         })
     };
     let port = |name: &str, port: u16| json!({ "name": name, "containerPort": port, "protocol": "TCP" });
-    let mut ports = vec![port("admin", ADMIN_PORT)];
-    let mut mounts = vec![json!({ "name": "data", "mountPath": DATA_DIR })];
-    if component == Component::Index {
-        ports.push(port("peers", PEER_PORT));
-    } else {
-        ports.push(port("clients", CLIENT_PORT));
-        mounts.push(json!({ "name": "tls", "mountPath": TLS_DIR, "readOnly": true }));
-        if context.directory_ca().is_some() {
-            mounts.push(json!({ "name": "directory", "mountPath": LDAP_CA_DIR, "readOnly": true }));
-        }
-        if context.registry.spec.access.login_clients_secret_name.is_some() {
-            mounts.push(json!({ "name": "login-clients", "mountPath": LOGIN_CLIENTS_DIR, "readOnly": true }));
-        }
-        mounts.extend(mirrors::mount(context));
-    }
-    if context.store_ca().is_some() {
-        mounts.push(json!({ "name": "store", "mountPath": STORAGE_CA_DIR, "readOnly": true }));
-    }
-    if component != Component::All {
-        mounts.push(json!({ "name": "peers", "mountPath": PEERS_DIR, "readOnly": true }));
-    }
-    mounts.extend(CacheDisk::of(context, component, revision).map(|_| CacheDisk::mount()));
+    let own_port = if component == Component::Index { port("peers", PEER_PORT) } else { port("clients", CLIENT_PORT) };
     let resources = pods.resources.as_ref().map_or_else(
         // Enough for the scheduler to reserve a fair share. There is no CPU limit, since it would only slow the process
         // down.
@@ -141,10 +119,9 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         "command": ["/usr/local/bin/roadstead"],
         "args": ["serve"],
         "env": environment::build(context, component, revision),
-        "ports": ports,
+        "ports": [port("admin", ADMIN_PORT), own_port],
         "resources": resources,
         "securityContext": container_security_context(pods),
-        "volumeMounts": mounts,
         // The last lines of the log become part of the pod's status, and the operator copies them into the status of
         // the Registry.
         "terminationMessagePolicy": "FallbackToLogsOnError",
@@ -156,36 +133,48 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
     })
 }
 
-fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision) -> Vec<Value> {
+/// The volumes of a pod, and the mounts of its container.
+fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision) -> (Vec<Value>, Vec<Value>) {
+    let spec = &context.registry.spec;
     let secret =
-        |volume: &str, name: String| json!({ "name": volume, "secret": { "secretName": name, "defaultMode": 0o440 } });
-    let mut volumes = Vec::new();
+        |volume: &str, name: &str| json!({ "name": volume, "secret": { "secretName": name, "defaultMode": 0o440 } });
+    // Pods do not need the other keys of the Secret.
+    let ca = |volume: &str, name: &str, key: &str| {
+        let mut volume = secret(volume, name);
+        volume["secret"]["items"] = json!([{ "key": key, "path": "ca.crt" }]);
+        volume
+    };
+    let (mut volumes, mut mounts) = (Vec::new(), vec![json!({ "name": "data", "mountPath": DATA_DIR })]);
     if component == Component::Registry {
         volumes.push(json!({ "name": "data", "emptyDir": { "sizeLimit": "64Mi" } }));
     }
-    if component != Component::Index {
-        volumes.push(secret("tls", context.names.tls_of(context.registry)));
-        if let Some(name) = context.directory_ca() {
-            let mut volume = secret("directory", name.clone());
-            // Pods do not need the other keys of the Secret.
-            volume["secret"]["items"] = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
-            volumes.push(volume);
-        }
-        if let Some(name) = &context.registry.spec.access.login_clients_secret_name {
-            volumes.push(secret("login-clients", name.clone()));
-        }
-        volumes.extend(mirrors::volume(context));
-    }
-    if let Some((name, key)) = context.store_ca() {
-        let mut volume = secret("store", name.clone());
-        volume["secret"]["items"] = json!([{ "key": key, "path": "ca.crt" }]);
+    let mut read_only = |path: &str, volume: Value| {
+        mounts.push(json!({ "name": volume["name"], "mountPath": path, "readOnly": true }));
         volumes.push(volume);
+    };
+    if component != Component::Index {
+        read_only(TLS_DIR, secret("tls", &context.names.tls_of(context.registry)));
+        if let Some(name) = spec.access.ldap.as_ref().and_then(|ldap| ldap.ca_secret_name.as_ref()) {
+            read_only(LDAP_CA_DIR, ca("directory", name, "ca.crt"));
+        }
+        if let Some(name) = &spec.access.login_clients_secret_name {
+            read_only(LOGIN_CLIENTS_DIR, secret("login-clients", name));
+        }
+        if let Some(volume) = mirrors::volume(context) {
+            read_only(mirrors::DIRECTORY, volume);
+        }
+    }
+    if let Some((name, key)) = spec.storage.s3.as_ref().and_then(S3::ca) {
+        read_only(STORAGE_CA_DIR, ca("store", name, key));
     }
     if component != Component::All {
-        volumes.push(secret("peers", context.names.peers(component)));
+        read_only(PEERS_DIR, secret("peers", &context.names.peers(component)));
     }
-    volumes.extend(CacheDisk::of(context, component, revision).map(|disk| disk.volume()));
-    volumes
+    if let Some(disk) = CacheDisk::of(context, component, revision) {
+        volumes.push(disk.volume());
+        mounts.push(CacheDisk::mount());
+    }
+    (volumes, mounts)
 }
 
 /// Merges the security context of the Registry into the default one.
@@ -196,19 +185,5 @@ pub(super) fn merged<T: serde::Serialize>(defaults: Value, overrides: Option<&T>
             Value::Object(defaults)
         }
         (defaults, _) => defaults,
-    }
-}
-
-impl BuildContext<'_> {
-    fn directory_ca(&self) -> Option<&String> {
-        self.registry.spec.access.ldap.as_ref()?.ca_secret_name.as_ref()
-    }
-
-    fn store_ca(&self) -> Option<(&String, &str)> {
-        self.registry.spec.storage.s3.as_ref()?.ca()
-    }
-
-    fn pods(&self, component: Component) -> &Pods {
-        if component == Component::Index { &self.registry.spec.index.pods } else { &self.registry.spec.pods }
     }
 }

@@ -18,5 +18,5 @@ pub(super) fn build(context: &BuildContext<'_>, is_bootstrapped: bool) -> Value 
             "template": pods::template(context, Component::Registry),
         }
     });
-    context.object("apps/v1", "Deployment", &name, body)
+    context.object("Deployment", &name, body)
 }

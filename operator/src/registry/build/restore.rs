@@ -14,17 +14,9 @@ pub(super) fn container(context: &BuildContext<'_>, index_container: &Value) -> 
     args.extend(backup.iter().map(|name| format!("--backup={name}")));
     args.extend(archive.iter().filter_map(|archive| archive.position).map(|position| format!("--position={position}")));
     args.extend(take_over.then(|| "--take-over".into()));
-    let copied = |field: &str| index_container.get(field).cloned().unwrap_or_default();
-    Some(json!({
-        "name": "restore",
-        "image": copied("image"),
-        "imagePullPolicy": copied("imagePullPolicy"),
-        "command": copied("command"),
-        "args": args,
-        "env": copied("env"),
-        "resources": copied("resources"),
-        "securityContext": copied("securityContext"),
-        "volumeMounts": copied("volumeMounts"),
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-    }))
+    let mut container = json!({ "name": "restore", "args": args, "terminationMessagePolicy": "FallbackToLogsOnError" });
+    for field in ["image", "imagePullPolicy", "command", "env", "resources", "securityContext", "volumeMounts"] {
+        container[field] = index_container[field].clone();
+    }
+    Some(container)
 }

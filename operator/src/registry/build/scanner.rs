@@ -58,15 +58,15 @@ pub fn build(
         }
     });
     // The ServiceAccounts of the registry, and the default one, may have a cloud identity.
-    let mut values =
-        vec![context.object("v1", "ServiceAccount", &name, json!({ "automountServiceAccountToken": false }))];
+    let mut values = vec![context.object("ServiceAccount", &name, json!({ "automountServiceAccountToken": false }))];
     values.extend(registry.spec.network_policy.enabled.then(|| network_policy(&context)));
-    values.push(context.object("apps/v1", "Deployment", &name, deployment));
+    values.push(context.object("Deployment", &name, deployment));
     values.into_iter().map(Object::new).collect()
 }
 
 fn network_policy(context: &BuildContext<'_>) -> Value {
-    let registry = json!({ "podSelector": { "matchLabels": context.names.selector(context.clients()) } });
+    let registry =
+        json!({ "podSelector": { "matchLabels": context.names.selector(Component::for_clients(context.registry)) } });
     let body = json!({
         "spec": {
             "podSelector": { "matchLabels": context.names.selector(Component::Scanner) },
@@ -74,7 +74,7 @@ fn network_policy(context: &BuildContext<'_>) -> Value {
             "egress": [{ "to": [registry], "ports": [{ "port": CLIENT_PORT, "protocol": "TCP" }] }],
         }
     });
-    context.object("networking.k8s.io/v1", "NetworkPolicy", &context.names.scanner(), body)
+    context.object("NetworkPolicy", &context.names.scanner(), body)
 }
 
 fn template(context: &BuildContext<'_>, scanning: &Scanning, connection: Connection<'_>) -> Value {
@@ -103,9 +103,6 @@ fn template(context: &BuildContext<'_>, scanning: &Scanning, connection: Connect
         spec["dnsConfig"] = json!({ "nameservers": ["127.0.0.1"] });
     }
     placement::place(&mut spec, context, Component::Scanner, settings, Revision::Current);
-    if let Some(class) = &settings.priority_class_name {
-        spec["priorityClassName"] = json!(class);
-    }
     // The init container has the image of the registry.
     let mut pull_secrets = settings.image_pull_secrets.clone();
     pull_secrets.extend(
@@ -114,9 +111,7 @@ fn template(context: &BuildContext<'_>, scanning: &Scanning, connection: Connect
     if !pull_secrets.is_empty() {
         spec["imagePullSecrets"] = json!(pull_secrets);
     }
-    let mut labels = settings.labels.clone();
-    labels.extend(context.names.labels());
-    labels.extend(context.names.selector(Component::Scanner));
+    let mut labels = context.labels(Component::Scanner, &settings.labels);
     // Pods with this label may connect to the index, and Prometheus scrapes them.
     labels.remove(REGISTRY_LABEL);
     let mut annotations = settings.annotations.clone();

@@ -3,7 +3,6 @@
 use serde_json::{Value, json};
 
 use super::{BuildContext, ingress};
-use crate::crd::exposure::ServiceType;
 use crate::kubernetes::names::{ADMIN_PORT, Component, METRICS_LABEL, PEER_PORT, REGISTRY_LABEL};
 
 pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
@@ -12,12 +11,8 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     if let Some(node_port) = service.node_port {
         port["nodePort"] = json!(node_port);
     }
-    let kind = match service.kind {
-        ServiceType::ClusterIP => "ClusterIP",
-        ServiceType::NodePort => "NodePort",
-        ServiceType::LoadBalancer => "LoadBalancer",
-    };
-    let mut spec = json!({ "type": kind, "selector": context.names.selector(context.clients()), "ports": [port] });
+    let selector = context.names.selector(Component::for_clients(context.registry));
+    let mut spec = json!({ "type": service.kind, "selector": selector, "ports": [port] });
     if let Some(class) = &service.load_balancer_class {
         spec["loadBalancerClass"] = json!(class);
     }
@@ -27,7 +22,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     if let Some(policy) = service.external_traffic_policy {
         spec["externalTrafficPolicy"] = json!(policy);
     }
-    let mut clients = context.object("v1", "Service", &context.names.registry(), json!({ "spec": spec }));
+    let mut clients = context.object("Service", &context.names.registry(), json!({ "spec": spec }));
     let annotations = ingress::service_annotations(context);
     if !annotations.is_empty() {
         clients["metadata"]["annotations"] = json!(annotations);
@@ -38,7 +33,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
             "clusterIP": "None",
             // Index nodes must resolve each other before they are ready: they become ready by connecting to each other.
             "publishNotReadyAddresses": true,
-            "selector": context.names.selector(if context.is_single() { Component::All } else { Component::Index }),
+            "selector": context.names.selector(context.stateful()),
             "ports": [{ "name": "peers", "port": PEER_PORT, "targetPort": PEER_PORT, "protocol": "TCP" }],
         }
     });
@@ -51,7 +46,7 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
             "ports": [{ "name": "admin", "port": ADMIN_PORT, "targetPort": "admin", "protocol": "TCP" }],
         }
     });
-    let mut metrics = context.object("v1", "Service", &context.names.metrics(), metrics);
+    let mut metrics = context.object("Service", &context.names.metrics(), metrics);
     metrics["metadata"]["labels"][METRICS_LABEL] = json!("true");
-    vec![clients, context.object("v1", "Service", &context.names.index(), headless), metrics]
+    vec![clients, context.object("Service", &context.names.index(), headless), metrics]
 }

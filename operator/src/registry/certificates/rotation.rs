@@ -222,10 +222,8 @@ fn all_loaded(
         }
         let component = if wanted.secret == names.peers(Component::Index) {
             Component::Index
-        } else if registry.spec.is_single() {
-            Component::All
         } else {
-            Component::Registry
+            Component::for_clients(registry)
         };
         if wanted.is_web && is_trust {
             nodes_trust(registry, observed, authority)?;

@@ -12,7 +12,6 @@ use super::ca_rotation::{CERTIFICATE_LIFETIME_DAYS, CertificateAuthority, SECOND
 use super::issue::{self, IssueError};
 use super::{CertificateRequest, CertificateSecret};
 use crate::crd::Registry;
-use crate::kubernetes::names::Names;
 use crate::kubernetes::object::Object;
 use crate::registry::build::object;
 
@@ -58,17 +57,13 @@ pub fn ca_secret(
     authority: &CertificateAuthority,
 ) -> Result<Object, serde_json::Error> {
     let text = serde_json::to_string(authority)?;
-    Ok(secret(
-        registry,
-        name,
-        "Opaque",
-        &BTreeMap::new(),
-        [(CA_KEY.into(), text), (CA_CERTIFICATES_KEY.into(), authority.trusted_certificates())].into(),
-    ))
+    let data = [(CA_KEY.into(), text), (CA_CERTIFICATES_KEY.into(), authority.trusted_certificates())];
+    Ok(secret(registry, name, "Opaque", None, data.into()))
 }
 
 /// When the certificates of a Secret expire, in seconds since the Unix epoch. `None` if the operator did not issue
 /// them.
+#[cfg(test)]
 pub fn expires_at(secret: &Secret) -> Option<i64> {
     note(secret).map(|note| note.until)
 }
@@ -114,8 +109,7 @@ pub fn certificate_secret(
     };
     data.insert(if wanted.is_web { CA_CERTIFICATES_KEY } else { "ca.pem" }.into(), authority.trusted_certificates());
     let kind = if wanted.is_web { "kubernetes.io/tls" } else { "Opaque" };
-    let annotations = [(ISSUED_ANNOTATION.to_owned(), json!(note).to_string())].into();
-    Ok(secret(registry, &wanted.secret, kind, &annotations, data))
+    Ok(secret(registry, &wanted.secret, kind, Some((ISSUED_ANNOTATION, json!(note).to_string())), data))
 }
 
 fn sum<'a>(files: impl Iterator<Item = &'a [u8]>) -> String {
@@ -138,15 +132,14 @@ pub fn secret(
     registry: &Registry,
     name: &str,
     kind: &str,
-    annotations: &BTreeMap<String, String>,
+    annotation: Option<(&str, String)>,
     data: BTreeMap<String, String>,
 ) -> Object {
-    let names = Names::of(registry);
     let data: BTreeMap<String, ByteString> =
         data.into_iter().map(|(key, text)| (key, ByteString(text.into_bytes()))).collect();
-    let mut value = object(registry, &names, "v1", "Secret", name, json!({ "type": kind, "data": data }));
-    if !annotations.is_empty() {
-        value["metadata"]["annotations"] = json!(annotations);
+    let mut value = object(registry, "Secret", name, json!({ "type": kind, "data": data }));
+    if let Some((key, text)) = annotation {
+        value["metadata"]["annotations"] = json!({ key: text });
     }
     Object::new(value)
 }
