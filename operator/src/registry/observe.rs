@@ -95,6 +95,10 @@ impl Observed {
         self.objects.get(&(Kind::named(kind)?, name.to_owned()))
     }
 
+    pub fn json(&self, kind: &str, name: &str) -> Option<serde_json::Value> {
+        self.object(kind, name).map(to_json)
+    }
+
     /// The objects to compare the desired ones with.
     pub fn live(&self) -> Live<'_> {
         Live { objects: &self.objects, secrets: &self.secrets }
@@ -102,8 +106,7 @@ impl Observed {
 
     /// The IP address of the Service for clients.
     pub fn service_address(&self, names: &Names) -> Option<IpAddr> {
-        let service = to_json(self.object("Service", &names.registry())?);
-        service.pointer("/spec/clusterIP")?.as_str()?.parse().ok()
+        self.json("Service", &names.registry())?.pointer("/spec/clusterIP")?.as_str()?.parse().ok()
     }
 
     pub fn pods_of(&self, names: &Names, component: Component) -> impl Iterator<Item = &Pod> {

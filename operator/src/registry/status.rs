@@ -18,7 +18,6 @@ use crate::crd::Registry;
 use crate::crd::exposure::ServiceType;
 use crate::crd::status::{Endpoint, IndexStatus, MemberStatus, NodesStatus, RegistryStatus};
 use crate::kubernetes::names::{CONTAINER, Component, Names};
-use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
@@ -233,7 +232,7 @@ fn endpoints(registry: &Registry, observed: &Observed, names: &Names, has_trust:
 
 /// The node port of the Service for clients, once the API server has chosen it.
 fn node_port(observed: &Observed, names: &Names) -> Option<u64> {
-    to_json(observed.object("Service", &names.registry())?).pointer("/spec/ports/0/nodePort")?.as_u64()
+    observed.json("Service", &names.registry())?.pointer("/spec/ports/0/nodePort")?.as_u64()
 }
 
 impl RegistryStatus {

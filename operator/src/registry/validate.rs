@@ -131,9 +131,15 @@ fn settings(registry: &Registry, problems: &mut Vec<ValidationError>) {
             set.push(format!("{key}={value}"));
         }
     }
+    configuration("spec.settings", set, problems);
+}
+
+/// Checks the settings that a field stands for, as the server would.
+fn configuration(field: &str, set: Vec<String>, problems: &mut Vec<ValidationError>) {
+    let mut report = |message: String| problems.push(ValidationError { reason: "InvalidSettings", message });
     match load::load(&load::Sources { set, ..load::Sources::default() }) {
-        Ok(config) => check(&config).into_iter().for_each(|problem| report(format!("spec.settings: {problem}"))),
-        Err(error) => report(error.with_place("spec.settings").to_string()),
+        Ok(config) => check(&config).into_iter().for_each(|problem| report(format!("{field}: {problem}"))),
+        Err(error) => report(error.with_place(field).to_string()),
     }
 }
 
@@ -165,14 +171,10 @@ fn ldap_server(registry: &Registry, problems: &mut Vec<ValidationError>) {
         let message = "spec.access.ldap.url: the address is ambiguous, or belongs to the Kubernetes node or to the cluster itself: use the host name or the IP address of the LDAP server";
         problems.push(ValidationError { reason: "ForbiddenEndpoint", message: message.into() });
     }
-    let mut report = |message: String| problems.push(ValidationError { reason: "InvalidSettings", message });
     let mut set: Vec<_> = ldap_keys(ldap).into_iter().map(|(key, value)| format!("{key}={value}")).collect();
     // The value does not matter for the validation.
     set.extend(ldap.bind_password.iter().map(|_| "access.ldap.bind_password=x".to_owned()));
-    match load::load(&load::Sources { set, ..load::Sources::default() }) {
-        Ok(config) => check(&config).into_iter().for_each(|problem| report(format!("spec.access.ldap: {problem}"))),
-        Err(error) => report(error.with_place("spec.access.ldap").to_string()),
-    }
+    configuration("spec.access.ldap", set, problems);
 }
 
 /// The host of an endpoint, if it is a host name or an IP address in the usual notation, with an optional port. Any
@@ -306,29 +308,29 @@ fn pods(field: &str, pods: &Pods, problems: &mut Vec<ValidationError>) {
             report(&format!("annotations: {name}: {value}"));
         }
     }
-    if let Some(context) = &pods.security_context {
-        pod_context(context).into_iter().for_each(&mut report);
+    for what in pods.security_context.iter().flat_map(pod_context) {
+        report(&format!("securityContext.{what}"));
     }
-    if let Some(context) = &pods.container_security_context {
-        container_context(context).into_iter().for_each(&mut report);
+    for what in pods.container_security_context.iter().flat_map(container_context) {
+        report(&format!("containerSecurityContext.{what}"));
     }
 }
 
 fn pod_context(context: &PodSecurityContext) -> Vec<&'static str> {
     let mut found = Vec::new();
     let mut report_if = |is: bool, what| found.extend(is.then_some(what));
-    report_if(context.run_as_user == Some(0), "securityContext.runAsUser: 0");
-    report_if(context.run_as_non_root == Some(false), "securityContext.runAsNonRoot: false");
-    report_if(context.sysctls.as_ref().is_some_and(|sysctls| !sysctls.is_empty()), "securityContext.sysctls");
-    report_if(context.windows_options.is_some(), "securityContext.windowsOptions");
-    report_if(context.se_linux_options.as_ref().is_some_and(is_forbidden_label), "securityContext.seLinuxOptions");
+    report_if(context.run_as_user == Some(0), "runAsUser: 0");
+    report_if(context.run_as_non_root == Some(false), "runAsNonRoot: false");
+    report_if(context.sysctls.as_ref().is_some_and(|sysctls| !sysctls.is_empty()), "sysctls");
+    report_if(context.windows_options.is_some(), "windowsOptions");
+    report_if(context.se_linux_options.as_ref().is_some_and(is_forbidden_label), "seLinuxOptions");
     report_if(
-        is_unconfined(context.seccomp_profile.as_ref().map(|profile| profile.type_.as_str())),
-        "securityContext.seccompProfile: Unconfined",
+        context.seccomp_profile.as_ref().is_some_and(|it| it.type_ == "Unconfined"),
+        "seccompProfile: Unconfined",
     );
     report_if(
-        is_unconfined(context.app_armor_profile.as_ref().map(|profile| profile.type_.as_str())),
-        "securityContext.appArmorProfile: Unconfined",
+        context.app_armor_profile.as_ref().is_some_and(|it| it.type_ == "Unconfined"),
+        "appArmorProfile: Unconfined",
     );
     found
 }
@@ -336,31 +338,22 @@ fn pod_context(context: &PodSecurityContext) -> Vec<&'static str> {
 fn container_context(context: &SecurityContext) -> Vec<&'static str> {
     let mut found = Vec::new();
     let mut report_if = |is: bool, what| found.extend(is.then_some(what));
-    report_if(context.privileged == Some(true), "containerSecurityContext.privileged: true");
+    report_if(context.privileged == Some(true), "privileged: true");
+    report_if(context.allow_privilege_escalation == Some(true), "allowPrivilegeEscalation: true");
+    report_if(context.run_as_user == Some(0), "runAsUser: 0");
+    report_if(context.run_as_non_root == Some(false), "runAsNonRoot: false");
+    report_if(context.capabilities.is_some(), "capabilities");
+    report_if(context.read_only_root_filesystem == Some(false), "readOnlyRootFilesystem: false");
+    report_if(context.proc_mount.is_some(), "procMount");
+    report_if(context.windows_options.is_some(), "windowsOptions");
+    report_if(context.se_linux_options.as_ref().is_some_and(is_forbidden_label), "seLinuxOptions");
     report_if(
-        context.allow_privilege_escalation == Some(true),
-        "containerSecurityContext.allowPrivilegeEscalation: true",
-    );
-    report_if(context.run_as_user == Some(0), "containerSecurityContext.runAsUser: 0");
-    report_if(context.run_as_non_root == Some(false), "containerSecurityContext.runAsNonRoot: false");
-    report_if(context.capabilities.is_some(), "containerSecurityContext.capabilities");
-    report_if(
-        context.read_only_root_filesystem == Some(false),
-        "containerSecurityContext.readOnlyRootFilesystem: false",
-    );
-    report_if(context.proc_mount.is_some(), "containerSecurityContext.procMount");
-    report_if(context.windows_options.is_some(), "containerSecurityContext.windowsOptions");
-    report_if(
-        context.se_linux_options.as_ref().is_some_and(is_forbidden_label),
-        "containerSecurityContext.seLinuxOptions",
+        context.seccomp_profile.as_ref().is_some_and(|it| it.type_ == "Unconfined"),
+        "seccompProfile: Unconfined",
     );
     report_if(
-        is_unconfined(context.seccomp_profile.as_ref().map(|profile| profile.type_.as_str())),
-        "containerSecurityContext.seccompProfile: Unconfined",
-    );
-    report_if(
-        is_unconfined(context.app_armor_profile.as_ref().map(|profile| profile.type_.as_str())),
-        "containerSecurityContext.appArmorProfile: Unconfined",
+        context.app_armor_profile.as_ref().is_some_and(|it| it.type_ == "Unconfined"),
+        "appArmorProfile: Unconfined",
     );
     found
 }
@@ -372,10 +365,6 @@ fn is_forbidden_label(options: &SELinuxOptions) -> bool {
     !CONTAINER_TYPES.contains(&options.type_.as_deref().unwrap_or_default())
         || is_set(&options.user)
         || is_set(&options.role)
-}
-
-fn is_unconfined(kind: Option<&str>) -> bool {
-    kind == Some("Unconfined")
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use serde_json::Value;
 use super::template_hash;
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names, TEMPLATE_ANNOTATION};
-use crate::kubernetes::object::to_json;
 use crate::registry::observe::Observed;
 
 /// The annotation on an HTTPRoute whose Gateway rejected `timeouts`.
@@ -42,7 +41,7 @@ impl ObservedState {
         for component in [Component::Index, Component::Registry, Component::All] {
             let workload = names.workload(component);
             let kind = if component == Component::Registry { "Deployment" } else { "StatefulSet" };
-            let template = match observed.object(kind, &workload).map(to_json) {
+            let template = match observed.json(kind, &workload) {
                 Some(workload) => template_hash(&workload).map(str::to_owned),
                 // The workload is being recreated without its pods.
                 None => observed
@@ -65,7 +64,7 @@ fn timeouts(names: &Names, observed: &Observed) -> Timeouts {
     if observed.object("BackendTLSPolicy", &names.registry()).is_none() {
         return Timeouts::Unknown;
     }
-    let Some(route) = observed.object("HTTPRoute", &names.registry()).map(to_json) else { return Timeouts::Supported };
+    let Some(route) = observed.json("HTTPRoute", &names.registry()) else { return Timeouts::Supported };
     let parents = route.pointer("/status/parents").and_then(Value::as_array);
     let rejects = |parent: &Value| {
         let controller = parent.get("controllerName").and_then(Value::as_str).unwrap_or_default();

@@ -14,7 +14,7 @@ use rustls::pki_types::pem::PemObject;
 
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
-use crate::kubernetes::object::{Object, to_json};
+use crate::kubernetes::object::Object;
 use crate::nodes::objects::ReportResult;
 use crate::registry::certificates::ca_rotation::{
     CertificateAuthority, MAX_CLOCK_SKEW_SECONDS, RotationFacts, RotationStep, SECONDS_PER_DAY,
@@ -110,7 +110,7 @@ fn user_trust(secret: &Secret) -> Result<Option<String>, String> {
 
 /// The CA certificates that are currently published for clients.
 fn published_trust(names: &Names, observed: &Observed) -> Option<String> {
-    let map = to_json(observed.object("ConfigMap", &names.ca_config_map())?);
+    let map = observed.json("ConfigMap", &names.ca_config_map())?;
     Some(map.pointer("/data/ca.crt")?.as_str()?.to_owned())
 }
 

@@ -42,7 +42,7 @@ pub async fn read_causes(client: &Client, registry: &Registry, observed: &mut Ob
             observed.events.insert((kind, name), event);
         }
     }
-    let ingress = observed.object("Ingress", &Names::of(registry).registry()).map(to_json);
+    let ingress = observed.json("Ingress", &Names::of(registry).registry());
     if ingress.is_some_and(|ingress| !has_address(&ingress)) {
         let classes = Api::<IngressClass>::all(client.clone()).list(&ListParams::default()).await;
         observed.ingress_classes = classes.ok().map(|classes| classes.iter().map(class).collect());

@@ -14,7 +14,6 @@ use crate::crd::Registry;
 use crate::crd::index::{FeatureLevel, Volume};
 use crate::crd::quantity::bytes;
 use crate::kubernetes::names::{Component, MEMBER_LEFT_ANNOTATION, Names, TEMPLATE_ANNOTATION};
-use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::{is_ready, started_within, unschedulable};
 use crate::registry::observe::index_nodes::NodeStatuses;
 use crate::registry::observe::{Class, Observed, ordinal};
@@ -116,7 +115,7 @@ fn has_earlier_volumes(registry: &Registry, observed: &Observed) -> bool {
 
 /// The existing StatefulSet of a Registry.
 pub fn stateful_set(registry: &Registry, observed: &Observed) -> Option<Value> {
-    observed.object("StatefulSet", &Names::of(registry).stateful_set(registry)).map(to_json)
+    observed.json("StatefulSet", &Names::of(registry).stateful_set(registry))
 }
 
 fn claims(workload: &str, observed: &Observed) -> Vec<Claim> {

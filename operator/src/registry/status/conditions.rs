@@ -9,8 +9,8 @@ use super::problems::storage_failure;
 use super::spread::spread;
 use super::{ConditionDraft, Findings, scanning};
 use crate::crd::Registry;
+use crate::crd::status::{NodeStatus, NodesStatus};
 use crate::kubernetes::names::{Component, Names};
-use crate::kubernetes::object::to_json;
 use crate::nodes::objects;
 use crate::registry::certificates::in_use;
 use crate::registry::observe::Observed;
@@ -91,6 +91,7 @@ fn ready(
     let is_built = is_bootstrapped && (lost.is_some() || ready > 0);
     // A bootstrapped registry without a leader is not ready, whatever the state of the bucket.
     let cause = root_cause(found).filter(|cause| lost.is_none() || !is_bootstrapped || cause.reason != "StoreFails");
+    let count = format!("{ready} of {wanted} pods that serve clients are ready");
     match (found.validation_errors.first(), lost) {
         (Some(problem), _) if !is_built => ConditionDraft::new(kind, "False", problem.reason, &problem.message),
         (_, Some(quorum)) => match cause {
@@ -100,21 +101,14 @@ fn ready(
             None => ConditionDraft::new(kind, "False", &quorum.reason, &quorum.message),
         },
         _ if let (true, Some(cause)) = (ready < wanted.min(1), cause) => {
-            let message = format!("{}; {ready} of {wanted} pods that serve clients are ready", cause.message);
-            ConditionDraft::new(kind, "False", &cause.reason, message)
+            ConditionDraft::new(kind, "False", &cause.reason, format!("{}; {count}", cause.message))
         }
         _ if ready < wanted.min(1) => {
             let why = pods_of_clients(registry, observed).into_iter().find_map(why_pod_waits);
             let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-            let message = format!("{ready} of {wanted} pods that serve clients are ready{why}");
-            ConditionDraft::new(kind, "False", "NoPodsReady", message)
+            ConditionDraft::new(kind, "False", "NoPodsReady", format!("{count}{why}"))
         }
-        _ if ready < wanted => ConditionDraft::new(
-            kind,
-            "True",
-            "SomePodsReady",
-            format!("{ready} of {wanted} pods that serve clients are ready"),
-        ),
+        _ if ready < wanted => ConditionDraft::new(kind, "True", "SomePodsReady", count),
         _ => ConditionDraft::new(kind, "True", "Serving", format!("{ready} of {wanted} pods serve clients")),
     }
 }
@@ -126,6 +120,9 @@ fn progressing(registry: &Registry, observed: &Observed, found: &Findings<'_>, n
     let recent = found.recent_problems.iter().map(|problem| problem.message.clone());
     let rollout = describe_rollout(registry, observed).or_else(|| describe_stopping_pod(registry, observed, now));
     let all: Vec<String> = steps.chain(rollout).chain(recent).chain(changed).collect();
+    let mismatch = |reason: &str, why: &str| {
+        ConditionDraft::new(kind, "False", reason, format!("the registry does not match its spec: {why}"))
+    };
     let blocked = "changes are blocked until this is fixed";
     match (found.validation_errors.first(), &found.certificates) {
         _ if registry.spec.paused => {
@@ -138,19 +135,9 @@ fn progressing(registry: &Registry, observed: &Observed, found: &Findings<'_>, n
         _ if !all.is_empty() => ConditionDraft::new(kind, "True", "Working", all.join("; ")),
         _ => match (&found.waits_for_turn, found.problems.first()) {
             (Some(why), _) => ConditionDraft::new(kind, "False", "WaitsForTurn", why),
-            (None, Some(problem)) => ConditionDraft::new(
-                kind,
-                "False",
-                &problem.reason,
-                format!("the registry does not match its spec: {}", problem.message),
-            ),
+            (None, Some(problem)) => mismatch(&problem.reason, &problem.message),
             (None, None) => match registry.spec.configures_nodes().then(|| nodes(observed, found)) {
-                Some(nodes) if nodes.status == "False" => ConditionDraft::new(
-                    kind,
-                    "False",
-                    &nodes.reason,
-                    format!("the registry does not match its spec: {}", nodes.message),
-                ),
+                Some(nodes) if nodes.status == "False" => mismatch(&nodes.reason, &nodes.message),
                 _ => ConditionDraft::new(kind, "False", "AtRest", "the registry matches its spec"),
             },
         },
@@ -173,34 +160,21 @@ fn certificates(registry: &Registry, found: &Findings<'_>, now: i64) -> Conditio
 }
 
 fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
-    let kind = "NodesTrust";
-    if let Err(why) = &found.may_configure_nodes {
-        return ConditionDraft::new(kind, "False", "NotAllowed", why);
-    }
-    let status = objects::status(&observed.reports);
-    match status.failing.first() {
-        Some(node) => ConditionDraft::new(
-            kind,
-            "False",
-            "NodesFail",
-            format!("{} Kubernetes nodes are configured; {}: {}", status.trusting, node.name, node.message),
-        ),
-        None if observed.outdated_agents > 0 => ConditionDraft::new(
-            kind,
-            "Unknown",
-            "Updating",
-            format!("{} Kubernetes nodes do not have the latest spec.nodes yet", observed.outdated_agents),
-        ),
-        None if observed.reports.is_empty() => {
-            ConditionDraft::new(kind, "Unknown", "NothingReported", "no Kubernetes node has reported yet")
+    let NodesStatus { trusting, failing } = objects::status(&observed.reports);
+    let (status, reason, message) = match (&found.may_configure_nodes, failing.first(), observed.outdated_agents) {
+        (Err(why), ..) => ("False", "NotAllowed", why.clone()),
+        (_, Some(NodeStatus { name, message, .. }), _) => {
+            ("False", "NodesFail", format!("{trusting} Kubernetes nodes are configured; {name}: {message}"))
         }
-        None => ConditionDraft::new(
-            kind,
-            "True",
-            "NodesTold",
-            format!("{} Kubernetes nodes are configured to pull from the registry", status.trusting),
-        ),
-    }
+        (.., outdated @ 1..) => {
+            ("Unknown", "Updating", format!("{outdated} Kubernetes nodes do not have the latest spec.nodes yet"))
+        }
+        _ if observed.reports.is_empty() => {
+            ("Unknown", "NothingReported", "no Kubernetes node has reported yet".into())
+        }
+        _ => ("True", "NodesTold", format!("{trusting} Kubernetes nodes are configured to pull from the registry")),
+    };
+    ConditionDraft::new("NodesTrust", status, reason, message)
 }
 
 /// `StorageReachable` depends on the reports of all pods that answer.
@@ -254,7 +228,7 @@ pub(super) fn quorum(view: &IndexState) -> ConditionDraft {
 }
 
 pub(super) fn pods_of_clients<'a>(registry: &Registry, observed: &'a Observed) -> Vec<&'a Pod> {
-    let component = if registry.spec.is_single() { Component::All } else { Component::Registry };
+    let component = Component::for_clients(registry);
     let names = Names::of(registry);
     observed.pods_of(&names, component).filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect()
 }
@@ -262,7 +236,7 @@ pub(super) fn pods_of_clients<'a>(registry: &Registry, observed: &'a Observed) -
 /// The workload that serves clients: a Deployment, or the StatefulSet of a single pod.
 pub(super) fn workload(registry: &Registry, observed: &Observed) -> Option<Value> {
     let kind = if registry.spec.is_single() { "StatefulSet" } else { "Deployment" };
-    observed.object(kind, &Names::of(registry).registry()).map(to_json)
+    observed.json(kind, &Names::of(registry).registry())
 }
 
 /// Describes the rollout of the pods that serve clients, if one is in progress.

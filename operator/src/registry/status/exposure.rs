@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
-use crate::kubernetes::object::to_json;
 use crate::registry::observe::Observed;
 use crate::registry::observe::warning_events::has_address;
 use crate::runtime::problem::Problem;
@@ -19,7 +18,7 @@ const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 pub(super) fn problems(registry: &Registry, observed: &Observed, same_host: Option<&str>) -> Vec<Problem> {
     let name = Names::of(registry).registry();
-    let live = |kind: &str| observed.object(kind, &name).map(to_json);
+    let live = |kind: &str| observed.json(kind, &name);
     let mut problems = Vec::new();
     let event = observed.events.get(&("Service".to_owned(), name.clone()));
     problems.extend(live("Service").and_then(|service| missing_address(&name, &service, event)));

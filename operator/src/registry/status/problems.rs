@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::Value;
 
@@ -27,6 +26,7 @@ const SCHEDULING_GRACE: Duration = Duration::from_secs(10);
 
 /// All problems, the most severe first.
 pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) -> Vec<Problem> {
+    let lasting = |reason, grace| move |why: String| Problem::of_reason(reason, why).with_grace_period(grace);
     let mut problems: Vec<Problem> =
         found.validation_errors.iter().map(|problem| Problem::new(problem.reason, problem.message.clone())).collect();
     problems.extend(found.view.and_then(lost_quorum));
@@ -34,27 +34,16 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
         Problem::without_numbers("StoreFails", "", why, format!("{pod} cannot use the object storage: {why}"))
             .with_grace_period(ELECTION_GRACE)
     }));
-    problems.extend(
-        rejected_pods(registry, observed)
-            .map(|why| Problem::of_reason("FailedCreate", why).with_grace_period(SCHEDULING_GRACE)),
-    );
-    problems.extend(
-        found
-            .view
-            .and_then(unhealthy_nodes)
-            .map(|why| Problem::of_reason("NodesUnwell", why).with_grace_period(RESTART_GRACE)),
-    );
+    problems.extend(rejected_pods(registry, observed).map(lasting("FailedCreate", SCHEDULING_GRACE)));
+    problems.extend(found.view.and_then(unhealthy_nodes).map(lasting("NodesUnwell", RESTART_GRACE)));
     problems.extend(
         missing_storage_class(observed)
             .map(|why| Problem::new("StorageClassMissing", why).with_grace_period(SCHEDULING_GRACE)),
     );
-    problems.extend(
-        missing_volume(observed)
-            .map(|why| Problem::of_reason("ProvisioningFailed", why).with_grace_period(SCHEDULING_GRACE)),
-    );
-    problems.extend(found.failed.iter().map(|why| Problem::without_numbers("ApplyFailed", "", why, why.clone())));
+    problems.extend(missing_volume(observed).map(lasting("ProvisioningFailed", SCHEDULING_GRACE)));
+    problems.extend(found.failed.iter().map(|why| Problem::of_error("ApplyFailed", why)));
     let certificates = found.certificates.as_ref().err();
-    problems.extend(certificates.map(|why| Problem::without_numbers("CertificatesFailed", "", why, why.clone())));
+    problems.extend(certificates.map(|why| Problem::of_error("CertificatesFailed", why)));
     problems.extend(found.unusable_trust.iter().map(|why| Problem::new("TrustUnreadable", why)));
     problems.extend(found.plan.refused.iter().map(|(action, refusal)| {
         let what = format!("{action} {}", refusal.guard);
@@ -74,10 +63,7 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
     problems.extend(found.missing_kinds.iter().map(|why| Problem::new("KindMissing", why)));
     let killed = observed.pods.iter().filter_map(|pod| Some((pod.name_any(), killed_for_memory(pod, observed.at)?)));
     problems.extend(killed.take(1).map(|(pod, why)| Problem::of_reason("OOMKilled", format!("{pod}: {why}"))));
-    problems.extend(
-        unready_pods(registry, observed)
-            .map(|why| Problem::of_reason("PodsUnwell", why).with_grace_period(SCHEDULING_GRACE)),
-    );
+    problems.extend(unready_pods(registry, observed).map(lasting("PodsUnwell", SCHEDULING_GRACE)));
     problems.extend(exposure::problems(registry, observed, found.same_host.as_deref()));
     problems
 }
@@ -123,10 +109,7 @@ fn rejected_pods(registry: &Registry, observed: &Observed) -> Option<String> {
     let names = Names::of(registry);
     let deployment_failure = || {
         let live = workload(registry, observed)?;
-        let conditions = live.pointer("/status/conditions").and_then(Value::as_array)?;
-        let failure = conditions
-            .iter()
-            .find(|condition| condition["type"] == "ReplicaFailure" && condition["status"] == "True")?;
+        let failure = replica_failure(&live)?;
         let field_of = |key: &str| failure[key].as_str().unwrap_or_default().to_owned();
         Some((names.registry(), "spec.pods", format!("{}: {}", field_of("reason"), field_of("message"))))
     };
@@ -139,6 +122,12 @@ fn rejected_pods(registry: &Registry, observed: &Observed) -> Option<String> {
     let (workload, field, why) = set_failure().or_else(deployment_failure)?;
     let solution = for_rejected_pods(&why, field).map(|advice| format!("; {advice}")).unwrap_or_default();
     Some(format!("pods of {workload} cannot be created: {why}{solution}"))
+}
+
+/// The condition of a Deployment whose pods cannot be created.
+pub(super) fn replica_failure(deployment: &Value) -> Option<&Value> {
+    let mut conditions = deployment.pointer("/status/conditions")?.as_array()?.iter();
+    conditions.find(|found| found["type"] == "ReplicaFailure" && found["status"] == "True")
 }
 
 /// A bootstrapped cluster without a leader.
@@ -163,14 +152,11 @@ fn unhealthy_nodes(view: &IndexState) -> Option<String> {
     (!all.is_empty()).then(|| all.join("; "))
 }
 
-fn pods_of_index<'a>(registry: &Registry, observed: &'a Observed) -> Vec<&'a Pod> {
-    observed.pods_of(&Names::of(registry), Component::Index).collect()
-}
-
 /// Why pods do not run, or why a new revision of the pods that serve clients does not become ready.
 fn unready_pods(registry: &Registry, observed: &Observed) -> Option<String> {
     let live = workload(registry, observed)?;
-    let pods = pods_of_clients(registry, observed).into_iter().chain(pods_of_index(registry, observed));
+    let names = Names::of(registry);
+    let pods = pods_of_clients(registry, observed).into_iter().chain(observed.pods_of(&names, Component::Index));
     let mut why: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for pod in pods.filter(|pod| !is_ready(pod)) {
         let event = || observed.events.get(&("Pod".to_owned(), pod.name_any())).cloned();

@@ -5,6 +5,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::advice::{for_rejected_pods, why_pod_waits};
+use super::problems::replica_failure;
 use super::{ConditionDraft, Findings};
 use crate::crd::Registry;
 use crate::crd::scanning::{DATABASE_HOST, Scanning, database_mirror};
@@ -92,9 +93,7 @@ fn of_applied(
 
 /// Why a quota or an admission rule rejects the pods.
 fn rejected_pods(deployment: &Value) -> Option<String> {
-    let mut conditions = deployment.pointer("/status/conditions")?.as_array()?.iter();
-    let why =
-        conditions.find(|found| found["type"] == "ReplicaFailure" && found["status"] == "True")?["message"].as_str()?;
+    let why = replica_failure(deployment)?["message"].as_str()?;
     let advice = for_rejected_pods(why, "spec.scanning").map(|advice| format!("; {advice}")).unwrap_or_default();
     Some(format!("pods of the scanners cannot be created: {why}{advice}"))
 }

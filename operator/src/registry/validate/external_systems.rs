@@ -8,6 +8,7 @@ use roadstead_config::input::pem;
 
 use super::ValidationError;
 use crate::crd::Registry;
+use crate::crd::storage::S3;
 
 pub(super) fn validate_external_systems(
     registry: &Registry,
@@ -22,9 +23,7 @@ pub(super) fn validate_external_systems(
             ));
         }
     }
-    let Some(s3) = &registry.spec.storage.s3 else { return };
-    let Some(name) = &s3.ca_secret_name else { return };
-    let key = s3.ca_secret_key.as_deref().unwrap_or("ca.crt");
+    let Some((name, key)) = registry.spec.storage.s3.as_ref().and_then(S3::ca) else { return };
     let text = secrets.get(name).and_then(|secret| secret.data.as_ref()?.get(key));
     if let Some(error) = text.and_then(|text| pem::certificates(&text.0).err()) {
         report(format!(
