@@ -19,15 +19,15 @@ use serde_json::{Value, json};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
+use crate::crd::no_value::LAST_APPLIED_ANNOTATION;
 use crate::crd::{self, Registry};
-use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL, REGISTRY_NAMESPACE_LABEL};
+use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL};
 use crate::kubernetes::object::KINDS;
 use crate::kubernetes::redact::Redact;
+use crate::nodes::objects;
 
 /// The maximum number of lines of each log, the newest ones.
 const MAX_LOG_LINES: i64 = 5000;
-/// The annotation of `kubectl apply` that repeats the whole object, possibly with a secret.
-const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 const OPERATOR_SELECTOR: &str = "app.kubernetes.io/name=roadstead-operator";
 
 #[derive(Clone, Debug, Args)]
@@ -130,18 +130,12 @@ async fn collect_all<W: Write + Seek>(
     let registry = Api::<Registry>::namespaced(client.clone(), namespace).get(&args.name).await;
     report.put_or_note("registry.json", registry.map(|registry| text(&registry)))?;
     let all = ListParams::default();
+    let api = |kind| Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind);
     for names in crd::all().into_iter().map(|definition| definition.spec.names) {
         let Some(name) = names.plural.strip_prefix("registry") else { continue };
-        let kind = ApiResource::from_gvk_with_plural(
-            &GroupVersionKind::gvk(crd::GROUP, "v1alpha1", &names.kind),
-            &names.plural,
-        );
+        let kind = GroupVersionKind::gvk(crd::GROUP, "v1alpha1", &names.kind);
         report
-            .list(
-                &format!("{name}.json"),
-                &Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind),
-                &all,
-            )
+            .list(&format!("{name}.json"), &api(ApiResource::from_gvk_with_plural(&kind, &names.plural)), &all)
             .await?;
     }
     report.list("nodes.json", &Api::<Node>::all(client.clone()), &all).await?;
@@ -150,31 +144,21 @@ async fn collect_all<W: Write + Seek>(
     let secrets = Api::<Secret>::namespaced(client.clone(), namespace).list(&labeled).await;
     report.put_or_note("secrets.json", secrets.map(|secrets| secrets.items.iter().map(describe_secret).collect()))?;
     for kind in KINDS.into_iter().filter(|kind| kind.kind != "Secret") {
-        let api = Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind.resource());
-        let list = api.list(&labeled).await;
+        let list = api(kind.resource()).list(&labeled).await;
         if kind.optional && matches!(&list, Err(kube::Error::Api(status)) if status.code == 404) {
             continue; // the API is not installed
         }
         report.put_or_note(&format!("objects/{}.json", kind.plural), list.map(|list| to_json_lines(&list.items)))?;
     }
     collect_pods(report, client, namespace, &labeled, Some(5002)).await?;
-    let scanners = Names { name: args.name.clone(), namespace: namespace.into() }.selector_text(Component::Scanner);
+    let names = Names { name: args.name.clone(), namespace: namespace.into() };
+    let scanners = names.selector_text(Component::Scanner);
     collect_pods(report, client, namespace, &ListParams::default().labels(&scanners), None).await?;
     let operator = ListParams::default().labels(OPERATOR_SELECTOR);
     collect_pods(report, client, &args.operator_namespace, &operator, Some(8080)).await?;
-    collect_agents(report, client, args).await
-}
 
-/// Collects the agents of this registry and their reports.
-async fn collect_agents<W: Write + Seek>(
-    report: &mut ReportWriter<W>,
-    client: &Client,
-    args: &ReportArgs,
-) -> anyhow::Result<()> {
-    let labeled = ListParams::default()
-        .labels(&format!("{REGISTRY_LABEL}={},{REGISTRY_NAMESPACE_LABEL}={}", args.name, args.namespace));
-    let namespace = args.nodes_namespace.as_str();
-    let all = ListParams::default();
+    // The agents of this registry and their reports.
+    let (namespace, labeled) = (&args.nodes_namespace, ListParams::default().labels(&objects::selector(&names)));
     report.list("nodes/daemonsets.json", &Api::<DaemonSet>::namespaced(client.clone(), namespace), &labeled).await?;
     report.list("nodes/configmaps.json", &Api::<ConfigMap>::namespaced(client.clone(), namespace), &labeled).await?;
     report.list("nodes/events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
@@ -192,10 +176,7 @@ async fn collect_pods<W: Write + Seek>(
     let api = Api::<Pod>::namespaced(client.clone(), namespace);
     let pods = match api.list(selection).await {
         Ok(pods) => pods.items,
-        Err(error) => {
-            report.missing.push(format!("pods in {namespace}: {error}"));
-            return Ok(());
-        }
+        Err(error) => return report.put_or_note(&format!("pods in {namespace}"), Err(error)),
     };
     for pod in &pods {
         let name = pod.name_any();

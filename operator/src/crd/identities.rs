@@ -87,6 +87,6 @@ pub struct SecretKey {
     pub key: String,
 }
 
-fn password() -> String {
+pub(super) fn password() -> String {
     "password".into()
 }

@@ -25,31 +25,22 @@ const WORD_FIELDS: [&str; 13] = [
 
 /// The name and content of the file for each custom resource definition.
 pub fn files() -> Result<Vec<(String, String)>, serde_json::Error> {
-    super::all()
-        .into_iter()
-        .map(|crd| {
-            let name = format!("{}.yaml", crd.spec.names.plural);
-            let mut value = serde_json::to_value(&crd)?;
-            if let Some(versions) = value.pointer_mut("/spec/versions").and_then(Value::as_array_mut) {
-                for version in versions {
-                    if let Some(schema) = version.pointer_mut("/schema/openAPIV3Schema/properties") {
-                        tidy(schema, 0);
-                        for path in super::no_value::conditions(&crd.spec.names.kind) {
-                            keep_null(&mut schema["spec"], path);
-                        }
-                        // kstatus takes an object without `observedGeneration` for finished, even before the operator has seen it.
-                        schema["status"]["default"] = json!({ "observedGeneration": -1 });
-                    }
-                }
+    let mut files = Vec::new();
+    for crd in super::all() {
+        let mut value = serde_json::to_value(&crd)?;
+        let versions = value["spec"]["versions"].as_array_mut().into_iter().flatten();
+        for schema in versions.filter_map(|version| version.pointer_mut("/schema/openAPIV3Schema/properties")) {
+            tidy(schema, 0);
+            for path in super::no_value::conditions(&crd.spec.names.kind) {
+                keep_null(&mut schema["spec"], path);
             }
-            Ok((name, value))
-        })
-        .map(|file| file.and_then(|(name, value)| Ok((name, yaml(&value)?))))
-        .collect()
-}
-
-fn yaml(value: &Value) -> Result<String, serde_json::Error> {
-    serde_saphyr::to_string(value).map_err(serde::ser::Error::custom)
+            // kstatus takes an object without `observedGeneration` for finished, even before the operator has seen it.
+            schema["status"]["default"] = json!({ "observedGeneration": -1 });
+        }
+        let text = serde_saphyr::to_string(&value).map_err(serde::ser::Error::custom)?;
+        files.push((format!("{}.yaml", crd.spec.names.plural), text));
+    }
+    Ok(files)
 }
 
 /// The schema of the field at a path, in which `*` stands for the items of a list or a map.

@@ -5,6 +5,7 @@ use kube::{CustomResource, KubeSchema, ResourceExt};
 use serde::{Deserialize, Serialize};
 
 use super::access::Applied;
+use super::identities::password;
 
 /// A user account of a registry. The password comes from a Secret.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
@@ -82,10 +83,6 @@ impl PasswordSecret {
     pub fn secret(&self) -> &str {
         self.name.as_deref().or(self.secret_name.as_deref()).unwrap_or_default()
     }
-}
-
-fn password() -> String {
-    "password".into()
 }
 
 /// The observed state of a RegistryUser.

@@ -37,27 +37,8 @@ pub struct Change {
 /// Why an object could not be applied.
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
-    #[error("could not apply the {kind} {name}")]
-    Apply {
-        kind: &'static str,
-        name: String,
-        #[source]
-        source: kube::Error,
-    },
-    #[error("could not read the {kind} {name}")]
-    Read {
-        kind: &'static str,
-        name: String,
-        #[source]
-        source: kube::Error,
-    },
-    #[error("could not delete the {kind} {name}")]
-    Delete {
-        kind: &'static str,
-        name: String,
-        #[source]
-        source: kube::Error,
-    },
+    #[error("could not {verb} the {kind} {name}")]
+    Request { verb: &'static str, kind: &'static str, name: String, source: kube::Error },
     #[error("the {kind} {name} already exists and belongs to another owner: delete or rename it")]
     Foreign { kind: &'static str, name: String },
 }
@@ -132,7 +113,7 @@ impl Applier {
         match api.delete(&name, &with_uid(live.uid.as_deref().unwrap_or_default())).await {
             Ok(_) => Ok(Some(Change { reason: "Deleted", kind: kind.kind, name })),
             Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(None),
-            Err(source) => Err(ApplyError::Delete { kind: kind.kind, name, source }),
+            Err(source) => Err(ApplyError::Request { verb: "delete", kind: kind.kind, name, source }),
         }
     }
 
@@ -145,7 +126,7 @@ impl Applier {
         let ours = object.value.pointer("/metadata/ownerReferences/0/uid").and_then(Value::as_str);
         let (live, owner) = if object.kind.kind == "Secret" {
             let live = observed.secrets.get(&object.name);
-            (live.map(|secret| serde_json::to_value(secret).unwrap_or(Value::Null)), live.and_then(owner))
+            (live.map(to_json), live.and_then(owner))
         } else {
             let live = observed.objects.get(&(object.kind, object.name.clone()));
             (live.map(to_json), live.and_then(owner))
@@ -187,8 +168,7 @@ impl Applier {
         if matches!(&applied, Err(kube::Error::Api(status)) if is_unknown_to_admission(status)) {
             applied = api.patch(&object.name, &params, &Patch::Apply(&without_blocking(&object.value))).await;
         }
-        let applied =
-            applied.map_err(|source| ApplyError::Apply { kind: kind.kind, name: object.name.clone(), source })?;
+        let applied = applied.map_err(|source| failed("apply", object, source))?;
         let (uid, version) = (applied.uid().unwrap_or_default(), applied.resource_version().unwrap_or_default());
         let before = live.as_ref().and_then(|live| live.pointer("/metadata/resourceVersion")).and_then(Value::as_str);
         let is_same = before == Some(version.as_str());
@@ -218,12 +198,9 @@ impl Applier {
     /// Whether an object of this name exists without the operator's labels, and belongs to another owner.
     async fn is_foreign(&self, names: &Names, object: &Object, observed: &Live<'_>) -> Result<bool, ApplyError> {
         let ours = object.value.pointer("/metadata/ownerReferences/0/uid").and_then(Value::as_str);
-        let (kind, name) = (object.kind.kind, &object.name);
-        let live = self.api(&names.namespace, object.kind).get_opt(name).await;
-        let live = live.map_err(|source| ApplyError::Read { kind, name: name.clone(), source })?;
-        let Some(live) = live else { return Ok(false) };
+        let Some(live) = self.get(&names.namespace, object).await? else { return Ok(false) };
         // The operator takes over a Secret that cert-manager issued for this Registry.
-        let certificate_name = live.annotations().get(CERT_MANAGER_ANNOTATION).filter(|_| kind == "Secret");
+        let certificate_name = live.annotations().get(CERT_MANAGER_ANNOTATION).filter(|_| object.kind.kind == "Secret");
         let certificate =
             certificate_name.and_then(|name| observed.objects.get(&(Kind::named("Certificate")?, name.clone())));
         if certificate.is_some_and(|certificate| owner(certificate) == ours) {
@@ -234,9 +211,18 @@ impl Applier {
         Ok(owner(&live).is_none_or(|owner| Some(owner) != ours))
     }
 
-    pub fn api(&self, namespace: &str, kind: Kind) -> Api<DynamicObject> {
+    /// Reads the live object of the same kind and name.
+    pub async fn get(&self, namespace: &str, object: &Object) -> Result<Option<DynamicObject>, ApplyError> {
+        self.api(namespace, object.kind).get_opt(&object.name).await.map_err(|source| failed("read", object, source))
+    }
+
+    fn api(&self, namespace: &str, kind: Kind) -> Api<DynamicObject> {
         Api::namespaced_with(self.client.clone(), namespace, &kind.resource())
     }
+}
+
+fn failed(verb: &'static str, object: &Object, source: kube::Error) -> ApplyError {
+    ApplyError::Request { verb, kind: object.kind.kind, name: object.name.clone(), source }
 }
 
 /// For up to 30 seconds after the installation of a CRD, OwnerReferencesPermissionEnforcement does not know it, and
@@ -409,7 +395,7 @@ mod tests {
         let (applier, calls) = server_that_has(429, &busy);
         let wanted = [desired("ConfigMap", "r-ca")];
         let result = applier.apply(&registry(), &wanted, &live(&BTreeMap::new()), &InstalledApis::default()).await;
-        assert!(matches!(result, Err(ApplyError::Read { .. })), "{result:?}");
+        assert!(matches!(result, Err(ApplyError::Request { verb: "read", .. })), "{result:?}");
         assert_eq!(*calls.lock().unwrap(), ["GET r-ca"]);
     }
 

@@ -32,7 +32,7 @@ mod tests {
     fn the_message_of_the_api_server_appears_once() {
         let status = Status::failure("exceeded quota: small", "Forbidden").with_code(403);
         let source = kube::Error::Api(status.boxed());
-        let error = ApplyError::Apply { kind: "Service", name: "r".into(), source };
+        let error = ApplyError::Request { verb: "apply", kind: "Service", name: "r".into(), source };
         assert_eq!(error_text(&error), "could not apply the Service r: exceeded quota: small");
     }
 }

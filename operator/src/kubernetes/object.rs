@@ -1,6 +1,6 @@
 //! The Kubernetes objects that the operator writes, with only the fields that it manages, and their kinds.
 
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::api::{ApiResource, GroupVersionKind};
 use serde_json::Value;
 
 /// A kind of object that the operator creates for registries.
@@ -61,10 +61,7 @@ impl Kind {
     }
 
     pub fn resource(&self) -> ApiResource {
-        ApiResource::from_gvk_with_plural(
-            &GroupVersionKind { group: self.group.into(), version: self.version.into(), kind: self.kind.into() },
-            self.plural,
-        )
+        ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(self.group, self.version, self.kind), self.plural)
     }
 }
 
@@ -111,7 +108,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// Converts a live object to JSON.
-pub fn to_json(object: &DynamicObject) -> Value {
+pub fn to_json(object: &impl serde::Serialize) -> Value {
     serde_json::to_value(object).unwrap_or(Value::Null)
 }
 

@@ -6,6 +6,7 @@ use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, ObjectList
 use kube::client::Body;
 use kube::core::Status;
 use kube::{Api, Client, Resource};
+use serde::de::DeserializeOwned;
 
 use super::names::{Names, REGISTRY_LABEL};
 
@@ -21,22 +22,13 @@ const MAX_POD_LIST_BYTES: usize = 4 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("could not list {kind}")]
-    List {
-        kind: String,
-        #[source]
-        source: kube::Error,
-    },
+    List { kind: String, source: kube::Error },
     #[error(
         "the {kind} with the label {selector} take more than {max} bytes: remove the label from objects that are not Roadstead's"
     )]
     TooLarge { kind: String, selector: String, max: usize },
     #[error("could not read {kind} {name}")]
-    Get {
-        kind: &'static str,
-        name: String,
-        #[source]
-        source: kube::Error,
-    },
+    Get { kind: &'static str, name: String, source: kube::Error },
 }
 
 /// The API for the objects of one namespace, or of all namespaces.
@@ -60,23 +52,21 @@ pub async fn secret(client: &Client, names: &Names, name: &str) -> Result<Option
 }
 
 /// The objects of a kind that have the label of a registry.
-pub async fn list<K>(client: &Client, names: &Names, kind: &ApiResource) -> Result<Vec<K>, ReadError>
-where
-    K: Clone + for<'de> serde::Deserialize<'de>,
-{
+pub async fn list<K: Clone + DeserializeOwned>(
+    client: &Client,
+    names: &Names,
+    kind: &ApiResource,
+) -> Result<Vec<K>, ReadError> {
     list_selected(client, names, kind, &format!("{REGISTRY_LABEL}={}", names.name)).await
 }
 
 /// The objects of a kind in the namespace of a registry that a label selector matches.
-pub async fn list_selected<K>(
+pub async fn list_selected<K: Clone + DeserializeOwned>(
     client: &Client,
     names: &Names,
     kind: &ApiResource,
     selector: &str,
-) -> Result<Vec<K>, ReadError>
-where
-    K: Clone + for<'de> serde::Deserialize<'de>,
-{
+) -> Result<Vec<K>, ReadError> {
     let plural = kind.plural.clone();
     let failed = |source| ReadError::List { kind: plural.clone(), source };
     let labeled = ListParams::default().labels(selector);

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use clap::Args;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -99,7 +100,11 @@ pub async fn run(args: AgentArgs, shutdown: impl Future<Output = ()>) -> anyhow:
             if runtime.1.is_none_or(|checked| checked.elapsed() >= RUNTIME_CHECK_INTERVAL) {
                 runtime = (runtime_of(&client, args.node.as_deref()).await, Some(Instant::now()));
             }
-            let report = report_node(&client, &args, &files, runtime.0).await;
+            let report = configure_node(&client, &args, &files, runtime.0).await.unwrap_or_else(|error| {
+                // Users look for a path on the node.
+                let message = format!("{error:#}").replace(&*args.directory.to_string_lossy(), &args.certs_directory);
+                NodeReport { ok: false, message, trust: String::new() }
+            });
             if reported.as_ref() != Some(&report) {
                 tracing::info!(host = args.host, ok = report.ok, message = report.message, "checked the node");
                 let patch =
@@ -138,17 +143,6 @@ async fn runtime_of(client: &Client, node: Option<&str>) -> Runtime {
     Runtime::of(info.as_ref().map(|info| info.container_runtime_version.as_str()))
 }
 
-async fn report_node(client: &Client, args: &AgentArgs, files: &NodeFiles, runtime: Runtime) -> NodeReport {
-    match configure_node(client, args, files, runtime).await {
-        Ok(report) => report,
-        Err(error) => {
-            // Users look for a path on the node.
-            let message = format!("{error:#}").replace(&*args.directory.to_string_lossy(), &args.certs_directory);
-            NodeReport { ok: false, message, trust: String::new() }
-        }
-    }
-}
-
 /// Writes the URLs and the CA certificates of the registry.
 async fn configure_node(
     client: &Client,
@@ -156,13 +150,11 @@ async fn configure_node(
     files: &NodeFiles,
     runtime: Runtime,
 ) -> anyhow::Result<NodeReport> {
-    let ca =
-        match &args.ca {
-            Some(path) => Some(std::fs::read_to_string(path).map_err(|error| {
-                anyhow::anyhow!("could not read the CA certificates in {}: {error}", path.display())
-            })?),
-            None => None,
-        };
+    let read = |path: &Path| {
+        std::fs::read_to_string(path)
+            .with_context(|| format!("could not read the CA certificates in {}", path.display()))
+    };
+    let ca = args.ca.as_deref().map(read).transpose()?;
     // Write the CA certificates first, since a CA rotation waits for them.
     if let Some(ca) = &ca {
         files.trust(ca)?;

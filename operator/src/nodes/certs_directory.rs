@@ -22,12 +22,7 @@ pub enum DirectoryError {
     #[error("{path} belongs to the Registry {owner}: two registries cannot share a host name")]
     OtherRegistry { path: PathBuf, owner: String },
     #[error("could not {what} {path}")]
-    Io {
-        what: &'static str,
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
+    Io { what: &'static str, path: PathBuf, source: io::Error },
 }
 
 /// The directory of one registry on a node.

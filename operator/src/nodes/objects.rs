@@ -35,7 +35,7 @@ pub fn daemon_set_name(names: &Names) -> String {
     format!("{}-{}", long.chars().take(44).collect::<String>().trim_end_matches('-'), &sum[..8])
 }
 
-fn selector(names: &Names) -> String {
+pub fn selector(names: &Names) -> String {
     format!("{REGISTRY_LABEL}={},{REGISTRY_NAMESPACE_LABEL}={}", names.name, names.namespace)
 }
 
@@ -207,9 +207,7 @@ pub fn other_registry_with_host(sets: &[DaemonSet], names: &Names, host: &str) -
 pub async fn apply(applier: &Applier, namespace: &str, objects: &[Object]) -> Result<Vec<Change>, ApplyError> {
     let mut changes = Vec::new();
     for object in objects {
-        let live = applier.api(namespace, object.kind).get_opt(&object.name).await;
-        let live =
-            live.map_err(|source| ApplyError::Read { kind: object.kind.kind, name: object.name.clone(), source })?;
+        let live = applier.get(namespace, object).await?;
         changes.extend(applier.put(namespace, object, live.as_ref().map(to_json)).await?);
     }
     Ok(changes)

@@ -40,17 +40,17 @@ pub struct SnippetArgs {
 
 /// The configuration, with comments that say how to apply it.
 pub fn text(args: &SnippetArgs) -> anyhow::Result<String> {
-    let ca = match &args.ca {
-        Some(path) => Some(std::fs::read_to_string(path)?.trim_end().to_owned()),
-        None => None,
-    };
-    Ok(write(args.system, &args.host, ca.as_deref()) + &mirrors(args)?)
+    let ca = args.ca.as_ref().map(std::fs::read_to_string).transpose()?;
+    Ok(write(args.system, &args.host, ca.as_deref().map(str::trim_end)) + &mirrors(args)?)
+}
+
+fn hosts_toml(host: &str, has_ca: bool) -> HostsToml {
+    let ca = has_ca.then(|| format!("/etc/containerd/certs.d/{host}/ca.crt"));
+    HostsToml { registry: "of this cluster".into(), host: host.to_owned(), targets: Vec::new(), ca, peer: None }
 }
 
 fn mirrors(args: &SnippetArgs) -> anyhow::Result<String> {
-    let ca = args.ca.as_ref().map(|_| format!("/etc/containerd/certs.d/{}/ca.crt", args.host));
-    let hosts =
-        HostsToml { registry: "of this cluster".into(), host: args.host.clone(), targets: Vec::new(), ca, peer: None };
+    let hosts = hosts_toml(&args.host, args.ca.is_some());
     let file = |mirror: &NodeMirror| {
         format!(
             "\n# /etc/containerd/certs.d/{}/hosts.toml on each node. It hides certs.d/_default: copy the entries of that.\n{}",
@@ -160,18 +160,11 @@ fn write(system: System, host: &str, ca: Option<&str>) -> String {
         }
         System::Containerd => {
             let path = format!("/etc/containerd/certs.d/{host}");
-            let hosts = HostsToml {
-                registry: "of this cluster".into(),
-                host: host.to_owned(),
-                targets: Vec::new(),
-                ca: ca.map(|_| format!("{path}/ca.crt")),
-                peer: None,
-            };
             let file = ca.map_or(String::new(), |ca| format!("\n# {path}/ca.crt on each node:\n{}", indented(ca, 0)));
             format!(
                 "# {path}/hosts.toml on each node; config_path of containerd must be /etc/containerd/certs.d.\n\
                  # Before you set it, remove registry.mirrors and registry.configs.*.tls from config.toml: with both, containerd runs no Pods.\n{}{file}",
-                hosts.text()
+                hosts_toml(host, ca.is_some()).text()
             )
         }
     }

@@ -35,11 +35,7 @@ pub enum StepError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("could not {what}")]
-    Api {
-        what: String,
-        #[source]
-        source: kube::Error,
-    },
+    Api { what: String, source: kube::Error },
     /// The step is not possible now, and is tried again later.
     #[error("{0}")]
     NotNow(String),

@@ -25,6 +25,7 @@ use crate::crd::Registry;
 use crate::crd::registry::Anonymous;
 use crate::kubernetes::apply::{Applier, ApplyError, Change};
 use crate::kubernetes::names::Names;
+use crate::kubernetes::object::to_json;
 use crate::runtime::clock::now;
 
 const OFFER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -82,8 +83,7 @@ pub(super) async fn offer(
     };
     let data = BTreeMap::from([("token".to_owned(), offer.token)]);
     let object = secret(registry, &name, "Opaque", Some((EXPIRES_ANNOTATION, offer.expires)), data);
-    let live = live.map(|secret| serde_json::to_value(secret).unwrap_or(serde_json::Value::Null));
-    Ok(applier.put(&names.namespace, &object, live).await?)
+    Ok(applier.put(&names.namespace, &object, live.map(to_json)).await?)
 }
 
 /// The error for a response without a token. It omits a successful response that could not be parsed, since that may
