@@ -5,7 +5,7 @@
 //! 3. `Desired`: the desired objects, and the plan for the index. Pure. It needs two more inputs that depend on the
 //!    previous step: the status of the `IndexNodes`, which requires a certificate, and the `Constraints`, which require a
 //!    valid spec.
-//! 4. `Applied`: the changes and failures.
+//! 4. `Outcome`: the changes and failures.
 //! 5. The status, events, metrics and the time of the next reconciliation.
 
 mod applied;
@@ -48,8 +48,8 @@ impl Reconciler {
         let index = read_index(&registry, &validated).await;
         let constraints = self.constraints(&registry, &validated).await?;
         let desired = Desired::new(&registry, validated, index, constraints, Timestamp::now());
-        let applied = self.apply(&registry, desired).await;
-        self.report(&registry, applied).await
+        let outcome = self.apply(&registry, &desired).await;
+        self.report(&registry, &desired, outcome).await
     }
 
     /// Reads the Registry, or forgets it if it was deleted.

@@ -127,13 +127,6 @@ impl CertificateAuthority {
         Self { stage: RotationStage::Trusting, current: self.current, other: Some(pair), asked, switch_after: None }
     }
 
-    /// Delays the switch until this time, so that clients that do not report to the operator can learn to trust the new
-    /// CA.
-    #[must_use]
-    pub fn switch_not_before(self, time: i64) -> Self {
-        Self { switch_after: Some(time), ..self }
-    }
-
     /// Makes the new CA sign.
     #[must_use]
     pub fn switch_signer(self) -> Self {

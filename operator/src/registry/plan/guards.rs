@@ -74,20 +74,15 @@ pub fn quorum_stays(view: &IndexState, ordinal: u32) -> GuardResult {
 
 /// All other members are healthy and have caught up.
 pub fn all_caught_up(view: &IndexState, except: Option<u32>) -> GuardResult {
-    let others = view.members().iter().filter(|member| except.is_none() || view.ordinal_of(&member.name) != except);
-    match others.map(|member| view.check_health(member)).find_map(Result::err) {
-        None => Ok(()),
-        Some(why) => refuse_for_now("all_caught_up", why),
-    }
+    let mut others = view.members().iter().filter(|member| except.is_none() || view.ordinal_of(&member.name) != except);
+    others.try_for_each(|member| view.check_health(member)).or_else(|why| refuse_for_now("all_caught_up", why))
 }
 
 /// All members that will stay are healthy and have caught up.
 pub fn all_wanted_caught_up(view: &IndexState) -> GuardResult {
     let remaining = |member: &&Member| view.ordinal_of(&member.name).is_some_and(|ordinal| ordinal < view.wanted);
-    match view.members().iter().filter(remaining).map(|member| view.check_health(member)).find_map(Result::err) {
-        None => Ok(()),
-        Some(why) => refuse_for_now("all_wanted_caught_up", why),
-    }
+    let health = view.members().iter().filter(remaining).try_for_each(|member| view.check_health(member));
+    health.or_else(|why| refuse_for_now("all_wanted_caught_up", why))
 }
 
 /// No other node is joining.

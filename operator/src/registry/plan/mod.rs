@@ -79,11 +79,6 @@ impl Step {
             Self::EnableLevel { .. } => "FeatureLevelRaised",
         }
     }
-
-    /// Whether the operator publishes an event for this step.
-    pub fn has_event(&self) -> bool {
-        !matches!(self, Self::RecordBootstrap)
-    }
 }
 
 impl std::fmt::Display for Step {

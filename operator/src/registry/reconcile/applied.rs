@@ -11,6 +11,7 @@ use crate::crd::Registry;
 use crate::kubernetes::apply::{Change, Live};
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::Names;
+use crate::kubernetes::object::Object;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
 use crate::registry::admin_client::AdminClient;
@@ -26,12 +27,7 @@ use crate::runtime::reconcile_error::ReconcileError;
 /// The time limit of a step. The author of a Registry chooses the container image, and its pods may never respond.
 const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The desired state, and the result of applying it.
-pub(super) struct Applied {
-    pub desired: Desired,
-    pub outcome: Outcome,
-}
-
+/// The result of applying the desired state.
 #[derive(Default)]
 pub(super) struct Outcome {
     /// Whether anything was written.
@@ -56,41 +52,42 @@ impl Outcome {
 }
 
 impl Reconciler {
-    pub(super) async fn apply(&self, registry: &Registry, desired: Desired) -> Applied {
+    pub(super) async fn apply(&self, registry: &Registry, desired: &Desired) -> Outcome {
         let mut outcome = Outcome::default();
         // Withdrawn permissions also apply to paused and invalid Registries.
         let is_withdrawn = desired.constraints.nodes.as_ref().map_or(true, |allowed| allowed.is_withdrawn);
         if registry.spec.configures_nodes() && is_withdrawn {
-            outcome.add(self.apply_node_trust(registry, &desired).await);
+            outcome.add(self.apply_node_trust(registry, desired).await);
         }
         if registry.spec.paused {
             // Nothing else is written.
         } else if desired.validated.is_valid() {
-            outcome.add(self.apply_objects(registry, &desired).await);
-            outcome.add(self.apply_node_trust(registry, &desired).await);
-            outcome.add(Ok(self.offer_first_admin(registry, &desired).await));
-            outcome.scanners = Box::pin(self.reconcile_scanners(registry, &desired)).await;
+            outcome.add(self.apply_objects(registry, desired).await);
+            outcome.add(self.apply_node_trust(registry, desired).await);
+            outcome.add(Ok(self.offer_first_admin(registry, desired).await));
+            outcome.scanners = Box::pin(self.reconcile_scanners(registry, desired)).await;
             let step = desired.plan.step.as_ref().filter(|_| outcome.failed.is_none());
             if let Some(step) = step {
-                self.execute(registry, &desired, step, &mut outcome).await;
+                self.execute(registry, desired, step, &mut outcome).await;
             }
         } else {
-            outcome.add(self.renew_certificates(registry, &desired).await);
+            outcome.add(self.renew_certificates(registry, desired).await);
         }
         if outcome.is_changed {
             self.rollouts.note_change(&registry.uid().unwrap_or_default(), now());
         }
-        Applied { desired, outcome }
+        outcome
     }
 
     async fn apply_objects(&self, registry: &Registry, desired: &Desired) -> Result<bool, String> {
-        let live = desired.validated.observed.live();
-        let installed_apis = &self.operator.installed_apis;
-        let changes = self.operator.applier.apply(registry, &desired.objects, &live, installed_apis).await;
-        let changes = changes.map_err(|error| error_text(&error))?;
-        self.report_changes(registry, &changes).await;
+        let is_changed = self.write_objects(registry, &desired.objects, &desired.validated.observed.live()).await?;
         self.report_certificates(registry, desired).await;
-        Ok(!changes.is_empty())
+        Ok(is_changed)
+    }
+
+    async fn write_objects(&self, registry: &Registry, wanted: &[Object], live: &Live<'_>) -> Result<bool, String> {
+        let changes = self.operator.applier.apply(registry, wanted, live, &self.operator.installed_apis).await;
+        Ok(self.report_changes(registry, &changes.map_err(|error| error_text(&error))?).await)
     }
 
     /// Renews the certificates of a registry whose spec is invalid. Its other objects do not change.
@@ -99,13 +96,11 @@ impl Reconciler {
         let renewed = rotation::renewable(registry, observed, &certificates.objects);
         // Omit the other objects, so that they are not deleted.
         let secrets = Live { objects: &BTreeMap::new(), secrets: &observed.secrets };
-        let changes = self.operator.applier.apply(registry, &renewed, &secrets, &self.operator.installed_apis).await;
-        let changes = changes.map_err(|error| error_text(&error))?;
-        self.report_changes(registry, &changes).await;
-        if !changes.is_empty() {
+        let is_changed = self.write_objects(registry, &renewed, &secrets).await?;
+        if is_changed {
             self.report_certificates(registry, desired).await;
         }
-        Ok(!changes.is_empty())
+        Ok(is_changed)
     }
 
     /// Applies the objects that configure the Kubernetes nodes, or deletes them if they are not wanted or not allowed.
@@ -126,9 +121,7 @@ impl Reconciler {
         let trust = desired.validated.certificates.clients_trust.as_deref();
         let wanted = objects::build(registry, namespace, &self.settings.image, trust, &allowed.mirrors);
         let changes = objects::apply(&self.operator.applier, namespace, &wanted).await;
-        let changes = changes.map_err(|error| failed(&error))?;
-        self.report_changes(registry, &changes).await;
-        Ok(!changes.is_empty())
+        Ok(self.report_changes(registry, &changes.map_err(|error| failed(&error))?).await)
     }
 
     /// Returns whether a token was written. Nothing depends on it, and the next reconciliation tries again.
@@ -136,10 +129,7 @@ impl Reconciler {
         let (applier, secrets) = (&self.operator.applier, &desired.validated.observed.secrets);
         let dialer = desired.dialer.as_ref();
         match first_admin::offer(&self.history, applier, registry, &desired.view, secrets, dialer).await {
-            Ok(change) => {
-                self.report_changes(registry, change.as_slice()).await;
-                change.is_some()
-            }
+            Ok(change) => self.report_changes(registry, change.as_slice()).await,
             Err(error) => {
                 tracing::warn!(
                     registry = registry.name_any(),
@@ -187,7 +177,7 @@ impl Reconciler {
         match result {
             Ok(()) => {
                 tracing::info!(registry = name, namespace, step = %step, "executed a step");
-                if step.has_event() {
+                if *step != Step::RecordBootstrap {
                     let note = step.to_string();
                     self.operator.publish_event(registry, EVENT_ACTION, EventType::Normal, step.reason(), &note).await;
                 }
@@ -202,12 +192,14 @@ impl Reconciler {
         }
     }
 
-    async fn report_changes(&self, registry: &Registry, changes: &[Change]) {
+    /// Returns whether there are any.
+    async fn report_changes(&self, registry: &Registry, changes: &[Change]) -> bool {
         for change in changes {
             self.operator.metrics.writes.with_label_values(&[change.kind]).inc();
             let note = format!("{} {}", change.kind, change.name);
             self.operator.publish_event(registry, EVENT_ACTION, EventType::Normal, change.reason, &note).await;
         }
+        !changes.is_empty()
     }
 
     async fn report_certificates(&self, registry: &Registry, desired: &Desired) {

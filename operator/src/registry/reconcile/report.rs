@@ -5,7 +5,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 
-use super::applied::Applied;
+use super::applied::Outcome;
+use super::desired::Desired;
 use crate::crd::Registry;
 use crate::crd::status::RegistryStatus;
 use crate::kubernetes::redact::Redact;
@@ -21,20 +22,19 @@ use crate::runtime::clock::now;
 use crate::runtime::metrics::Expiry;
 use crate::runtime::operator::ControllerError;
 
-impl Applied {
+impl Desired {
     /// The input for the status, without the problems. Pure.
-    fn findings(&self, registry: &Registry) -> Findings<'_> {
-        let (desired, outcome) = (&self.desired, &self.outcome);
-        let (validated, constraints) = (&desired.validated, &desired.constraints);
+    fn findings(&self, registry: &Registry, outcome: Outcome) -> Findings<'_> {
+        let (validated, constraints) = (&self.validated, &self.constraints);
         let certificates = &validated.certificates;
-        let mut plan = desired.plan.clone();
-        plan.waiting.extend(outcome.step_postponed.clone());
+        let mut plan = self.plan.clone();
+        plan.waiting.extend(outcome.step_postponed);
         Findings {
             validation_errors: &validated.problems,
-            view: (!registry.spec.is_single()).then_some(&desired.view),
+            view: (!registry.spec.is_single()).then_some(&self.view),
             plan,
-            failed: outcome.failed.clone(),
-            step_failed: outcome.step_failed.clone(),
+            failed: outcome.failed,
+            step_failed: outcome.step_failed,
             certificates: certificates.failed.clone().map_or_else(|| Ok(certificates.waiting.clone()), Err),
             unusable_trust: certificates.unusable_trust.clone(),
             certificates_in_use: in_use::in_use(registry, &validated.observed.secrets),
@@ -46,17 +46,22 @@ impl Applied {
             is_changed: outcome.is_changed,
             waits_for_turn: constraints.waits_for_turn.clone(),
             same_host: constraints.same_host.clone(),
-            scanners: outcome.scanners.clone(),
+            scanners: outcome.scanners,
         }
     }
 }
 
 impl Reconciler {
-    pub(super) async fn report(&self, registry: &Registry, applied: Applied) -> Result<Action, ControllerError> {
+    pub(super) async fn report(
+        &self,
+        registry: &Registry,
+        desired: &Desired,
+        outcome: Outcome,
+    ) -> Result<Action, ControllerError> {
         let uid = registry.uid().unwrap_or_default();
-        let observed = &applied.desired.validated.observed;
+        let observed = &desired.validated.observed;
         let redact = Redact::with_secrets(observed.secrets.values());
-        let found = applied.findings(registry);
+        let found = desired.findings(registry, outcome);
         let problems =
             problems(registry, observed, &found).into_iter().map(|problem| problem.redacted(&redact)).collect();
         let was_degraded = registry.is_condition_true("Degraded");
