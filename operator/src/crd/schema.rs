@@ -120,8 +120,9 @@ mod tests {
     use crate::crd::{access, index, mirrors, registry};
 
     fn field(plural: &str, path: &str) -> Value {
-        let (_, text) = files().unwrap().into_iter().find(|(name, _)| *name == format!("{plural}.yaml")).unwrap();
-        let crd: Value = serde_saphyr::from_str(&text).unwrap();
+        static FILES: std::sync::LazyLock<Vec<(String, String)>> = std::sync::LazyLock::new(|| files().unwrap());
+        let (_, text) = FILES.iter().find(|(name, _)| *name == format!("{plural}.yaml")).unwrap();
+        let crd: Value = serde_saphyr::from_str(text).unwrap();
         let path = path.replace('.', "/properties/").replace("[]", "/items");
         crd.pointer(&format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{path}"))
             .unwrap()

@@ -6,7 +6,7 @@
 //!
 //! `MANIFESTS` sets their number (10,000, and 2,000 in a test run). With `READY_SECONDS` a slower start fails the run.
 //!
-//! `cargo bench -p roadstead --bench cold_restart` runs it. `cargo test` runs a short form that does not evaluate the
+//! `cargo bench -p roadstead --bench cold_restart` runs it. `cargo test --bench cold_restart` runs a short form that does not evaluate the
 //! time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]

@@ -2,7 +2,7 @@
 //! reveals if an account exists.
 //!
 //! `cargo bench -p roadstead --bench logins` prints all three. `SECONDS` (20) sets the time of each of the six runs of
-//! the second measurement. `cargo test` runs a short form that does not evaluate the times.
+//! the second measurement. `cargo test --bench logins` runs a short form that does not evaluate the times.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

@@ -1,7 +1,7 @@
 //! Measures what scans and gates cost a registry with many images: the growth of its index, the time of `roadstead affected`, and the
 //! CPU time of an admitted pull. The packages are invented, and Trivy does not run; the example `scale` of the scanner measures that.
 //!
-//! `cargo bench -p roadstead --bench scans` runs it with 100,000 images. `cargo test` runs a short form that evaluates no time.
+//! `cargo bench -p roadstead --bench scans` runs it with 100,000 images. `cargo test --bench scans` runs a short form that evaluates no time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 

@@ -3,7 +3,7 @@
 //! Exit codes: 0 success; 1 runtime error; 2 invalid command line; 78 (`EX_CONFIG` of sysexits.h) invalid
 //! configuration, so a restart without a change cannot help.
 
-mod help;
+pub mod help;
 mod shell_help;
 
 use std::process::ExitCode;
@@ -160,7 +160,7 @@ enum CliCommand {
 }
 
 /// All commands: those of [`CliCommand`], and one for each stored kind.
-fn command() -> clap::Command {
+pub fn command() -> clap::Command {
     help::arrange(Cli::command().subcommands(stored::all().into_iter().map(|kind| kind.command)))
 }
 

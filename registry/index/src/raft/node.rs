@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use openraft::{BasicNode, Config, SnapshotPolicy};
@@ -156,7 +157,12 @@ impl std::fmt::Debug for Node {
 impl Node {
     /// Opens the volume and starts the node. A standalone node is the leader when this returns. A node with peers may
     /// still be waiting for them, or for the call that adds it to a cluster.
-    pub async fn start(options: &NodeOptions, metrics: &IndexMetrics) -> Result<Self, NodeError> {
+    pub fn start<'a>(options: &'a NodeOptions, metrics: &'a IndexMetrics) -> BoxFuture<'a, Result<Self, NodeError>> {
+        // An `async fn` is compiled in each crate that awaits it, and this one instantiates all of openraft.
+        Box::pin(Self::open_and_start(options, metrics))
+    }
+
+    async fn open_and_start(options: &NodeOptions, metrics: &IndexMetrics) -> Result<Self, NodeError> {
         let directory = options.directory.as_path();
         let alone = options.dialer.is_none();
         let failed = |source| NodeError::Directory { directory: directory.to_owned(), source };

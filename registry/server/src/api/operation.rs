@@ -44,6 +44,11 @@ struct Entry {
     read: fn(&Parameters) -> Result<Arc<dyn Request>, ParameterError>,
 }
 
+/// The routes of all endpoints.
+pub fn routes() -> impl Iterator<Item = &'static Route> {
+    ENTRIES.iter().map(|entry| &entry.route)
+}
+
 /// A list of endpoints that all have handlers.
 trait Served {
     fn add_to(entries: &mut Vec<Entry>);
@@ -166,6 +171,3 @@ impl AuthorizedOperation<'_> {
         Ok((self.operation.route.status, self.operation.request.run(self.caller.context(), body).await?))
     }
 }
-
-#[cfg(test)]
-mod tests;

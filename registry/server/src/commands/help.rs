@@ -18,7 +18,7 @@ const GROUPS: [(&str, &str); 7] = [
 const OF_STORED_KINDS: &str = "Automation commands";
 
 /// Each is shown by the commands with which it begins. Arguments have no spaces.
-const EXAMPLES: &str = "\
+pub const EXAMPLES: &str = "\
 login registry.example.com --user alice
 login http://localhost:5000 --user alice
 login registry.example.com --device --docker
@@ -112,35 +112,4 @@ fn arrange_one(mut command: Command, parent: &str, server: &Command) -> Command 
         }
     }
     command.mut_subcommands(|command| arrange_one(command, &path, server))
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-    use crate::commands::command;
-
-    #[test]
-    fn each_example_is_a_valid_command() {
-        for example in EXAMPLES.lines() {
-            let words = std::iter::once("roadstead").chain(example.split(' ').map(|word| word.trim_matches('\'')));
-            command().try_get_matches_from(words).unwrap_or_else(|error| panic!("{example}: {error}"));
-        }
-    }
-
-    #[test]
-    fn the_help_lists_each_command_once() {
-        let help = command().render_help().to_string();
-        for name in command().get_subcommands().map(Command::get_name) {
-            assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}");
-        }
-    }
-
-    #[test]
-    fn only_the_long_help_of_a_client_has_the_options_of_the_server_and_lists_them_last() {
-        let help = |words: &str| command().try_get_matches_from(words.split(' ')).unwrap_err().to_string();
-        assert!(!help("roadstead tag list -h").contains("--listen") && help("roadstead serve -h").contains("--listen"));
-        let long = help("roadstead tag list --help");
-        assert!(long.find("--config") > long.find("--help"), "{long}");
-    }
 }

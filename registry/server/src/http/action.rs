@@ -365,6 +365,3 @@ fn reference(
     }
     text.parse().map(Reference::Tag).map_err(wrong)
 }
-
-#[cfg(test)]
-mod tests;

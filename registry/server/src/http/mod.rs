@@ -26,7 +26,7 @@ mod manifests;
 mod mirror_names;
 mod mirrored;
 mod pagination;
-mod permission;
+pub mod permission;
 mod referrers;
 mod replicated;
 mod response;

@@ -14,6 +14,7 @@ mod gates;
 mod mirrors;
 mod model_based;
 mod operations;
+mod parsing;
 mod protocol;
 mod pull;
 mod push;

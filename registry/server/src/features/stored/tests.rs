@@ -10,7 +10,7 @@ use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{EventHandler, Handled, api};
+use super::{EventHandler, StoredFeature, api, cli};
 use crate::api::{ApiContext, RequestOrigin};
 use crate::workers::follower::Undelivered;
 use crate::workers::{WorkerContext, WorkerMetrics};
@@ -53,7 +53,7 @@ impl Registry {
     }
 
     fn work<K: EventHandler>(&self) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(tokio::spawn((<(K, ())>::parts()[0].work)(self.workers.clone())))
+        AbortOnDropHandle::new(tokio::spawn(K::work(self.workers.clone())))
     }
 
     async fn push(&self, repository: &str, tag: &str) {
@@ -202,7 +202,7 @@ async fn a_refused_event_blocks_nothing_and_is_attempted_again_when_the_resource
 
 #[test]
 fn a_kind_has_the_four_commands() {
-    let command = <(Example, ())>::parts().remove(0).command;
+    let command = cli::command::<Example>();
     command.clone().debug_assert();
     let names: Vec<_> = command.get_subcommands().map(clap::Command::get_name).collect();
     assert_eq!((command.get_name(), names), ("example", vec!["list", "show", "apply", "delete"]));

@@ -17,34 +17,3 @@ pub fn corrected_path(method: &Method, path: &str, query: Option<&str>) -> Optio
     let is_right = |other: &String| other != path && other.starts_with("/v2/");
     [once, other_end].into_iter().filter(is_right).find(|other| Action::parse(method, other, query).is_ok())
 }
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_path_with_a_missing_or_extra_slash_leads_to_the_one_that_is_served() {
-        for (method, path, expected) in [
-            ("GET", "//v2/", Some("/v2/")),
-            ("GET", "/v2//", Some("/v2/")),
-            ("GET", "//v2//_catalog", Some("/v2/_catalog")),
-            ("GET", "/v2/_catalog/", Some("/v2/_catalog")),
-            ("GET", "/v2/a//b/tags/list", Some("/v2/a/b/tags/list")),
-            ("GET", "/v2/a/tags/list/", Some("/v2/a/tags/list")),
-            ("PUT", "/v2/a/manifests//v1/", Some("/v2/a/manifests/v1")),
-            ("POST", "/v2/a/blobs/uploads", Some("/v2/a/blobs/uploads/")),
-            ("GET", "/v2/a/%2F/tags/list", None),
-            ("GET", "/v2/a/../b/tags/list", None),
-            ("GET", "//evil.example/v2/", None),
-            ("GET", "//token", None),
-            ("GET", "/api//v1/users", None),
-            ("GET", "/V2/_catalog/", None),
-            ("GET", "/", None),
-            ("GET", "", None),
-        ] {
-            let corrected = corrected_path(&method.parse().unwrap(), path, None);
-            assert_eq!(corrected.as_deref(), expected, "{method} {path}");
-        }
-    }
-}

@@ -2,10 +2,10 @@
 
 use std::convert::Infallible;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use futures::stream;
 use roadstead_types::digest::Digest;
-use sha2::{Digest as _, Sha256};
 
 use crate::support::s3::Versitygw;
 use crate::support::server::{Options, Server};
@@ -25,9 +25,9 @@ fn piece(number: u64) -> Bytes {
 }
 
 fn digest() -> Digest {
-    let mut hash = Sha256::new();
-    (0..LAYER_BYTES / MIB).for_each(|number| hash.update(piece(number)));
-    format!("sha256:{}", hex::encode(hash.finalize())).parse().unwrap()
+    let mut hash = Context::new(&SHA256);
+    (0..LAYER_BYTES / MIB).for_each(|number| hash.update(&piece(number)));
+    format!("sha256:{}", hex::encode(hash.finish())).parse().unwrap()
 }
 
 /// The peak resident memory of the process.
@@ -51,12 +51,12 @@ async fn push_and_pull(server: Server, store: &str, limit: u64) {
     let pushed = began.elapsed();
     let mut answer = reqwest::get(format!("{}/v2/large/blobs/{digest}", server.url())).await.unwrap();
     assert_eq!((answer.status().as_u16(), answer.content_length()), (200, Some(LAYER_BYTES)));
-    let (mut length, mut hash) = (0, Sha256::new());
+    let (mut length, mut hash) = (0, Context::new(&SHA256));
     while let Some(bytes) = answer.chunk().await.unwrap() {
         length += bytes.len() as u64;
         hash.update(&bytes);
     }
-    assert_eq!((length, format!("sha256:{}", hex::encode(hash.finalize()))), (LAYER_BYTES, digest.to_string()));
+    assert_eq!((length, format!("sha256:{}", hex::encode(hash.finish()))), (LAYER_BYTES, digest.to_string()));
     let (peak, all) = (peak(&server) / MIB, began.elapsed());
     println!(
         "{store}: {LAYER_BYTES} bytes pushed in {pushed:.1?}, pushed and pulled in {all:.1?}, at most {peak} MiB resident"

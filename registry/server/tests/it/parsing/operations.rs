@@ -1,14 +1,15 @@
 //! Tests that the router reads what clients write, and refuses what is ambiguous.
 
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeSet;
 
-use super::*;
+use http::Method;
+use roadstead::api::operation::{Operation, routes};
+use roadstead::api_error::ActionError;
 use roadstead_api::accounts::GetAccount;
 use roadstead_api::audit::{AuditOrder, ListAudit};
 use roadstead_api::browse::{ListQuery, ListTags};
 use roadstead_api::call::encode;
+use roadstead_api::endpoint::{Endpoint, Route};
 use roadstead_api::events::{EventQuery, ListEvents};
 use roadstead_api::history::ListTagsAt;
 use roadstead_api::images::{DeleteImages, Permanent};
@@ -65,16 +66,16 @@ fn the_server_reads_the_request_that_a_client_wrote() {
 
 #[test]
 fn each_endpoint_has_a_name_and_a_route_of_its_own() {
-    let names: BTreeSet<_> = ENTRIES.iter().map(|entry| &entry.route.name).collect();
-    assert_eq!(names.len(), ENTRIES.len());
-    for Entry { route, .. } in ENTRIES.iter() {
+    let names: BTreeSet<_> = routes().map(|route| &route.name).collect();
+    assert_eq!(names.len(), routes().count());
+    for route in routes() {
         let path = route.path.replace("{kind}", "users").replace(['{', '}'], "");
         let segments: Vec<_> = path.split('/').map(str::to_owned).collect();
-        let is_rival = |other: &&Entry| {
-            (&other.route.method, other.route.selected_by) == (&route.method, route.selected_by)
-                && other.route.match_path(&segments).is_some()
+        let is_rival = |other: &&Route| {
+            (&other.method, other.selected_by) == (&route.method, route.selected_by)
+                && other.match_path(&segments).is_some()
         };
-        assert_eq!(ENTRIES.iter().filter(is_rival).count(), 1, "{}", route.name);
+        assert_eq!(routes().filter(is_rival).count(), 1, "{}", route.name);
     }
 }
 

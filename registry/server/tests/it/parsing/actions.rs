@@ -1,12 +1,12 @@
 //! Which request lines are valid actions.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)]
-
+use http::Method;
 use proptest::prelude::*;
-
-use roadstead_types::digest::DigestError;
-
-use super::*;
+use roadstead::api_error::ActionError;
+use roadstead::http::action::{Action, MountSource, PageRequest, UploadStart, corrected_path};
+use roadstead_types::digest::{Algorithm, Digest, DigestError};
+use roadstead_types::reference::Reference;
+use roadstead_types::repository_name::RepositoryName;
 
 const HEX: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
@@ -296,5 +296,30 @@ proptest! {
             let name = action.repository().unwrap().as_str().to_owned();
             prop_assert!(name.len() <= 255 && name.split('/').all(|part| !part.is_empty() && !part.starts_with('.')));
         }
+    }
+}
+
+#[test]
+fn a_path_with_a_missing_or_extra_slash_leads_to_the_one_that_is_served() {
+    for (method, path, expected) in [
+        ("GET", "//v2/", Some("/v2/")),
+        ("GET", "/v2//", Some("/v2/")),
+        ("GET", "//v2//_catalog", Some("/v2/_catalog")),
+        ("GET", "/v2/_catalog/", Some("/v2/_catalog")),
+        ("GET", "/v2/a//b/tags/list", Some("/v2/a/b/tags/list")),
+        ("GET", "/v2/a/tags/list/", Some("/v2/a/tags/list")),
+        ("PUT", "/v2/a/manifests//v1/", Some("/v2/a/manifests/v1")),
+        ("POST", "/v2/a/blobs/uploads", Some("/v2/a/blobs/uploads/")),
+        ("GET", "/v2/a/%2F/tags/list", None),
+        ("GET", "/v2/a/../b/tags/list", None),
+        ("GET", "//evil.example/v2/", None),
+        ("GET", "//token", None),
+        ("GET", "/api//v1/users", None),
+        ("GET", "/V2/_catalog/", None),
+        ("GET", "/", None),
+        ("GET", "", None),
+    ] {
+        let corrected = corrected_path(&method.parse().unwrap(), path, None);
+        assert_eq!(corrected.as_deref(), expected, "{method} {path}");
     }
 }
