@@ -166,7 +166,7 @@ func knownMetrics(c *chart, r *report) map[string][]string {
 	for _, match := range row.FindAllStringSubmatch(c.read(r, "docs", "reference", "metrics.md"), -1) {
 		add(match[1], match[3])
 	}
-	metric := regexp.MustCompile(`(?s)"(roadstead_operator_\w+)",\s*"[^"]*"\)(?:,\s*&\[([^\]]*)\])?`)
+	metric := regexp.MustCompile(`(?s)"(roadstead_operator_\w+)",\s*"[^"]*",?\s*\)(?:,\s*&\[([^\]]*)\])?`)
 	for _, match := range metric.FindAllStringSubmatch(c.read(r, "operator", "src", "runtime", "metrics.rs"), -1) {
 		add(match[1], match[2])
 	}

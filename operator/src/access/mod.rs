@@ -299,9 +299,6 @@ fn error_policy<K: AccessResource>(watched: Arc<Watched<K>>, error: &ControllerE
     let operator = &context.operator;
     let (name, namespace) = (watched.name_any(), watched.namespace());
     tracing::warn!(kind = %K::kind(&()), name, namespace, error = error_text(error), "could not reconcile an object");
-    if matches!(error, ControllerError::Unreadable(_)) {
-        operator.metrics.unreadable_objects.inc();
-    }
     let uid = watched.uid().unwrap_or_default();
     Action::requeue(operator.backoff.delay(&uid, Some(error_text(error)), BLOCKED_RETRY, RESYNC_INTERVAL, now()))
 }

@@ -327,7 +327,7 @@ impl BackupReconciliation<'_> {
         let namespace = self.backup.namespace().unwrap_or_default();
         let name = &self.backup.spec.registry;
         let registry = Api::<Registry>::namespaced(client.clone(), &namespace).get_opt(name).await;
-        let registry = registry.map_err(|error| ReconcileError::new("ReadFailed", error.to_string()))?;
+        let registry = registry.map_err(|error| ReconcileError::new("ReadFailed", error_text(&error)))?;
         let registry = registry.ok_or_else(|| {
             ReconcileError::new("RegistryMissing", format!("there is no Registry {name} in the namespace {namespace}"))
         })?;
@@ -338,7 +338,7 @@ impl BackupReconciliation<'_> {
             ));
         }
         let observed = observe::index(client, &registry).await;
-        let observed = observed.map_err(|error| ReconcileError::new("ReadFailed", error.to_string()))?;
+        let observed = observed.map_err(|error| ReconcileError::new("ReadFailed", error_text(&error)))?;
         let (leader, dialer) = find_leader(&registry, &observed).await?;
         Ok((Peer::with_answer_limit(&leader.name, dialer, MAX_BACKUP_LIST_BYTES), (leader.wall / 1000) as i64))
     }

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::run;
 use crate::kubernetes::names::{Component, Names};
+use crate::registry::controller::Reconciler;
 use crate::registry::observe::pod_metrics;
 use cluster::Cluster;
 
@@ -187,4 +188,39 @@ async fn a_failing_registry_causes_fewer_than_20_requests_per_minute() {
         assert!(per_minute < 20.0, "{what}: {per_minute} requests a minute");
         assert!(per_minute > 1.0, "{what}: it is not reconciled any more");
     }
+}
+
+fn object(kind: &str, spec: &Value) -> Value {
+    let metadata = json!({ "name": "a", "namespace": "ns", "generation": 1 });
+    json!({ "apiVersion": crate::crd::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec })
+}
+
+async fn run_for_a_minute(reconciler: Reconciler) {
+    let ended = tokio::time::timeout(Duration::from_mins(1), Box::pin(run(reconciler, &["ns".to_owned()]))).await;
+    assert!(ended.is_err(), "it runs until SIGTERM");
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_controller_counts_the_objects_that_it_cannot_parse() {
+    for (plural, kind) in
+        [("registries", "Registry"), ("registrybackups", "RegistryBackup"), ("registryusers", "RegistryUser")]
+    {
+        let cluster = Cluster::default();
+        cluster.put(plural, &object(kind, &json!(7)));
+        let reconciler = cluster.reconciler();
+        let count = reconciler.operator.metrics.unreadable_objects.clone();
+        run_for_a_minute(reconciler).await;
+        assert_ne!(count.get(), 0, "{kind}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_names_the_cause_of_a_failed_read() {
+    let cluster = Cluster::default();
+    cluster.put("registries", &registry(&json!({ "s3": { "bucket": "images" } })));
+    cluster.put("registrybackups", &object("RegistryBackup", &json!({ "registry": "r" })));
+    cluster.refuse(|_, plural| (plural == "pods").then(|| "no role allows it".to_owned()));
+    run_for_a_minute(cluster.reconciler()).await;
+    let status = cluster.get("registrybackups", "a")["status"].to_string();
+    assert!(status.contains("ReadFailed") && status.contains("no role allows it"), "{status}");
 }

@@ -129,12 +129,7 @@ fn error_policy(watched: Arc<Watched>, error: &ControllerError, reconciler: Arc<
     let operator = &reconciler.operator;
     let (registry, namespace) = (watched.name_any(), watched.namespace());
     tracing::warn!(registry, namespace, error = error_text(error), "could not reconcile a Registry");
-    let min = if matches!(error, ControllerError::Unreadable(_)) {
-        operator.metrics.unreadable_objects.inc();
-        RESYNC_INTERVAL
-    } else {
-        BLOCKED_RETRY
-    };
+    let min = if matches!(error, ControllerError::Unreadable(_)) { RESYNC_INTERVAL } else { BLOCKED_RETRY };
     let uid = watched.uid().unwrap_or_default();
     Action::requeue(operator.backoff.delay(&uid, Some(error_text(error)), min, MAX_FAILURE_RETRY, now()))
 }

@@ -90,7 +90,10 @@ impl Operator {
     {
         let api = Api::<DeserializeGuard<K>>::namespaced(self.client.clone(), &watched.namespace().unwrap_or_default());
         let found = api.get_opt(&watched.name_any()).await.map_err(ControllerError::Read)?;
-        found.map(|found| found.0.map_err(|invalid| ControllerError::Unreadable(invalid.error))).transpose()
+        found.map(|found| found.0).transpose().map_err(|invalid| {
+            self.metrics.unreadable_objects.inc();
+            ControllerError::Unreadable(invalid.error)
+        })
     }
 
     /// Writes the status of this object, but not of another one that has replaced it under the same name. Returns the
