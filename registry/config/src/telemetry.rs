@@ -7,6 +7,7 @@ use std::io::IsTerminal;
 use std::panic;
 
 use anyhow::Context;
+use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
 use tracing_subscriber::EnvFilter;
@@ -25,6 +26,11 @@ pub fn init_logging(config: &Log) -> anyhow::Result<()> {
     result.map_err(|error| anyhow::anyhow!("could not start logging: {error}"))
 }
 
+/// Adds a metric to a registry, and returns it.
+pub fn register<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> prometheus::Result<C> {
+    registry.register(Box::new(metric.clone())).map(|()| metric)
+}
+
 /// Creates a registry with the metrics of every process: its version, and the process metrics of the system.
 pub fn metrics_registry() -> prometheus::Result<Registry> {
     let registry = Registry::new();
@@ -39,8 +45,7 @@ pub fn metrics_registry() -> prometheus::Result<Registry> {
 /// Logs and counts all panics, in requests and in background work. A panic is always a bug. It stops the process only
 /// if it stops consensus.
 pub fn report_panics(registry: &Registry) -> prometheus::Result<()> {
-    let panics = IntCounter::new("roadstead_panics_total", "Panics; each is a bug")?;
-    registry.register(Box::new(panics.clone()))?;
+    let panics = register(registry, IntCounter::new("roadstead_panics_total", "Panics; each is a bug")?)?;
     panic::set_hook(Box::new(move |info| {
         panics.inc();
         let place = info.location().map(ToString::to_string).unwrap_or_default();

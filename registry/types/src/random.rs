@@ -4,6 +4,12 @@
 /// The system provides no random numbers.
 pub type RandomError = getrandom::Error;
 
+/// Returns `N` random bytes.
+pub fn bytes<const N: usize>() -> Result<[u8; N], RandomError> {
+    let mut bytes = [0; N];
+    fill(&mut bytes).map(|()| bytes)
+}
+
 /// Fills `bytes` with random numbers.
 #[cfg(not(feature = "simulation"))]
 pub fn fill(bytes: &mut [u8]) -> Result<(), RandomError> {

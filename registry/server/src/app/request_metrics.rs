@@ -4,6 +4,8 @@ use prometheus::{
     HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, exponential_buckets,
 };
 
+use roadstead_config::telemetry::register;
+
 /// Metrics of the API, labeled by the names of [`crate::http::action::Action`].
 #[derive(Clone, Debug)]
 pub struct HttpMetrics {
@@ -18,31 +20,21 @@ pub struct HttpMetrics {
 
 impl HttpMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let metrics = Self {
-            requests: IntCounterVec::new(
-                Opts::new("roadstead_requests_total", "Requests answered, by action and status"),
-                &["action", "status"],
-            )?,
-            seconds: HistogramVec::new(
-                HistogramOpts::new("roadstead_request_seconds", "Time until the response began, by action")
-                    .buckets(exponential_buckets(0.000_25, 2.0, 18)?),
-                &["action"],
-            )?,
-            running: IntGauge::new("roadstead_requests_running", "Requests in progress")?,
-            uploads: IntGauge::new("roadstead_uploads_running", "Upload bodies being received")?,
-            received: IntCounter::new("roadstead_received_bytes_total", "Bytes of request bodies")?,
-            sent: IntCounter::new("roadstead_sent_bytes_total", "Bytes of response bodies")?,
-            damaged: IntCounter::new("roadstead_damaged_reads_total", "Pulls that found a blob damaged or missing")?,
-        };
-        registry.register(Box::new(metrics.requests.clone()))?;
-        registry.register(Box::new(metrics.seconds.clone()))?;
-        registry.register(Box::new(metrics.running.clone()))?;
-        registry.register(Box::new(metrics.uploads.clone()))?;
-        registry.register(Box::new(metrics.received.clone()))?;
-        registry.register(Box::new(metrics.sent.clone()))?;
-        registry.register(Box::new(metrics.damaged.clone()))?;
         crate::admission::metrics::register(registry)?;
-        Ok(metrics)
+        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help)?);
+        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help)?);
+        let requests = Opts::new("roadstead_requests_total", "Requests answered, by action and status");
+        let seconds = HistogramOpts::new("roadstead_request_seconds", "Time until the response began, by action")
+            .buckets(exponential_buckets(0.000_25, 2.0, 18)?);
+        Ok(Self {
+            requests: register(registry, IntCounterVec::new(requests, &["action", "status"])?)?,
+            seconds: register(registry, HistogramVec::new(seconds, &["action"])?)?,
+            running: gauge("roadstead_requests_running", "Requests in progress")?,
+            uploads: gauge("roadstead_uploads_running", "Upload bodies being received")?,
+            received: counter("roadstead_received_bytes_total", "Bytes of request bodies")?,
+            sent: counter("roadstead_sent_bytes_total", "Bytes of response bodies")?,
+            damaged: counter("roadstead_damaged_reads_total", "Pulls that found a blob damaged or missing")?,
+        })
     }
 
     pub(crate) fn answered(&self, action: &str, status: http::StatusCode, took: std::time::Duration) {

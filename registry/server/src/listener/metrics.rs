@@ -2,6 +2,8 @@
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
+use roadstead_config::telemetry::register;
+
 /// Created once by `serve`. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ServerMetrics {
@@ -14,17 +16,12 @@ pub struct ServerMetrics {
 
 impl ServerMetrics {
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
-        let metrics = Self {
-            connections: IntGauge::new("roadstead_connections", "Connections being served")?,
-            accepted: IntCounter::new("roadstead_connections_accepted_total", "Connections accepted")?,
-            cut: IntCounterVec::new(
-                Opts::new("roadstead_connections_cut_total", "Connections that the server closed, by reason"),
-                &["reason"],
-            )?,
-        };
-        registry.register(Box::new(metrics.connections.clone()))?;
-        registry.register(Box::new(metrics.accepted.clone()))?;
-        registry.register(Box::new(metrics.cut.clone()))?;
-        Ok(metrics)
+        let accepted = IntCounter::new("roadstead_connections_accepted_total", "Connections accepted")?;
+        let cut = Opts::new("roadstead_connections_cut_total", "Connections that the server closed, by reason");
+        Ok(Self {
+            connections: register(registry, IntGauge::new("roadstead_connections", "Connections being served")?)?,
+            accepted: register(registry, accepted)?,
+            cut: register(registry, IntCounterVec::new(cut, &["reason"])?)?,
+        })
     }
 }

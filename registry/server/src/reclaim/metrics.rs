@@ -2,6 +2,7 @@
 
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 
+use roadstead_config::telemetry::register;
 use roadstead_protocol::mirror::MirrorStatus;
 
 /// The metrics of reclaiming. Clones share the same counters.
@@ -41,20 +42,10 @@ impl ReclaimMetrics {
     /// # Errors
     /// If a name is already registered.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(format!("roadstead_reclaim_{name}_total"), help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGauge::new(format!("roadstead_reclaim_{name}"), help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok::<_, prometheus::Error>(gauge)
-        };
-        let by_mirror = |name: &str, help: &str| {
-            let gauge = IntGaugeVec::new(Opts::new(name, help), &["mirror"])?;
-            registry.register(Box::new(gauge.clone())).map(|()| gauge)
-        };
+        let counter =
+            |name, help| register(registry, IntCounter::new(format!("roadstead_reclaim_{name}_total"), help)?);
+        let gauge = |name, help| register(registry, IntGauge::new(format!("roadstead_reclaim_{name}"), help)?);
+        let by_mirror = |name, help| register(registry, IntGaugeVec::new(Opts::new(name, help), &["mirror"])?);
         Ok(Self {
             mirror_bytes: by_mirror("roadstead_mirror_stored_bytes", "Bytes that a mirror stores")?,
             evicted_bytes: by_mirror("roadstead_mirror_evicted_bytes", "Bytes evicted since a mirror was defined")?,
