@@ -102,14 +102,14 @@ fn assignments(sources: &Sources, known: &[String]) -> Result<Vec<Assignment>, L
         let key = known.iter().find(|key| environment_variable(key) == *name);
         let key = key.ok_or_else(|| {
             let variables: Vec<String> = known.iter().map(|key| environment_variable(key)).collect();
-            unknown("the environment", name, variables.iter().map(String::as_str))
+            unknown("the environment", name, &variables)
         })?;
         all.push((format!("the environment variable {name}"), key.clone(), without_line_end(key, text)));
     }
     for argument in &sources.set {
         let (key, text) = assignment(argument, known)?;
         if !known.iter().any(|known| known == key) {
-            return Err(unknown("--set", key, known.iter().map(String::as_str)));
+            return Err(unknown("--set", key, known));
         }
         all.push(("--set".to_owned(), key.to_owned(), text.to_owned()));
     }
@@ -156,12 +156,9 @@ fn is_service_link(name: &str) -> bool {
     }
 }
 
-fn unknown<'a>(place: &str, key: &str, candidates: impl IntoIterator<Item = &'a str>) -> LoadError {
-    LoadError::UnknownKey {
-        place: place.to_owned(),
-        key: key.to_owned(),
-        nearest: most_similar(key, candidates).unwrap_or_default().to_owned(),
-    }
+fn unknown(place: &str, key: &str, known: &[String]) -> LoadError {
+    let nearest = most_similar(key, known.iter().map(String::as_str)).unwrap_or_default().to_owned();
+    LoadError::UnknownKey { place: place.to_owned(), key: key.to_owned(), nearest }
 }
 
 #[cfg(test)]

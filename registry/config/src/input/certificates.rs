@@ -21,11 +21,7 @@ use roadstead_types::time::{Time, rfc3339};
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     #[error("could not read {path}")]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
+    Read { path: PathBuf, source: io::Error },
     #[error("could not use {path}: {reason}")]
     Pem { path: PathBuf, reason: PemError },
     #[error("could not use certificate {number} of {path}: {reason}")]

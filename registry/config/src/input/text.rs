@@ -14,11 +14,7 @@ const UTF16_BE_MARK: &[u8] = &[0xFE, 0xFF];
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("could not read {path}")]
-    Io {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
+    Io { path: PathBuf, source: io::Error },
     #[error("could not read {path}: it is larger than {} MiB", MAX_FILE_BYTES >> 20)]
     TooLarge { path: PathBuf },
     #[error("could not read {path}: {reason}")]

@@ -4,8 +4,7 @@
 use toml::de::{DeTable, DeValue};
 use toml::{Table, Value};
 
-use super::LoadError;
-use crate::keys::most_similar;
+use super::{LoadError, unknown};
 
 /// A key of the file.
 #[derive(Debug, PartialEq)]
@@ -32,8 +31,7 @@ pub(super) fn entries(name: &str, text: &str, known: &[String]) -> Result<Vec<Fi
             let reason = format!("{key} is a section; write [{key}], and its keys below");
             return Err(LoadError::File { place, reason });
         }
-        let nearest = most_similar(key, known.iter().map(String::as_str)).unwrap_or_default().to_owned();
-        return Err(LoadError::UnknownKey { place, key: key.clone(), nearest });
+        return Err(unknown(&place, key, known));
     }
     Ok(entries)
 }

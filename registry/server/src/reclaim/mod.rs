@@ -37,9 +37,9 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::query::Cluster;
 use roadstead_store::{Store, StoreError};
+use roadstead_types::object_key::DAY_MILLIS;
 
 const SECOND_MILLIS: u64 = 1000;
-const DAY_MILLIS: u64 = 24 * 3600 * SECOND_MILLIS;
 
 /// The dependencies of the work.
 #[derive(Clone, Debug)]

@@ -55,11 +55,10 @@ pub fn days_to_list(listed: Option<u32>, closed: u32) -> Vec<u32> {
         Some(listed) => listed + 1,
         None => end - pause, // after a restart: the days whose listing may have been missed
     };
-    let mut days: Vec<_> = (begin - pause..=end).filter(|day| *day > end - 400).filter_map(from_number).collect();
     if begin > end {
-        days.clear();
+        return Vec::new();
     }
-    days
+    (begin - pause..=end).filter(|day| *day > end - 400).filter_map(from_number).collect()
 }
 
 fn number(day: u32) -> Option<i64> {
@@ -87,9 +86,7 @@ impl Orphans {
             return Ok(true);
         }
         let cluster = reclaimer.cluster();
-        let keys = object_io::list(reclaimer.store.as_ref(), &cluster_prefix(&cluster.id))
-            .await
-            .map_err(ReclaimError::from)?;
+        let keys = object_io::list(reclaimer.store.as_ref(), &cluster_prefix(&cluster.id)).await?;
         let pins = reclaimer.index.query(ListBackups).await?;
         let unknown = find_backups(&keys, &cluster.id).into_iter().find(|backup| {
             cluster.owns(backup.epoch) && !pins.iter().any(|pin| pin.name == backup.name && pin.epoch == backup.epoch)
@@ -153,13 +150,8 @@ async fn delete_unknown(reclaimer: &Reclaimer, prefix: &str, closed: u32) -> Res
     let listed = reclaimer.store.list(prefix).await?;
     let mut batches = listed.ready_chunks(KEYS_PER_QUERY);
     while let Some(batch) = batches.next().await {
-        let mut keys = Vec::with_capacity(batch.len());
-        for key in batch {
-            let key: ObjectKey = key?;
-            if key.day().is_some_and(|day| day <= closed) {
-                keys.push(key);
-            }
-        }
+        let mut keys = batch.into_iter().collect::<Result<Vec<ObjectKey>, _>>()?;
+        keys.retain(|key| key.day().is_some_and(|day| day <= closed));
         let known = reclaimer.index.query(KnownObjects { keys: keys.clone(), only_used: false }).await?;
         let unknown: Vec<_> = keys.into_iter().filter(|key| !known.contains(key)).collect();
         if unknown.is_empty() {

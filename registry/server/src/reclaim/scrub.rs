@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::TryStreamExt;
 
 use super::{ReclaimError, Reclaimer};
 use crate::push::merge_segments;
@@ -139,9 +139,6 @@ async fn check(reclaimer: &Reclaimer, blob: &StoredBlob) -> Result<bool, Reclaim
 }
 
 async fn read(reclaimer: &Reclaimer, segment: &Segment) -> Result<(), ReadError> {
-    let mut stream = blob_reader::read(reclaimer.store.clone(), vec![segment.clone()], 0..segment.length);
-    while let Some(bytes) = stream.next().await {
-        bytes?;
-    }
-    Ok(())
+    let stream = blob_reader::read(reclaimer.store.clone(), vec![segment.clone()], 0..segment.length);
+    stream.try_for_each(|_| std::future::ready(Ok(()))).await
 }

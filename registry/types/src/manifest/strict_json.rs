@@ -16,13 +16,11 @@ pub(super) struct Unambiguous;
 
 impl<'de> Deserialize<'de> for Unambiguous {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(AnyValueVisitor)
+        deserializer.deserialize_any(Self)
     }
 }
 
-struct AnyValueVisitor;
-
-impl<'de> Visitor<'de> for AnyValueVisitor {
+impl<'de> Visitor<'de> for Unambiguous {
     type Value = Unambiguous;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
