@@ -30,7 +30,7 @@ use roadstead_config::AnonymousAccess;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, TokenLimits};
 use roadstead_protocol::access::issuer::ExternalIdentity;
-use roadstead_protocol::access::messages::{self, AccessChange, GetToken, TokenCredentials};
+use roadstead_protocol::access::messages::{self, AccessChange, GetToken, SessionIdentity, TokenCredentials};
 use roadstead_protocol::access::policy::Verbs;
 use roadstead_protocol::access::secret::{BearerToken, TokenSecret};
 use roadstead_protocol::command::Command;
@@ -98,6 +98,42 @@ pub struct Authentication {
     pub expires: Option<u64>,
 }
 
+impl Authentication {
+    const fn strict(caller: Caller) -> Self {
+        Self { caller, is_strict: true, cache_key: None, expires: None }
+    }
+
+    const fn lenient(caller: Caller) -> Self {
+        Self { caller, is_strict: false, cache_key: None, expires: None }
+    }
+}
+
+/// What an authentication needs besides the credentials.
+#[derive(Clone, Copy)]
+struct Login<'a> {
+    index: &'a Index,
+    everyone: AnonymousAccess,
+    from: IpAddr,
+}
+
+impl Login<'_> {
+    fn caller(self, subject: String, name: Option<String>) -> Caller {
+        Caller { subject: Some(subject), name, ..Caller::anonymous(self.everyone, Some(self.from), self.index.time()) }
+    }
+
+    /// A caller with the password or a token of an account.
+    fn account(self, subject: String, name: &str, by: CredentialKind) -> Caller {
+        let proof = Some(AccountCredentials { account: name.to_owned(), by });
+        Caller { proof, ..self.caller(subject, Some(name.to_owned())) }
+    }
+
+    /// A caller whom the LDAP server or the Kubernetes cluster has authenticated. The index stores nothing about such
+    /// callers.
+    fn external(self, ExternalIdentity { subject, name, groups, .. }: ExternalIdentity) -> Authentication {
+        Authentication::strict(Caller { groups: groups.into(), ..self.caller(subject, name) })
+    }
+}
+
 /// Checks credentials.
 pub struct Authenticator {
     /// The HMAC key of cache keys: a dump of the caches is useless without it.
@@ -132,10 +168,8 @@ impl fmt::Debug for Authenticator {
 
 impl Authenticator {
     pub fn new(access: &roadstead_config::Access) -> Result<Self, AuthenticatorError> {
-        let mut secret = [0; 32];
-        roadstead_types::random::fill(&mut secret)?;
         Ok(Self {
-            secret,
+            secret: roadstead_types::random::bytes()?,
             passwords: Cache::new(MAX_CACHED_CREDENTIALS),
             wrong: Cache::builder()
                 .max_capacity(MAX_CACHED_CREDENTIALS)
@@ -169,26 +203,22 @@ impl Authenticator {
         everyone: AnonymousAccess,
         from: IpAddr,
     ) -> Result<Authentication, AuthError> {
+        let login = Login { index, everyone, from };
         match credentials {
-            Credentials::None => Ok(Authentication {
-                caller: Caller::anonymous(everyone, Some(from), index.time()),
-                is_strict: false,
-                cache_key: None,
-                expires: None,
-            }),
+            Credentials::None => Ok(Authentication::lenient(Caller::anonymous(everyone, Some(from), index.time()))),
             // The rare ones are boxed, so that pulls do not pay for their size.
-            Credentials::Session(secret) => Box::pin(self.session(index, secret, everyone, from)).await,
+            Credentials::Session(secret) => Box::pin(self.session(login, secret)).await,
             Credentials::Bearer(text) => match TokenSecret::parse(text) {
-                Some(token) => self.token(index, &token, None, everyone, from).await,
-                None => self.bearer(index, text, everyone, from).await,
+                Some(token) => self.token(login, &token, None).await,
+                None => self.bearer(login, text).await,
             },
             Credentials::Basic { name, secret } => match TokenSecret::parse(secret) {
-                Some(token) => self.token(index, &token, Some(name), everyone, from).await,
+                Some(token) => self.token(login, &token, Some(name)).await,
                 // Clients that support only passwords send an issuer's token as the password, with any user name.
                 None if is_external(secret, &index.cluster().id) => {
-                    Box::pin(self.external(index, &BearerToken::new(secret), everyone, from)).await
+                    Box::pin(self.external(login, &BearerToken::new(secret))).await
                 }
-                None => Box::pin(self.password(index, name, secret, everyone, from)).await,
+                None => Box::pin(self.password(login, name, secret)).await,
             },
         }
     }
@@ -228,18 +258,11 @@ impl Authenticator {
     }
 
     /// Authenticates a token of a trusted issuer or of the Kubernetes cluster.
-    async fn external(
-        &self,
-        index: &Index,
-        token: &BearerToken<'_>,
-        everyone: AnonymousAccess,
-        from: IpAddr,
-    ) -> Result<Authentication, AuthError> {
+    async fn external(&self, login: Login<'_>, token: &BearerToken<'_>) -> Result<Authentication, AuthError> {
+        let Login { index, from, .. } = login;
         let cluster = self.kubernetes.as_ref().filter(|kubernetes| kubernetes.is_audience(token.text));
         if let Some(cached) = cluster.and_then(|kubernetes| kubernetes.cached_identity(token)) {
-            return cached
-                .map(|identity| external_authentication(index, identity, everyone, from))
-                .ok_or(AuthError::Wrong);
+            return cached.map(|identity| login.external(identity)).ok_or(AuthError::Wrong);
         }
         let verified = match self.external.cached(index, token) {
             Some(cached) => Ok(cached),
@@ -256,7 +279,7 @@ impl Authenticator {
         if let (Err(ExternalError::Issuer { .. }), Some(kubernetes)) = (&verified, cluster) {
             let identity = kubernetes.review_token(token, from).await?.ok_or(AuthError::Wrong)?;
             self.throttle.refund_attempt(from);
-            return Ok(external_authentication(index, identity, everyone, from));
+            return Ok(login.external(identity));
         }
         let VerifiedCaller { issuer_token, cache_key } = match verified {
             Ok(verified) => verified,
@@ -267,31 +290,18 @@ impl Authenticator {
                 return Err(AuthError::Wrong);
             }
         };
-        let identity = issuer_token.identity.clone();
-        let proof = identity.account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
-        Ok(Authentication {
-            caller: Caller {
-                subject: Some(identity.subject),
-                name: identity.name,
-                groups: identity.groups.into(),
-                proof,
-                issuer_version: Some(issuer_token.issuer_version.clone()),
-                ..Caller::anonymous(everyone, Some(from), index.time())
-            },
-            is_strict: true,
-            cache_key,
-            expires: Some(issuer_token.expires),
-        })
+        let SessionIdentity { subject, name, groups, proof, issuer_version } = issuer_token.identity.clone();
+        let caller = Caller { groups: groups.into(), proof, issuer_version, ..login.caller(subject, name) };
+        Ok(Authentication { caller, is_strict: true, cache_key, expires: Some(issuer_token.expires) })
     }
 
     async fn token(
         &self,
-        index: &Index,
+        login: Login<'_>,
         token: &TokenSecret,
         name: Option<&str>,
-        everyone: AnonymousAccess,
-        from: IpAddr,
     ) -> Result<Authentication, AuthError> {
+        let index = login.index;
         // A disabled or expired account may be usable again, so the index is asked.
         let is_usable = |credentials: &TokenCredentials| {
             messages::is_usable(credentials.is_disabled, credentials.ends, index.time())
@@ -315,21 +325,8 @@ impl Authenticator {
         }
         self.note_use(index, &token.id, &credentials);
         let limits = credentials.limits.clone().map(|grants| TokenLimits { grants, ..TokenLimits::default() });
-        Ok(Authentication {
-            caller: Caller {
-                subject: Some(credentials.subject()),
-                name: Some(credentials.account.clone()),
-                proof: Some(AccountCredentials {
-                    account: credentials.account.clone(),
-                    by: CredentialKind::Token(token.id.clone()),
-                }),
-                limits,
-                ..Caller::anonymous(everyone, Some(from), index.time())
-            },
-            is_strict: true,
-            cache_key: None,
-            expires: None,
-        })
+        let by = CredentialKind::Token(token.id.clone());
+        Ok(Authentication::strict(Caller { limits, ..login.account(credentials.subject(), &credentials.account, by) }))
     }
 
     /// Records the use of a token, in the background. The time is accurate to a few minutes.
@@ -342,28 +339,22 @@ impl Authenticator {
         self.tokens.insert(id.to_owned(), Arc::new(updated));
         let (index, id) = (index.clone(), id.to_owned());
         tokio::spawn(async move {
-            let change = AccessChange::RecordTokenUse { tokens: vec![(id, now)] };
-            if let Err(error) = index.submit(None, Command::Access(Box::new(change))).await {
+            if let Err(error) = submit(&index, AccessChange::RecordTokenUse { tokens: vec![(id, now)] }).await {
                 tracing::debug!(%error, "could not record the use of a token");
             }
         });
     }
 
     /// Authenticates a signed token of this registry or of a trusted issuer.
-    async fn bearer(
-        &self,
-        index: &Index,
-        text: &str,
-        everyone: AnonymousAccess,
-        from: IpAddr,
-    ) -> Result<Authentication, AuthError> {
+    async fn bearer(&self, login: Login<'_>, text: &str) -> Result<Authentication, AuthError> {
+        let Login { index, everyone, from } = login;
         let now = index.time();
         let token = BearerToken::new(text);
         // The cache holds only tokens of this registry, so the issuer is read only for tokens that are not in it.
         let claims = match self.bearers.get(&token.cache_key).filter(|claims| claims.is_valid_at(now)) {
             Some(claims) => claims,
             None if is_external(text, &index.cluster().id) => {
-                return Box::pin(self.external(index, &token, everyone, from)).await;
+                return Box::pin(self.external(login, &token)).await;
             }
             None => {
                 let claims = Arc::new(self.check(index, text, now).await?);
@@ -371,8 +362,7 @@ impl Authenticator {
                 claims
             }
         };
-        let caller = claims.caller(everyone, Some(from), now);
-        Ok(Authentication { caller, is_strict: false, cache_key: None, expires: None })
+        Ok(Authentication::lenient(claims.caller(everyone, Some(from), now)))
     }
 
     async fn check(&self, index: &Index, text: &str, now: Time) -> Result<Claims, AuthError> {
@@ -386,20 +376,7 @@ impl Authenticator {
     }
 }
 
-/// A caller whom the LDAP server or the Kubernetes cluster has authenticated. The index stores nothing about such
-/// callers.
-fn external_authentication(
-    index: &Index,
-    identity: ExternalIdentity,
-    everyone: AnonymousAccess,
-    from: IpAddr,
-) -> Authentication {
-    let ExternalIdentity { subject, name, groups, .. } = identity;
-    let caller = Caller {
-        subject: Some(subject),
-        name,
-        groups: groups.into(),
-        ..Caller::anonymous(everyone, Some(from), index.time())
-    };
-    Authentication { caller, is_strict: true, cache_key: None, expires: None }
+/// Submits a change that the registry makes on its own.
+async fn submit(index: &Index, change: AccessChange) -> Result<(), IndexError> {
+    index.submit(None, Command::Access(Box::new(change))).await.map(drop)
 }

@@ -158,8 +158,6 @@ impl Claims {
         now: Time,
         lifetime: u64,
     ) -> Result<Self, RandomError> {
-        let mut id = [0; 16];
-        random::fill(&mut id)?;
         let seconds = now.0 / 1000;
         Ok(Self {
             iss: service.to_owned(),
@@ -168,7 +166,7 @@ impl Claims {
             exp: seconds + lifetime,
             nbf: seconds,
             iat: seconds,
-            jti: hex::encode(id),
+            jti: hex::encode(random::bytes::<16>()?),
             access,
             name: caller.name,
             groups: caller.groups,

@@ -18,9 +18,9 @@ use serde_json::{Map, Value};
 use self::keys::IssuerKeyCache;
 use roadstead_config::input::certificates::reqwest_certificates;
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::access::caller::IssuerVersion;
+use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind, IssuerVersion};
 use roadstead_protocol::access::issuer::{ExternalIdentity, ExternalIdentityError};
-use roadstead_protocol::access::messages::{IssuerView, ListIssuers};
+use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
 use roadstead_protocol::access::secret::BearerToken;
 use roadstead_types::time::Time;
 
@@ -57,8 +57,7 @@ const ISSUER_SIGNATURE_ALGORITHMS: [Algorithm; 9] = [
 /// A caller that an issuer has authenticated.
 #[derive(Clone, Debug)]
 pub struct VerifiedToken {
-    pub identity: ExternalIdentity,
-    pub issuer_version: IssuerVersion,
+    pub identity: SessionIdentity,
     /// When the token expires, in seconds since 1970.
     pub expires: u64,
 }
@@ -89,11 +88,7 @@ pub enum ExternalError {
     #[error("could not get the keys of the issuer {issuer}: {reason}")]
     Keys { issuer: String, reason: String },
     #[error("the token is not signed by the issuer {issuer}")]
-    Signature {
-        issuer: String,
-        #[source]
-        source: jsonwebtoken::errors::Error,
-    },
+    Signature { issuer: String, source: jsonwebtoken::errors::Error },
     #[error("the token is for another audience; the issuer {issuer} is trusted only for the audiences in its settings")]
     Audience { issuer: String },
     #[error("the times of the token (exp, nbf or iat) are missing or not numbers")]
@@ -126,7 +121,7 @@ pub struct IssuerTokenVerifier {
 
 #[derive(Default)]
 struct Issuers {
-    known: Arc<Vec<IssuerView>>,
+    known: Vec<IssuerView>,
     fetched_at: Option<Instant>,
 }
 
@@ -176,14 +171,14 @@ impl IssuerTokenVerifier {
         let BearerToken { text, cache_key } = *token;
         let claims = unverified_claims(text).ok_or(ExternalError::Form)?;
         let issuer_url = claims.get("iss").and_then(Value::as_str).ok_or(ExternalError::Form)?;
-        let now = seconds(index.time());
+        let now = index.time();
         let mut max_age = ISSUER_LIST_TTL;
         loop {
             let (fitting, is_new) = self.issuers_with_url(index, issuer_url, max_age).await?;
             let mut last_error = ExternalError::Issuer { issuer: issuer_url.chars().take(200).collect() };
             // Several issuers can have the same address, with different audiences and rules.
             for view in fitting {
-                match self.verify_with(&view, text, now).await {
+                match self.verify_for(&view, text, now).await {
                     Ok(issuer_token) => {
                         let issuer_token = Arc::new(issuer_token);
                         self.checked.insert(cache_key, Arc::clone(&issuer_token));
@@ -198,19 +193,6 @@ impl IssuerTokenVerifier {
             // The cached list may be outdated, so the next round gets a new one.
             max_age = Duration::ZERO;
         }
-    }
-
-    /// Verifies a token that an issuer has made for the web UI.
-    pub async fn verify_for_pages(
-        &self,
-        view: &IssuerView,
-        text: &str,
-        now: Time,
-    ) -> Result<VerifiedToken, ExternalError> {
-        if text.len() > MAX_ISSUER_TOKEN_BYTES {
-            return Err(ExternalError::TooLarge { bytes: text.len() });
-        }
-        self.verify_with(view, text, seconds(now)).await
     }
 
     /// Gets the keys of an issuer, unless they are cached.
@@ -249,7 +231,7 @@ impl IssuerTokenVerifier {
             return Ok(matching);
         }
         let fetched_at = Instant::now();
-        let issuers = Arc::new(index.query(ListIssuers).await?);
+        let issuers = index.query(ListIssuers).await?;
         let exists = |name: &str, version: u64| issuers.iter().any(|view| view.name == name && view.version == version);
         self.keys.retain(exists);
         let matching = issuers.iter().filter(|view| view.issuer.issuer == issuer_url).cloned().collect();
@@ -257,7 +239,11 @@ impl IssuerTokenVerifier {
         Ok((matching, true))
     }
 
-    async fn verify_with(&self, view: &IssuerView, text: &str, now: u64) -> Result<VerifiedToken, ExternalError> {
+    /// Verifies a token of this issuer, without the cache.
+    pub async fn verify_for(&self, view: &IssuerView, text: &str, now: Time) -> Result<VerifiedToken, ExternalError> {
+        if text.len() > MAX_ISSUER_TOKEN_BYTES {
+            return Err(ExternalError::TooLarge { bytes: text.len() });
+        }
         let issuer = || view.name.clone();
         let header = jsonwebtoken::decode_header(text).map_err(|_| ExternalError::Form)?;
         if !ISSUER_SIGNATURE_ALGORITHMS.contains(&header.alg) || header.crit.is_some() {
@@ -286,14 +272,13 @@ impl IssuerTokenVerifier {
         };
         let expires = time("exp")?.ok_or(ExternalError::NoTime)?;
         let begins = time("nbf")?.or(time("iat")?).unwrap_or_default();
-        check_times(begins, expires, now, &view.name)?;
+        check_times(begins, expires, seconds(now), &view.name)?;
         let identity = view.issuer.identify(&view.name, &claims);
-        let identity = identity.map_err(|reason| ExternalError::Unknown { issuer: issuer(), reason })?;
-        Ok(VerifiedToken {
-            identity,
-            issuer_version: IssuerVersion { issuer: issuer(), version: view.version },
-            expires,
-        })
+        let ExternalIdentity { subject, name, groups, account } =
+            identity.map_err(|reason| ExternalError::Unknown { issuer: issuer(), reason })?;
+        let proof = account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
+        let issuer_version = Some(IssuerVersion { issuer: issuer(), version: view.version });
+        Ok(VerifiedToken { identity: SessionIdentity { subject, name, groups, proof, issuer_version }, expires })
     }
 
     async fn key(

@@ -48,20 +48,11 @@ pub enum KubernetesError {
     #[error(
         "could not read {path}; run the registry in a Pod with a mounted ServiceAccount token, or set access.kubernetes.ca and access.kubernetes.token"
     )]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
+    Read { path: PathBuf, source: std::io::Error },
     #[error("access.kubernetes.ca: could not use {ca}: {reason}")]
     Ca { ca: PathBuf, reason: PemError },
     #[error("could not create a client for {api} with the CA certificates in {ca}")]
-    Client {
-        api: String,
-        ca: PathBuf,
-        #[source]
-        source: reqwest::Error,
-    },
+    Client { api: String, ca: PathBuf, source: reqwest::Error },
     #[error("the Kubernetes API server did not answer a {review}: {reason}")]
     Ask { review: &'static str, reason: String },
     #[error(
@@ -148,7 +139,7 @@ impl KubernetesReviewer {
             return Ok(cached);
         }
         let spec = json!({ "token": token.text, "audiences": [self.audience] });
-        let status = self.review("TokenReview", "authentication.k8s.io/v1", "tokenreviews", &spec).await?;
+        let status = self.review("TokenReview", "authentication.k8s.io/v1", &spec).await?;
         let identity = identity(&status, &self.audience);
         if identity.is_none() {
             let reason = status.get("error").and_then(Value::as_str).unwrap_or("no reason given");
@@ -210,8 +201,7 @@ impl KubernetesReviewer {
             attributes["name"] = json!(repository.as_str());
         }
         let spec = json!({ "user": question.user, "groups": question.groups, "resourceAttributes": attributes });
-        let status =
-            self.review("SubjectAccessReview", "authorization.k8s.io/v1", "subjectaccessreviews", &spec).await?;
+        let status = self.review("SubjectAccessReview", "authorization.k8s.io/v1", &spec).await?;
         let says = |what: &str| status.get(what).and_then(Value::as_bool).unwrap_or(false);
         let is_granted = says("allowed") && !says("denied");
         self.decisions.insert(question, (Instant::now(), is_granted));
@@ -225,30 +215,22 @@ impl KubernetesReviewer {
     }
 
     /// Creates a review, and returns its status.
-    async fn review(
-        &self,
-        kind: &'static str,
-        version: &str,
-        path: &str,
-        spec: &Value,
-    ) -> Result<Value, KubernetesError> {
-        let review = kind;
+    async fn review(&self, review: &'static str, version: &str, spec: &Value) -> Result<Value, KubernetesError> {
+        let failed = |reason| KubernetesError::Ask { review, reason };
         let own_token = read(&self.config.token).await?;
         let own_token = String::from_utf8_lossy(&own_token).trim().to_owned();
         let client = self.client().await?;
-        let address = format!("{}/apis/{version}/{path}", self.config.api.trim_end_matches('/'));
-        let body = json!({ "apiVersion": version, "kind": kind, "spec": spec });
+        let address = format!("{}/apis/{version}/{}s", self.config.api.trim_end_matches('/'), review.to_lowercase());
+        let body = json!({ "apiVersion": version, "kind": review, "spec": spec });
         let sent = client.post(&address).bearer_auth(own_token).json(&body).send().await;
-        let answer = sent.map_err(|error| KubernetesError::Ask { review, reason: last_cause(&error) })?;
+        let answer = sent.map_err(|error| failed(last_cause(&error)))?;
         match answer.status().as_u16() {
             200 | 201 => {}
             401 | 403 => return Err(KubernetesError::Forbidden { review }),
             status => return Err(KubernetesError::Status { review, status }),
         }
-        let text =
-            read_response_text(answer, &address).await.map_err(|reason| KubernetesError::Ask { review, reason })?;
-        let mut review_object: Value =
-            serde_json::from_str(&text).map_err(|error| KubernetesError::Ask { review, reason: error.to_string() })?;
+        let text = read_response_text(answer, &address).await.map_err(failed)?;
+        let mut review_object: Value = serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
         Ok(review_object["status"].take())
     }
 

@@ -49,24 +49,11 @@ pub enum LdapError {
     #[error("could not set up TLS for the LDAP server")]
     Tls(#[source] rustls::Error),
     #[error("could not connect to the LDAP server {url}")]
-    Connect {
-        url: String,
-        #[source]
-        source: Box<ldap3::LdapError>,
-    },
+    Connect { url: String, source: Box<ldap3::LdapError> },
     #[error("could not bind to the LDAP server as {dn}")]
-    Bind {
-        dn: String,
-        #[source]
-        source: Box<ldap3::LdapError>,
-    },
+    Bind { dn: String, source: Box<ldap3::LdapError> },
     #[error("could not search {base} for {filter} on the LDAP server")]
-    Search {
-        base: String,
-        filter: String,
-        #[source]
-        source: Box<ldap3::LdapError>,
-    },
+    Search { base: String, filter: String, source: Box<ldap3::LdapError> },
     #[error("the LDAP server {url} took more than {} seconds for a login", LDAP_LOGIN_TIMEOUT.as_secs())]
     Late { url: String },
     #[error("too many logins are queued for the LDAP server")]
@@ -139,26 +126,7 @@ impl LdapClient {
         if password.is_empty() || !is_valid_external_name(name) {
             return Ok(None);
         }
-        let late = |_| LdapError::Late { url: self.url.clone() };
-        tokio::time::timeout(LDAP_LOGIN_TIMEOUT, self.login_uncached(from, name, password)).await.map_err(late)?
-    }
-
-    async fn login_uncached(
-        &self,
-        from: IpAddr,
-        name: &str,
-        password: &str,
-    ) -> Result<Option<ExternalIdentity>, LdapError> {
-        let _permit = self.login_queue.acquire(client_network(from)).await.map_err(|QueueFull| LdapError::Busy)?;
-        let mut connection = self.connect().await?;
-        self.bind_as_service(&mut connection).await?;
-        let Some((dn, name)) = self.find(&mut connection, name).await? else { return Ok(None) };
-        let code = bind(&mut connection, &dn, password).await?;
-        if code != LDAP_SUCCESS {
-            tracing::info!(dn, code, "the LDAP server rejected a login");
-            return Ok(None);
-        }
-        self.identity(&mut connection, &dn, name).await
+        self.identify(from, name, Some(password)).await
     }
 
     /// Looks up the groups of a user who has logged in earlier. `None` if there is no such user any more.
@@ -166,31 +134,34 @@ impl LdapClient {
         let Some(name) = subject.strip_prefix(LDAP_SUBJECT_PREFIX).and_then(|rest| rest.strip_prefix(':')) else {
             return Ok(None);
         };
-        let look_up = async {
+        self.identify(from, name, None).await
+    }
+
+    /// Finds a user with the groups. If there is a password, the LDAP server must accept it.
+    async fn identify(
+        &self,
+        from: IpAddr,
+        name: &str,
+        password: Option<&str>,
+    ) -> Result<Option<ExternalIdentity>, LdapError> {
+        let identify = async {
             let _permit = self.login_queue.acquire(client_network(from)).await.map_err(|QueueFull| LdapError::Busy)?;
             let mut connection = self.connect().await?;
             self.bind_as_service(&mut connection).await?;
             let Some((dn, name)) = self.find(&mut connection, name).await? else { return Ok(None) };
-            self.identity(&mut connection, &dn, name).await
+            if let Some(password) = password {
+                let code = bind(&mut connection, &dn, password).await?;
+                if code != LDAP_SUCCESS {
+                    tracing::info!(dn, code, "the LDAP server rejected a login");
+                    return Ok(None);
+                }
+            }
+            let Some(groups) = self.groups(&mut connection, &dn, &name).await? else { return Ok(None) };
+            let subject = format!("{LDAP_SUBJECT_PREFIX}:{name}");
+            Ok(Some(ExternalIdentity { subject, name: self.config.owns_names.then_some(name), groups, account: None }))
         };
         let late = |_| LdapError::Late { url: self.url.clone() };
-        tokio::time::timeout(LDAP_LOGIN_TIMEOUT, look_up).await.map_err(late)?
-    }
-
-    /// A user with the groups.
-    async fn identity(
-        &self,
-        connection: &mut Connection,
-        dn: &str,
-        name: String,
-    ) -> Result<Option<ExternalIdentity>, LdapError> {
-        let Some(groups) = self.groups(connection, dn, &name).await? else { return Ok(None) };
-        Ok(Some(ExternalIdentity {
-            subject: format!("{LDAP_SUBJECT_PREFIX}:{name}"),
-            name: self.config.owns_names.then(|| name.clone()),
-            groups,
-            account: None,
-        }))
+        tokio::time::timeout(LDAP_LOGIN_TIMEOUT, identify).await.map_err(late)?
     }
 
     async fn connect(&self) -> Result<Connection, LdapError> {

@@ -16,8 +16,7 @@ use super::oauth::{BrowserLogin, OAuthError, Provider, Tokens};
 use super::provider_refusal::ProviderRefusal;
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind};
-use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
+use roadstead_protocol::access::messages::{IssuerView, ListIssuers};
 use roadstead_types::time::Time;
 
 /// Why somebody could not log in with a provider.
@@ -26,11 +25,7 @@ pub enum PageLoginError {
     #[error("there is no provider {name:?} for the web UI")]
     Unknown { name: String },
     #[error("could not read the client of the provider {name} from access.login_clients")]
-    Client {
-        name: String,
-        #[source]
-        source: std::io::Error,
-    },
+    Client { name: String, source: std::io::Error },
     /// The provider cannot be asked, or answers something else.
     #[error("{reason}")]
     Provider { reason: String },
@@ -121,15 +116,7 @@ pub struct ProviderUser {
 
 impl ProviderUser {
     pub fn into_session(self, from: std::net::IpAddr) -> NewSession {
-        let VerifiedToken { identity, issuer_version, expires } = self.token;
-        let proof = identity.account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
-        let identity = SessionIdentity {
-            subject: identity.subject,
-            name: identity.name,
-            groups: identity.groups,
-            proof,
-            issuer_version: Some(issuer_version),
-        };
+        let VerifiedToken { identity, expires } = self.token;
         NewSession { identity, ends: Some(Time(expires * 1000)), refresh_token: self.refresh_token, from }
     }
 }
@@ -223,7 +210,7 @@ impl PageLogin<'_> {
         nonce: Option<&str>,
     ) -> Result<ProviderUser, PageLoginError> {
         let text = tokens.id_token.ok_or(PageLoginError::NoIdToken)?;
-        let token = self.verifier.verify_for_pages(view, &text, self.index.time()).await.map_err(token_error)?;
+        let token = self.verifier.verify_for(view, &text, self.index.time()).await.map_err(token_error)?;
         let claims = unverified_claims(&text).unwrap_or_default();
         if nonce.is_some() && claims.get("nonce").and_then(Value::as_str) != nonce {
             return Err(PageLoginError::State);

@@ -61,8 +61,7 @@ fn cipher(key: &[u8; 32]) -> Option<LessSafeKey> {
 }
 
 fn seal(key: &LessSafeKey, context: &str, secret: &[u8]) -> Result<Option<Bytes>, RandomError> {
-    let mut nonce = [0; NONCE_LEN];
-    random::fill(&mut nonce)?;
+    let nonce: [u8; NONCE_LEN] = random::bytes()?;
     let mut sealed = secret.to_vec();
     let sealing =
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(context.as_bytes()), &mut sealed);

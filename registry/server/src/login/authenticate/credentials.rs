@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 
@@ -65,18 +66,13 @@ pub fn parse_credentials(headers: &HeaderMap) -> Result<Credentials, AuthError> 
     if !scheme.eq_ignore_ascii_case("basic") {
         return Err(AuthError::Wrong);
     }
-    let bytes = base64_decode(rest).ok_or(AuthError::Wrong)?;
+    let bytes = BASE64_STANDARD.decode(rest).map_err(|_| AuthError::Wrong)?;
     let text = String::from_utf8(bytes).map_err(|_| AuthError::Wrong)?;
     let (name, secret) = text.split_once(':').ok_or(AuthError::Wrong)?;
     if name.is_empty() && secret.is_empty() {
         return Ok(Credentials::None);
     }
     Ok(Credentials::Basic { name: name.to_owned(), secret: secret.to_owned() })
-}
-
-fn base64_decode(text: &str) -> Option<Vec<u8>> {
-    use base64::Engine as _;
-    base64::engine::general_purpose::STANDARD.decode(text).ok()
 }
 
 #[cfg(test)]

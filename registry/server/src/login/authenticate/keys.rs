@@ -4,11 +4,11 @@ use std::mem;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
-use super::{AuthError, Authenticator};
+use super::{AuthError, Authenticator, submit};
 use crate::login::secret_encryption::EncryptedSecret;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{AccessChange, ListKeys, RETIRED_KEY_RETENTION_MS, SigningKey};
-use roadstead_protocol::command::{Command, Refusal};
+use roadstead_protocol::command::Refusal;
 use roadstead_types::time::Time;
 
 /// How long a key signs new tokens, in milliseconds.
@@ -116,17 +116,17 @@ impl Authenticator {
     /// Adds a key that signs new tokens, encrypted if the configuration has a key for that.
     async fn add_key(&self, index: &Index, unless_younger: u64) -> Result<(), AuthError> {
         let key = new_key(index.time())?;
-        let put = |key| Command::Access(Box::new(AccessChange::PutKey { key, unless_younger }));
+        let put = |key| submit(index, AccessChange::PutKey { key, unless_younger });
         if let Some(EncryptedSecret { key_id, bytes }) = self.cipher.encrypt(&key.id, &key.private)? {
             let encrypted = SigningKey { private: bytes, encrypted_with: Some(key_id), ..key.clone() };
-            match index.submit(None, put(encrypted)).await {
+            match put(encrypted).await {
                 Err(IndexError::Refused { refusal: refusal @ Refusal::LevelNotInForce { .. }, .. }) => {
                     tracing::warn!(%refusal, "the key that signs tokens is stored without encryption");
                 }
-                result => return Ok(result.map(drop)?),
+                result => return Ok(result?),
             }
         }
-        Ok(index.submit(None, put(key)).await.map(drop)?)
+        Ok(put(key).await?)
     }
 }
 
@@ -140,8 +140,7 @@ fn valid_key<'k>(keys: &'k [SigningKey], id: &str, now: Time) -> Option<&'k Sign
 }
 
 fn new_key(created: Time) -> Result<SigningKey, AuthError> {
-    let mut id = [0; 8];
-    roadstead_types::random::fill(&mut id)?;
+    let id: [u8; 8] = roadstead_types::random::bytes()?;
     let unavailable = |error: rcgen::Error| AuthError::Index(IndexError::Unavailable { reason: error.to_string() });
     let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).map_err(unavailable)?;
     Ok(SigningKey {

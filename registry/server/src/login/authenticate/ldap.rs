@@ -1,11 +1,10 @@
 //! Checks passwords with the configured LDAP server, for names that no account in the index has.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
 use super::password::PasswordRejection;
-use super::{AuthError, Authenticator};
+use super::{AuthError, Authenticator, Login};
 use crate::login::ldap::LdapClient;
 use roadstead_index::Index;
 use roadstead_protocol::access::issuer::ExternalIdentity;
@@ -16,11 +15,10 @@ impl Authenticator {
     /// Authenticates a user with the LDAP server. Call it only if no account in the index has the name.
     pub(super) async fn ldap_login(
         &self,
-        index: &Index,
+        Login { index, from, .. }: Login<'_>,
         ldap: &LdapClient,
         name: &str,
         password: &str,
-        from: IpAddr,
     ) -> Result<Arc<ExternalIdentity>, AuthError> {
         // Hashing makes the response as slow as for an account in the index, so its time does not reveal which names
         // are accounts. If the LDAP server is no slower than the hash, it does not reveal the server's users either.

@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
-use super::{AuthError, Authentication, Authenticator, external_authentication};
+use super::{AuthError, Authentication, Authenticator, Login};
 use crate::fair_semaphore::{QueueFull, client_network};
 use crate::login::throttle::TooManyAttempts as TooMany;
-use roadstead_config::AnonymousAccess;
 use roadstead_index::Index;
-use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind};
+use roadstead_protocol::access::caller::CredentialKind;
 use roadstead_protocol::access::issuer::ExternalIdentity;
 use roadstead_protocol::access::messages::{self, AccountKind, GetCredentials};
 use roadstead_protocol::access::secret::PasswordHash;
@@ -40,31 +39,22 @@ fn usable_password(credentials: Option<messages::Credentials>, index: &Index) ->
 impl Authenticator {
     pub(super) async fn password(
         &self,
-        index: &Index,
+        login: Login<'_>,
         name: &str,
         password: &str,
-        everyone: AnonymousAccess,
-        from: IpAddr,
     ) -> Result<Authentication, AuthError> {
-        let identified = |version, cache_key| Authentication {
-            caller: Caller {
-                subject: Some(format!("{}:{name}", AccountKind::User.into_str())),
-                name: Some(name.to_owned()),
-                proof: Some(AccountCredentials { account: name.to_owned(), by: CredentialKind::Password(version) }),
-                ..Caller::anonymous(everyone, Some(from), index.time())
-            },
-            is_strict: true,
-            cache_key,
-            expires: None,
+        let Login { index, from, .. } = login;
+        let identified = |version, cache_key| {
+            let subject = format!("{}:{name}", AccountKind::User.into_str());
+            let caller = login.account(subject, name, CredentialKind::Password(version));
+            Authentication { cache_key: Some(cache_key), ..Authentication::strict(caller) }
         };
         let cache_key = self.password_cache_key(None, name, password);
-        let external = |identity: Arc<ExternalIdentity>| {
-            external_authentication(index, Arc::unwrap_or_clone(identity), everyone, from)
-        };
+        let external = |identity: Arc<ExternalIdentity>| login.external(Arc::unwrap_or_clone(identity));
         let may_use_cache = self.throttle.allows_cache_lookup(from, name);
         if may_use_cache {
             if let Some(version) = self.passwords.get(&cache_key) {
-                return Ok(identified(version, Some(cache_key)));
+                return Ok(identified(version, cache_key));
             }
             if let Some(identity) = self.ldap.as_ref().and_then(|ldap| ldap.cached_login(&cache_key)) {
                 return Ok(external(identity));
@@ -88,7 +78,7 @@ impl Authenticator {
         let credentials = index.query(GetCredentials { account: name.to_owned() }).await?;
         // Local accounts take precedence, even disabled ones: the LDAP server is not queried for their names.
         if let (None, Some(ldap)) = (&credentials, &self.ldap) {
-            return self.ldap_login(index, ldap, name, password, from).await.map(external);
+            return self.ldap_login(login, ldap, name, password).await.map(external);
         }
         let stored = usable_password(credentials, index);
         // Unknown names take as long as known ones.
@@ -103,7 +93,7 @@ impl Authenticator {
             self.throttle.record_success(from, name);
             self.passwords.insert(cache_key, version);
             // The same password may have been set again during the hashing, so this result may be outdated.
-            return Ok(identified(version, Some(cache_key)));
+            return Ok(identified(version, cache_key));
         }
         self.record_rejection(from, name, password, PasswordRejection::Account(version));
         Err(AuthError::Wrong)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::session::{GROUPS_TTL_MS, extend, find};
-use super::{AuthError, Authenticator};
+use super::{AuthError, Authenticator, submit};
 use crate::login::external_token::{ExternalError, IssuerTokenVerifier};
 use crate::login::page_login::{PageClients, PageLogin, PageLoginError};
 use crate::login::provider_refusal::Meaning;
@@ -20,7 +20,7 @@ use roadstead_protocol::access::messages::{
     AccessChange, ListSessions, RENEWAL_LEASE_MS, RenewalStep, SessionIdentity, SessionView,
 };
 use roadstead_protocol::access::secret::SessionSecret;
-use roadstead_protocol::command::{Command, Refusal};
+use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::GetStatus;
 use roadstead_types::time::Time;
@@ -63,20 +63,16 @@ impl Authenticator {
 }
 
 impl SessionRenewal {
-    async fn submit(&self, change: AccessChange) -> Result<(), IndexError> {
-        self.index.submit(None, Command::Access(Box::new(change))).await.map(drop)
-    }
-
     /// Returns whether the index has taken the step.
     async fn step(&self, step: RenewalStep) -> Result<bool, IndexError> {
-        match self.submit(AccessChange::RenewSession { id: self.secret.id.clone(), step }).await {
+        match submit(&self.index, AccessChange::RenewSession { id: self.secret.id.clone(), step }).await {
             Err(IndexError::Refused { refusal: Refusal::Outdated | Refusal::TokenUnknown, .. }) => Ok(false),
             result => result.map(|()| true),
         }
     }
 
     async fn end(&self) -> Result<SessionIdentity, AuthError> {
-        self.submit(AccessChange::DeleteSession { id: self.secret.id.clone() }).await?;
+        submit(&self.index, AccessChange::DeleteSession { id: self.secret.id.clone() }).await?;
         Err(AuthError::Wrong)
     }
 
@@ -145,7 +141,7 @@ impl SessionRenewal {
         if meaning == Meaning::Revoked
             || (meaning == Meaning::RevokedOrReplaced && !self.has_later_login(&session).await?)
         {
-            match self.submit(AccessChange::SuspendExternalUser { subject: session.identity.subject }).await {
+            match submit(&self.index, AccessChange::SuspendExternalUser { subject: session.identity.subject }).await {
                 Ok(()) | Err(IndexError::Refused { refusal: Refusal::LevelNotInForce { .. }, .. }) => {}
                 Err(error) => return Err(error.into()),
             }

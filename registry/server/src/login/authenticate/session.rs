@@ -3,9 +3,8 @@
 
 use std::net::IpAddr;
 
-use super::{AuthError, Authentication, Authenticator};
+use super::{AuthError, Authentication, Authenticator, Login, submit};
 use crate::login::secret_encryption::encrypt_for_session;
-use roadstead_config::AnonymousAccess;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::{AccessChange, GetSession, PutSession, SessionIdentity, SessionView};
@@ -41,31 +40,14 @@ impl Authenticator {
 
     /// Ends a session on all processes.
     pub async fn end_session(&self, index: &Index, id: &str) -> Result<(), IndexError> {
-        let change = AccessChange::DeleteSession { id: id.to_owned() };
-        index.submit(None, Command::Access(Box::new(change))).await.map(drop)
+        submit(index, AccessChange::DeleteSession { id: id.to_owned() }).await
     }
 
-    pub(super) async fn session(
-        &self,
-        index: &Index,
-        secret: &SessionSecret,
-        everyone: AnonymousAccess,
-        from: IpAddr,
-    ) -> Result<Authentication, AuthError> {
-        let session = find(index, secret).await?;
-        let identity = self.confirm(index, secret, session).await?;
-        Ok(Authentication {
-            caller: Caller {
-                subject: Some(identity.subject),
-                name: identity.name,
-                groups: identity.groups.into(),
-                session: Some(secret.id.clone()),
-                ..Caller::anonymous(everyone, Some(from), index.time())
-            },
-            is_strict: true,
-            cache_key: None,
-            expires: None,
-        })
+    pub(super) async fn session(&self, login: Login<'_>, secret: &SessionSecret) -> Result<Authentication, AuthError> {
+        let session = find(login.index, secret).await?;
+        let SessionIdentity { subject, name, groups, .. } = self.confirm(login.index, secret, session).await?;
+        let caller = Caller { groups: groups.into(), session: Some(secret.id.clone()), ..login.caller(subject, name) };
+        Ok(Authentication::strict(caller))
     }
 
     /// Asks who the person is now, if it was long ago. Ends the session if there is no such person any more.
