@@ -52,6 +52,11 @@ pub fn bad_request(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, Code::Unsupported, message)
 }
 
+/// The refusal of a request that is not allowed.
+pub fn forbidden(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message)
+}
+
 /// The error for an internal failure. None of the 14 codes means that. `DENIED` is the one that makes no client draw
 /// conclusions about the content or the capabilities of the registry.
 pub fn internal_error() -> ApiError {
@@ -82,9 +87,10 @@ impl ApiError {
         Self::new(StatusCode::MISDIRECTED_REQUEST, Code::Denied, text)
     }
 
+    /// Adds a header, unless the value is not valid in one.
     #[must_use]
-    pub fn header(mut self, name: http::HeaderName, value: http::HeaderValue) -> Self {
-        self.headers.push((name, value));
+    pub fn header(mut self, name: http::HeaderName, value: impl TryInto<http::HeaderValue>) -> Self {
+        self.headers.extend(value.try_into().ok().map(|value| (name, value)));
         self
     }
 

@@ -1,7 +1,7 @@
 //! The listeners: they accept connections and pass each request to a handler.
 //!
 //! Everything that a client can use is bounded: connections, header sizes and time. `cli/serve` starts the listeners.
-//! Handlers see only a request, its body and a [`ConnectionInfo`].
+//! Handlers see only a request, its body and a [`ClientConnection`].
 //!
 //! A connection passes through these modules:
 //! - [`accept`] takes it from the listener. [`connection_limit`] limits how many are served at once.
@@ -33,14 +33,14 @@ use tokio_util::sync::CancellationToken;
 
 /// What a handler knows about the connection of a request.
 #[derive(Clone, Debug)]
-pub struct ConnectionInfo {
+pub struct ClientConnection {
     pub peer: SocketAddr,
     /// Whether the connection uses TLS.
     pub tls: bool,
     /// The name in the client certificate.
     pub certificate: Option<Arc<str>>,
-    /// Set by the handler when the client has authenticated. The connection then keeps its slot while it is being
-    /// served.
+    /// Set by the handler if the client has authenticated, or if the peer is a trusted proxy. The connection then keeps
+    /// its slot while it is being served.
     pub is_known: Arc<AtomicBool>,
 }
 

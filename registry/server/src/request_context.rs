@@ -16,14 +16,12 @@ use roadstead_index::client::QueryAnswer;
 use roadstead_index::state::query::{Query, RepositoryQuery};
 use roadstead_protocol::access::caller::{Caller, Denial};
 use roadstead_protocol::access::messages::{
-    Authorize, Authorized, AuthorizedAnswer, AuthorizedQuery, OnBehalf, ReadableSources, RequestedPermission,
-    VisibleRepositories,
+    Authorize, Authorized, AuthorizedAnswer, AuthorizedQuery, OnBehalf, RequestedPermission, VisibleRepositories,
 };
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level;
 use roadstead_protocol::query::Page;
-use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -111,11 +109,6 @@ impl RequestContext {
                 return Ok(page);
             }
         }
-    }
-
-    /// Repositories that contain a blob and that the caller can pull.
-    pub async fn sources(&self, digest: Digest, limit: usize) -> Result<Vec<RepositoryName>, IndexError> {
-        self.query_authorized(ReadableSources { caller: self.caller.clone(), digest, limit }).await
     }
 
     /// Runs a query that authorizes the caller itself.

@@ -9,10 +9,11 @@ use http::header::{AUTHORIZATION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTH
 use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
-use super::action::{Action, MountSource, UploadStart};
+use super::action::Action;
 use super::dns_rebinding::{self, CredentialState, HostDecision};
+use super::error_mapping::{temporary_failure, unavailable};
 use super::permission::{RequiredPermission, required_permission};
-use crate::api_error::{ApiError, Code, internal_error};
+use crate::api_error::{ApiError, Code, forbidden, internal_error};
 use crate::app::App;
 use crate::login::authenticate::{AuthError, Authentication, Credentials};
 use crate::login::external_token::ExternalError;
@@ -103,13 +104,13 @@ impl From<AuthError> for ApiError {
             // slowed down.
             AuthError::TooMany | AuthError::Busy => {
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, error.to_string())
-                    .header(RETRY_AFTER, HeaderValue::from_static("5"))
+                    .header(RETRY_AFTER, "5")
             }
             AuthError::Index(error) => error.into(),
-            AuthError::UnreadableKey => super::error_mapping::temporary_failure(&error.to_string(), error),
+            AuthError::UnreadableKey => temporary_failure(&error.to_string(), error),
             AuthError::Provider(error) => error.into(),
-            error @ (AuthError::Issuer(_) | AuthError::Kubernetes(_)) => super::error_mapping::unavailable(error),
-            AuthError::Ldap(error) => super::error_mapping::ldap_unavailable(error),
+            error @ (AuthError::Issuer(_) | AuthError::Kubernetes(_)) => unavailable(error),
+            AuthError::Ldap(error) => temporary_failure("the LDAP server does not answer; try again", error),
             AuthError::Random(error) => internal_error().cause(error),
             AuthError::Hash(error) => internal_error().cause(error),
         }
@@ -122,14 +123,12 @@ impl From<PageLoginError> for ApiError {
         let text = error.to_string();
         match error {
             E::Unknown { .. } => Self::new(StatusCode::NOT_FOUND, Code::NameUnknown, text),
-            E::State | E::Refused(_) | E::NoIdToken => Self::new(StatusCode::FORBIDDEN, Code::Denied, text),
-            E::Token(source @ ExternalError::TooLarge { .. }) => {
-                Self::new(StatusCode::FORBIDDEN, Code::Denied, format!("{text}: {source}"))
-            }
-            E::Token(source) => Self::new(StatusCode::FORBIDDEN, Code::Denied, text).cause(source),
+            E::State | E::Refused(_) | E::NoIdToken => forbidden(text),
+            E::Token(source @ ExternalError::TooLarge { .. }) => forbidden(format!("{text}: {source}")),
+            E::Token(source) => forbidden(text).cause(source),
             E::Index(error) => error.into(),
             error @ E::Client { .. } => internal_error().cause(error),
-            error @ E::Provider { .. } => super::error_mapping::unavailable(error),
+            error @ E::Provider { .. } => unavailable(error),
         }
     }
 }
@@ -149,7 +148,7 @@ pub fn possible_permissions(action: &Action) -> Vec<(Option<RepositoryName>, Ver
     };
     let mut permissions: Vec<_> =
         action.repository().map(|name| (Some(name.clone()), Verbs::of(verbs.iter().copied()))).into_iter().collect();
-    if let Action::StartUpload { start: UploadStart::Mount { from: MountSource::Repository(from), .. }, .. } = action {
+    if let Some(from) = action.source() {
         permissions.push((Some(from.clone()), Verbs::of([Verb::Pull])));
     }
     permissions
@@ -197,11 +196,7 @@ pub fn reject_cross_site(action: &Action, headers: &HeaderMap) -> Result<(), Api
     if !is_cross_site || action.is_read() {
         return Ok(());
     }
-    Err(ApiError::new(
-        StatusCode::FORBIDDEN,
-        Code::Denied,
-        "pages of other sites may not change anything in this registry",
-    ))
+    Err(forbidden("pages of other sites may not change anything in this registry"))
 }
 
 /// Logs why a caller with a valid token of an issuer is rejected: the account does not exist, is disabled or has
@@ -219,11 +214,6 @@ pub fn log_rejected_login(caller: &Caller, error: &ApiError) {
     }
 }
 
-/// Whether an error means that the credentials of the caller are no longer valid.
-pub fn has_invalid_credentials(error: &ApiError) -> bool {
-    error.status == StatusCode::UNAUTHORIZED
-}
-
 /// The error for a caller without permission.
 pub fn denial_error(denial: Denial) -> ApiError {
     match denial {
@@ -237,16 +227,8 @@ pub fn denial_error(denial: Denial) -> ApiError {
             "the token is limited and does not allow this; use one with more permissions, or request the scope that the challenge names",
         )
         .header(WWW_AUTHENTICATE, INSUFFICIENT_SCOPE),
-        Denial::Denied => ApiError::new(
-            StatusCode::FORBIDDEN,
-            Code::Denied,
-            "permission denied; ask a registry administrator for access",
-        ),
-        Denial::WriteOnce => ApiError::new(
-            StatusCode::FORBIDDEN,
-            Code::Denied,
-            "the tag is write-once: it cannot be moved or deleted; push another tag",
-        ),
+        Denial::Denied => forbidden("permission denied; ask a registry administrator for access"),
+        Denial::WriteOnce => forbidden("the tag is write-once: it cannot be moved or deleted; push another tag"),
         // The same text as for a repository that does not exist.
         Denial::Absent => ApiError { hides: true, ..Refusal::RepositoryUnknown.into() },
     }
@@ -295,7 +277,7 @@ fn scope(action: &Action) -> Option<String> {
         Verb::Admin => "*",
     };
     let mut scope = format!("repository:{repository}:{actions}");
-    if let Action::StartUpload { start: UploadStart::Mount { from: MountSource::Repository(from), .. }, .. } = action {
+    if let Some(from) = action.source() {
         scope = format!("{scope} repository:{from}:pull");
     }
     Some(scope)

@@ -18,7 +18,7 @@ use crate::web::OpenedPage;
 pub use query::PageRequest;
 use query::Parameters;
 use roadstead_types::digest::{Algorithm, Digest};
-use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::reference::{Reference, Tag, TagError};
 use roadstead_types::repository_name::RepositoryName;
 pub use slash_redirect::corrected_path;
 
@@ -192,10 +192,7 @@ impl Action {
             Self::UploadStatus { upload, .. }
             | Self::AppendUpload { upload, .. }
             | Self::CancelUpload { upload, .. } => Some(upload.0.clone()),
-            Self::GetManifest { reference, .. } | Self::PutManifest { reference, .. } => Some(match reference {
-                Reference::Digest(digest) => digest.to_string(),
-                Reference::Tag(tag) => tag.as_str().to_owned(),
-            }),
+            Self::GetManifest { reference, .. } | Self::PutManifest { reference, .. } => Some(reference.to_string()),
             Self::DeleteTag { tag, .. } | Self::TagHistory { tag, .. } => Some(tag.as_str().to_owned()),
             Self::IssueToken { .. }
             | Self::Administer(_)
@@ -221,6 +218,17 @@ impl Action {
     pub fn subject(&self) -> Option<&str> {
         match self {
             Self::Administer(operation) => operation.subject(),
+            _ => None,
+        }
+    }
+
+    /// The repository of a request for content that a mirror or a replication can fetch.
+    pub const fn pulled_repository(&self) -> Option<&RepositoryName> {
+        match self {
+            Self::GetManifest { repository, .. }
+            | Self::GetBlob { repository, .. }
+            | Self::ListTags { repository, .. }
+            | Self::ListReferrers { repository, .. } => Some(repository),
             _ => None,
         }
     }
@@ -356,10 +364,7 @@ fn repository(components: &[String]) -> Result<RepositoryName, ActionError> {
 }
 
 /// A tag cannot contain a colon, so a text with one must be a digest.
-fn reference(
-    text: &str,
-    wrong: fn(roadstead_types::reference::TagError) -> ActionError,
-) -> Result<Reference, ActionError> {
+fn reference(text: &str, wrong: fn(TagError) -> ActionError) -> Result<Reference, ActionError> {
     if text.contains(':') {
         return Ok(Reference::Digest(text.parse()?));
     }

@@ -1,34 +1,17 @@
 //! The administration API over HTTP.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
-use http_body_util::BodyExt;
 
 use super::body::Body;
 use super::response::{self, HandlerResult};
-use super::{HandlerContext, event_stream};
+use super::{HandlerContext, event_stream, read_body};
 use crate::api::ApiContext;
 use crate::api::operation::Operation;
 use crate::api_error::{ApiError, Code};
 use crate::push::receive::RequestBody;
 use roadstead_api::events::ListEvents;
-
-/// Reads the whole body of a request, up to `most` bytes.
-async fn read_body(mut body: RequestBody, limit: usize) -> Result<Bytes, ApiError> {
-    let mut bytes = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let early = |_| {
-            ApiError::new(StatusCode::BAD_REQUEST, Code::SizeInvalid, "the request body ended early; send it again")
-        };
-        bytes.extend_from_slice(&frame.map_err(early)?.into_data().unwrap_or_default());
-        if bytes.len() > limit {
-            let text = format!("the request body is larger than {limit} bytes");
-            return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, Code::SizeInvalid, text));
-        }
-    }
-    Ok(bytes.freeze())
-}
 
 /// Runs an operation if the caller may. Reads the body only after that check, and keeps it for a second attempt.
 pub async fn run(
@@ -44,7 +27,14 @@ pub async fn run(
         return event_stream::respond(call, query).await;
     }
     if let Some(body) = body.take() {
-        *saved_body = read_body(body, authorized.max_body_bytes()).await?;
+        let limit = authorized.max_body_bytes();
+        let early = |_| {
+            ApiError::new(StatusCode::BAD_REQUEST, Code::SizeInvalid, "the request body ended early; send it again")
+        };
+        *saved_body = read_body(body, limit).await.map_err(early)?.ok_or_else(|| {
+            let text = format!("the request body is larger than {limit} bytes");
+            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, Code::SizeInvalid, text)
+        })?;
     }
     // CSRF protection: an HTML form on another site cannot send this content type.
     let content_type = call.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();

@@ -9,14 +9,12 @@ mod ranges;
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
-use http::header::{ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderValue, LOCATION, RANGE};
+use http::header::{ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, LOCATION};
 use http::response::Builder;
 use http::{Response, StatusCode};
 
-use super::body::{Body, BodyError};
+use super::body::{Body, BodyError, ContentStream};
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult};
 use super::{HandlerContext, conditions, error_mapping, tags};
 use crate::api_error::{ApiError, Code, internal_error};
@@ -45,9 +43,10 @@ pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Bl
     if conditions::not_modified(&call.headers, &digest) {
         return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, &digest));
     }
-    let (status, range) = match requested_range(call, &blob) {
-        ByteRange::Whole => (StatusCode::OK, 0..blob.size),
-        ByteRange::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
+    let header = conditions::range(&call.headers, &digest).and_then(|value| value.to_str().ok());
+    let (range, part) = match header.map_or(ByteRange::Whole, |header| byte_range::parse(header, blob.size)) {
+        ByteRange::Whole => (0..blob.size, None),
+        ByteRange::Part(range) => (range.clone(), Some((range, blob.size))),
         ByteRange::Parts(ranges) => return ranges::respond_multipart(call, repository, blob, ranges, stale).await,
         ByteRange::Unsatisfiable => return Err(unsatisfiable_range(blob.size)),
         ByteRange::TooMany => return Err(ranges::too_many_ranges()),
@@ -61,10 +60,7 @@ pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Bl
         let builder = response::mark_stale(builder, stale);
         return response::empty(builder.header(CONTENT_LENGTH, 0));
     }
-    let mut builder = response::mark_stale(content(status, &digest), stale);
-    if status == StatusCode::PARTIAL_CONTENT {
-        builder = builder.header(CONTENT_RANGE, format!("bytes {}-{}/{}", range.start, range.end - 1, blob.size));
-    }
+    let builder = response::mark_stale(content(&digest, part), stale);
     let stream = open_stream(&call.context, &repository, blob, range).await?;
     response::send(builder, Body::stream(stream, length))
 }
@@ -86,13 +82,13 @@ pub fn respond_to_head(call: &HandlerContext, digest: &Digest, size: u64) -> Han
     if conditions::not_modified(&call.headers, digest) {
         return response::empty(response_with_digest(StatusCode::NOT_MODIFIED, digest));
     }
-    response::empty(content(StatusCode::OK, digest).header(CONTENT_LENGTH, size))
+    response::empty(content(digest, None).header(CONTENT_LENGTH, size))
 }
 
 pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
     check_deletion_enabled(&call.context.app)?;
     call.context.submit(Command::DeleteBlob(BlobLink { repository, digest })).await?;
-    response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
+    response::deleted()
 }
 
 /// Rejects all deletions if deletion is disabled.
@@ -116,11 +112,8 @@ fn unknown() -> ApiError {
 
 fn unsatisfiable_range(size: u64) -> ApiError {
     let text = format!("the range is outside of the blob, which has {size} bytes");
-    let error = ApiError::new(StatusCode::RANGE_NOT_SATISFIABLE, Code::SizeInvalid, text);
-    match HeaderValue::try_from(format!("bytes */{size}")) {
-        Ok(value) => error.header(CONTENT_RANGE, value),
-        Err(_) => error,
-    }
+    ApiError::new(StatusCode::RANGE_NOT_SATISFIABLE, Code::SizeInvalid, text)
+        .header(CONTENT_RANGE, format!("bytes */{size}"))
 }
 
 /// Finds a blob. Also returns whether the answer may be stale.
@@ -146,15 +139,13 @@ fn response_with_digest(status: StatusCode, digest: &Digest) -> Builder {
         .header(DOCKER_CONTENT_DIGEST, digest.to_string())
 }
 
-pub fn content(status: StatusCode, digest: &Digest) -> Builder {
-    response_with_digest(status, digest).header(CONTENT_TYPE, "application/octet-stream").header(ACCEPT_RANGES, "bytes")
-}
-
-fn requested_range(call: &HandlerContext, blob: &Blob) -> ByteRange {
-    match call.headers.get(RANGE).and_then(|value| value.to_str().ok()) {
-        Some(header) if conditions::range_applies(&call.headers, &blob.digest) => byte_range::parse(header, blob.size),
-        _ => ByteRange::Whole,
-    }
+/// The head of a response with a blob. `part` is a range of it, and the size of the whole.
+pub fn content(digest: &Digest, part: Option<(Range<u64>, u64)>) -> Builder {
+    let builder = response_with_digest(StatusCode::OK, digest)
+        .header(CONTENT_TYPE, "application/octet-stream")
+        .header(ACCEPT_RANGES, "bytes");
+    let Some((Range { start, end }, size)) = part else { return builder };
+    builder.status(StatusCode::PARTIAL_CONTENT).header(CONTENT_RANGE, format!("bytes {start}-{}/{size}", end - 1))
 }
 
 /// The presigned address of these `length` bytes, if clients are redirected to the store.
@@ -181,7 +172,7 @@ async fn open_stream(
     repository: &RepositoryName,
     blob: Blob,
     range: Range<u64>,
-) -> Result<BoxStream<'static, Result<Bytes, BodyError>>, ApiError> {
+) -> Result<ContentStream, ApiError> {
     let (app, digest) = (&context.app, blob.digest);
     match start_read(app, blob, range.clone()).await {
         Err(error) if error.is_gone() => {
@@ -193,11 +184,7 @@ async fn open_stream(
     }
 }
 
-async fn start_read(
-    app: &Arc<App>,
-    blob: Blob,
-    range: Range<u64>,
-) -> Result<BoxStream<'static, Result<Bytes, BodyError>>, ReadError> {
+async fn start_read(app: &Arc<App>, blob: Blob, range: Range<u64>) -> Result<ContentStream, ReadError> {
     let mut content = app.cache.read(blob.segments, range);
     let first = match content.next().await {
         None => return Ok(stream::empty().boxed()),

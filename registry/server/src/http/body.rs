@@ -19,6 +19,8 @@ pub enum BodyError {
     Length,
 }
 
+pub type ContentStream = BoxStream<'static, Result<Bytes, BodyError>>;
+
 /// The body of a response.
 pub struct Body {
     content: Content,
@@ -27,8 +29,8 @@ pub struct Body {
 
 enum Content {
     Full(Bytes),
-    Stream { stream: BoxStream<'static, Result<Bytes, BodyError>>, left: u64 },
-    Endless(BoxStream<'static, Result<Bytes, BodyError>>),
+    Stream { stream: ContentStream, left: u64 },
+    Endless(ContentStream),
 }
 
 impl Body {
@@ -41,12 +43,12 @@ impl Body {
     }
 
     /// A stream of exactly `length` bytes.
-    pub fn stream(stream: BoxStream<'static, Result<Bytes, BodyError>>, length: u64) -> Self {
+    pub fn stream(stream: ContentStream, length: u64) -> Self {
         Self { content: Content::Stream { stream, left: length }, sent: None }
     }
 
     /// A stream without a known end.
-    pub fn endless(stream: BoxStream<'static, Result<Bytes, BodyError>>) -> Self {
+    pub fn endless(stream: ContentStream) -> Self {
         Self { content: Content::Endless(stream), sent: None }
     }
 

@@ -1,7 +1,7 @@
 //! Conditional requests (RFC 9110 §13). For a write it only parses the condition; the index evaluates it
 //! (`registry/index/src/state/tags.rs`). For a read it compares `If-Match`, `If-None-Match` and `If-Range` with `ETag: "<digest>"`. Pure.
 
-use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE};
+use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE};
 use http::{HeaderMap, HeaderValue};
 
 use crate::api_error::{ApiError, bad_request};
@@ -36,8 +36,13 @@ pub fn not_modified(headers: &HeaderMap, digest: &Digest) -> bool {
     }
 }
 
+/// The `Range` of a request for `digest`, if it applies.
+pub fn range<'h>(headers: &'h HeaderMap, digest: &Digest) -> Option<&'h HeaderValue> {
+    headers.get(RANGE).filter(|_| range_applies(headers, digest))
+}
+
 /// Whether `Range` applies. It does not if `If-Range` names other content (RFC 9110 §13.1.5).
-pub fn range_applies(headers: &HeaderMap, digest: &Digest) -> bool {
+fn range_applies(headers: &HeaderMap, digest: &Digest) -> bool {
     match tags(headers, &IF_RANGE) {
         None => true,
         Some(EntityTags::Any) => false,

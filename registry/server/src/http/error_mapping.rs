@@ -3,13 +3,12 @@
 //! The specification has no code for "try again later" and "out of space". A `503` has the code `TOOMANYREQUESTS`, the
 //! only one that makes clients retry, and always a `Retry-After` header. A `507` has the code `DENIED`.
 
+use http::StatusCode;
 use http::header::{ALLOW, RETRY_AFTER};
-use http::{HeaderValue, StatusCode};
 use serde_json::json;
 
 use super::response::DOCKER_CONTENT_DIGEST;
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
-use crate::login::ldap::LdapError;
 use crate::push::PushError;
 use roadstead_api::parameters::ParameterError;
 use roadstead_index::IndexError;
@@ -29,30 +28,28 @@ pub fn unavailable(error: impl Into<anyhow::Error>) -> ApiError {
     temporary_failure("the registry is temporarily unavailable; try again", error)
 }
 
-/// The error if the LDAP server cannot be used. Local accounts can still log in.
-pub fn ldap_unavailable(error: LdapError) -> ApiError {
-    temporary_failure("the LDAP server does not answer; try again", error)
+pub fn temporary_failure(text: &str, error: impl Into<anyhow::Error>) -> ApiError {
+    try_again(text).cause(error)
 }
 
-pub fn temporary_failure(text: &str, error: impl Into<anyhow::Error>) -> ApiError {
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, text)
-        .header(RETRY_AFTER, HeaderValue::from_static(RETRY_AFTER_SECONDS))
-        .cause(error)
+/// Status 503, because Docker does not retry after 429 (`retryOnError` in moby's `distribution/errors.go`).
+pub fn try_again(text: &str) -> ApiError {
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, text).header(RETRY_AFTER, RETRY_AFTER_SECONDS)
+}
+
+/// The error if another registry has failed. Users would take `TOOMANYREQUESTS` for its pull limit.
+pub fn upstream_failure(text: String) -> ApiError {
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text).header(RETRY_AFTER, "5")
 }
 
 fn out_of_space(error: impl Into<anyhow::Error>) -> ApiError {
-    ApiError::new(
-        StatusCode::INSUFFICIENT_STORAGE,
-        Code::Denied,
-        "the registry is out of storage space; delete images or, if that is refused too, ask an administrator for space",
-    )
-    .cause(error)
+    let text = "the registry is out of storage space; delete images or, if that is refused too, ask an administrator for space";
+    ApiError::new(StatusCode::INSUFFICIENT_STORAGE, Code::Denied, text).cause(error)
 }
 
 /// The error if deletion is disabled, or if something else still needs the content.
 pub fn deletion_not_allowed(message: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unsupported, message)
-        .header(ALLOW, HeaderValue::from_static("GET, HEAD"))
+    ApiError::new(StatusCode::METHOD_NOT_ALLOWED, Code::Unsupported, message).header(ALLOW, "GET, HEAD")
 }
 
 impl From<ActionError> for ApiError {
@@ -60,8 +57,9 @@ impl From<ActionError> for ApiError {
         let bad = StatusCode::BAD_REQUEST;
         match error {
             ActionError::Route | ActionError::Operation => new(StatusCode::NOT_FOUND, Code::Unsupported, &error),
-            ActionError::Method { allow } => new(StatusCode::METHOD_NOT_ALLOWED, Code::Unsupported, &error)
-                .header(ALLOW, HeaderValue::from_static(allow)),
+            ActionError::Method { allow } => {
+                new(StatusCode::METHOD_NOT_ALLOWED, Code::Unsupported, &error).header(ALLOW, allow)
+            }
             ActionError::Name(_) => new(bad, Code::NameInvalid, &error),
             ActionError::Digest(_) | ActionError::DigestMissing => new(bad, Code::DigestInvalid, &error),
             ActionError::Tag(_) => new(bad, Code::ManifestInvalid, &error),
@@ -148,9 +146,9 @@ impl From<Refusal> for ApiError {
                     |digest| format!("the condition is not met: the tag points to {digest}"),
                 );
                 let error = ApiError::new(StatusCode::PRECONDITION_FAILED, Code::Denied, text);
-                match current.map(|digest| HeaderValue::try_from(digest.to_string())) {
-                    Some(Ok(value)) => error.header(DOCKER_CONTENT_DIGEST, value),
-                    _ => error,
+                match current {
+                    Some(digest) => error.header(DOCKER_CONTENT_DIGEST, digest.to_string()),
+                    None => error,
                 }
             }
             Refusal::Forbidden { denial } => super::access::denial_error(*denial),

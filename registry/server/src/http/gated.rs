@@ -3,7 +3,7 @@
 use http::StatusCode;
 
 use super::HandlerContext;
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, forbidden};
 use crate::upstream::REPLICATION_HEADER;
 use crate::web::frame::address;
 use roadstead_index::IndexError;
@@ -68,7 +68,7 @@ pub async fn admit(
                 }
                 None => format!("; see `roadstead check {repository}@{digest}`"),
             };
-            Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{refusal}{hint}{details}")))
+            Err(forbidden(format!("{refusal}{hint}{details}")))
         }
         result => Ok(result?),
     }

@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::action::Action;
 use super::mirror_names::canonical;
 use super::permission::{RequiredPermission, required_permission};
-use crate::api_error::{ActionError, ApiError, Code};
+use crate::api_error::{ActionError, ApiError, Code, forbidden};
 use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::mirror::GroupRoute;
@@ -41,7 +41,7 @@ impl GroupRequest {
         };
         if verb != Verb::Pull {
             let text = "this is the address of a group, which only serves pulls; use the address of the registry";
-            return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text));
+            return Err(forbidden(text));
         }
         let (asked, route) = (asked.clone(), group.defined.mirror.route(asked));
         group.counters.count_routed(route);

@@ -3,7 +3,7 @@
 mod push;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH, IF_NONE_MATCH, RETRY_AFTER, WARNING};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, WARNING};
 use http::response::Builder;
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use self::push::ManifestPush;
 use super::body::Body;
 use super::response::{self, DOCKER_CONTENT_DIGEST, HandlerResult, OCI_SUBJECT, OCI_TAG};
-use super::{HandlerContext, announced_length, blobs, conditions, gated, tags};
+use super::{HandlerContext, announced_length, blobs, conditions, error_mapping, gated, tags};
 use crate::api_error::{ApiError, Code, bad_request, internal_error};
 use crate::listener::ClientDisconnected;
 use crate::push::receive::RequestBody;
@@ -34,30 +34,20 @@ const MAX_WARNINGS: usize = 3;
 /// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
 static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 
-/// How a client has asked for a manifest.
-#[derive(Clone, Copy, Debug)]
-pub struct Asked<'a> {
-    head: bool,
-    tag: Option<&'a Tag>,
-}
-
-impl<'a> Asked<'a> {
-    pub const fn new(reference: &'a Reference, head: bool) -> Self {
-        Self { head, tag: if let Reference::Tag(tag) = reference { Some(tag) } else { None } }
-    }
-}
-
 /// Returns the manifest with the media type that it was pushed with, regardless of `Accept`. Another type would have
 /// another digest.
 pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: Reference, head: bool) -> HandlerResult {
-    let asked = Asked::new(&reference, head);
     let QueryAnswer { answer, stale } = find(call, &repository, reference.clone(), head).await?;
     let manifest = match answer {
         Lookup::Here(manifest) => manifest,
-        Lookup::Nothing => return Err(unknown()),
+        Lookup::Nothing => {
+            let text = "there is no such manifest in this repository";
+            return Err(ApiError::new(StatusCode::NOT_FOUND, Code::ManifestUnknown, text));
+        }
         Lookup::NoRepository => return Err(tags::unknown_repository()),
     };
-    respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (asked, stale)).await
+    respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (&reference, head, stale))
+        .await
 }
 
 pub async fn find(
@@ -81,14 +71,15 @@ pub async fn find(
     }
 }
 
-/// `is_stale` tells that the index has no quorum.
+/// `reference` and `head` are how the client has asked for the manifest. `is_stale` tells that the index has no quorum.
 pub async fn respond(
     call: &HandlerContext,
     repository: &RepositoryName,
     mut manifest: Manifest,
     builder: Builder,
-    (Asked { head, tag }, is_stale): (Asked<'_>, bool),
+    (reference, head, is_stale): (&Reference, bool, bool),
 ) -> HandlerResult {
+    let tag = if let Reference::Tag(tag) = reference { Some(tag) } else { None };
     // HEAD stays open: a push begins with it, and containerd prints only the reason of a refused GET.
     if manifest.is_unadmitted && !head {
         let warning = Box::pin(gated::admit(call, repository, &manifest, tag)).await?;
@@ -195,19 +186,14 @@ pub async fn delete(call: &HandlerContext, repository: RepositoryName, digest: D
         return Err(bad_request("a condition applies to tags only; delete by digest without one"));
     }
     call.context.submit(Command::DeleteManifest(DeleteManifest { repository, digest })).await?;
-    response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
+    response::deleted()
 }
 
 pub async fn delete_tag(call: &HandlerContext, repository: RepositoryName, tag: Tag) -> HandlerResult {
     blobs::check_deletion_enabled(&call.context.app)?;
     let condition = conditions::write_condition(&call.headers)?;
     call.context.submit(Command::DeleteTag(DeleteTag { repository, tag, condition })).await?;
-    response::empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
-}
-
-/// The error for an unknown manifest or tag.
-pub fn unknown() -> ApiError {
-    ApiError::new(StatusCode::NOT_FOUND, Code::ManifestUnknown, "there is no such manifest in this repository")
+    response::deleted()
 }
 
 /// Only for logs and metrics. As after a timeout, the manifest may have been stored.
@@ -218,13 +204,6 @@ fn client_disconnected() -> ApiError {
 fn too_large(limit: u64) -> ApiError {
     let text = format!("the manifest is larger than {limit} bytes; put large content into a blob");
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, Code::ManifestInvalid, text)
-}
-
-/// Status 503, because Docker does not retry after 429 (`retryOnError` in moby's `distribution/errors.go`).
-fn too_many() -> ApiError {
-    let text = "too many large manifests are being pushed; try again";
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::TooManyRequests, text)
-        .header(RETRY_AFTER, HeaderValue::from_static("2"))
 }
 
 fn invalid(error: &ManifestError) -> ApiError {
@@ -257,7 +236,8 @@ async fn collect(mut body: RequestBody, limit: u64) -> Result<(Bytes, Option<Sem
             return Err(too_large(limit));
         }
         if permit.is_none() && bytes.len() + data.len() > SMALL_MANIFEST_BYTES {
-            permit = Some(LARGE_MANIFESTS.try_acquire().map_err(|_| too_many())?);
+            let too_many = |_| error_mapping::try_again("too many large manifests are being pushed; try again");
+            permit = Some(LARGE_MANIFESTS.try_acquire().map_err(too_many)?);
         }
         bytes.extend_from_slice(&data);
     }

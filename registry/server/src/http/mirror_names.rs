@@ -16,7 +16,7 @@ use http::{HeaderMap, StatusCode};
 use super::action::Action;
 use super::groups::GroupRequest;
 use super::permission::{RequiredPermission, required_permission};
-use crate::api_error::{ActionError, ApiError, Code};
+use crate::api_error::{ActionError, ApiError, Code, forbidden};
 use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
 use crate::origin::{Host, Origin};
 use roadstead_protocol::access::policy::Verb;
@@ -195,7 +195,7 @@ impl MirrorTarget {
             "anonymous clients may not pull this, and a mirror asks for no login at this address; put the name of the mirror into the \
              image name and log in, or ask a registry administrator for access"
         };
-        ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
+        forbidden(text)
     }
 
     pub fn add_headers(&self, headers: &mut HeaderMap) {

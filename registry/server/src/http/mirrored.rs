@@ -5,12 +5,13 @@
 //! 401 and 429 are never passed on: the first draws credentials, and the second makes clients wait for minutes.
 
 use futures::{StreamExt, TryStreamExt};
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, RANGE, RETRY_AFTER, WARNING};
+use http::header::{CONTENT_LENGTH, WARNING};
 use http::response::Builder;
 use http::{Response, StatusCode};
 
 use super::action::{Action, PageRequest};
 use super::body::{Body, BodyError};
+use super::error_mapping::upstream_failure;
 use super::response::{self, HandlerResult};
 use super::{HandlerContext, access, blobs, conditions, manifests, pagination, referrers, tags};
 use crate::api_error::{ApiError, Code, internal_error};
@@ -26,14 +27,7 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// The mirrored repository of a request that may need the upstream.
 pub fn repository(call: &HandlerContext, action: &Action) -> Option<MirroredRepository> {
-    let (Action::GetManifest { repository, .. }
-    | Action::GetBlob { repository, .. }
-    | Action::ListTags { repository, .. }
-    | Action::ListReferrers { repository, .. }) = action
-    else {
-        return None;
-    };
-    of_name(call, repository)
+    of_name(call, action.pulled_repository()?)
 }
 
 pub fn of_name(call: &HandlerContext, repository: &RepositoryName) -> Option<MirroredRepository> {
@@ -48,7 +42,8 @@ pub async fn answer(call: &HandlerContext, repository: MirroredRepository, actio
         Action::GetBlob { digest, head, .. } => (Box::pin(blob(call, &repository, digest, head)).await, head),
         Action::ListTags { page, .. } => return Box::pin(list_tags(call, &repository, &page)).await,
         Action::ListReferrers { subject, artifact_type, page, .. } => {
-            return Box::pin(list_referrers(call, &repository, subject, artifact_type, &page)).await;
+            let query = referrers::query(repository.name.clone(), subject, artifact_type, &page)?;
+            return Box::pin(list_referrers(call, &repository, query)).await;
         }
         _ => return Err(internal_error().cause(anyhow::anyhow!("another handler answers this action"))),
     };
@@ -73,7 +68,7 @@ fn convert_error(call: &HandlerContext, repository: &MirroredRepository, code: C
         MirrorError::Upstream(UpstreamError::NotFound { .. }) => not_found(format!("{mirror} has no such content")),
         MirrorError::WasMissing(error) => {
             not_found(format!("{mirror} had no such content when it last answered; {error}"))
-                .header(WARNING, HeaderValue::from_static("299 - \"this response may be out of date\""))
+                .header(WARNING, "299 - \"this response may be out of date\"")
         }
         MirrorError::Upstream(UpstreamError::Denied(reason)) if !reason.is_empty() => {
             not_found(format!("{mirror} denies access{reason}"))
@@ -87,10 +82,8 @@ fn convert_error(call: &HandlerContext, repository: &MirroredRepository, code: C
     }
 }
 
-/// Users would take `TOOMANYREQUESTS` for the pull limit of the upstream.
 fn unavailable(mirror: &str, error: &MirrorError) -> ApiError {
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, format!("mirror {mirror}: {error}"))
-        .header(RETRY_AFTER, HeaderValue::from_static("5"))
+    upstream_failure(format!("mirror {mirror}: {error}"))
 }
 
 /// An error can quote the upstream, so its text is shortened and limited to ASCII.
@@ -143,8 +136,7 @@ async fn manifest(
         builder =
             response::warn(builder, "the upstream has deleted this tag; this is the last image that it pointed at");
     }
-    let asked = manifests::Asked::new(&reference, head);
-    Ok((manifests::respond(call, &repository.name, manifest, builder, (asked, first.stale)).await?, served))
+    Ok((manifests::respond(call, &repository.name, manifest, builder, (&reference, head, first.stale)).await?, served))
 }
 
 async fn blob(
@@ -167,7 +159,7 @@ async fn blob(
     if let Some(blob) = cached {
         return Ok((blobs::respond(call, repository.name.clone(), blob, answer.stale).await?, Served::Cached));
     }
-    let range = call.headers.get(RANGE).filter(|_| conditions::range_applies(&call.headers, &digest));
+    let range = conditions::range(&call.headers, &digest);
     let Some(body) = repository.open_blob(digest, range).await.map_err(failed)? else {
         return Ok((blobs::get(call, repository.name.clone(), digest).await?, Served::Cached));
     };
@@ -176,11 +168,7 @@ async fn blob(
 }
 
 pub fn respond_with_blob(digest: Digest, BlobBody { content, length, part, .. }: BlobBody) -> HandlerResult {
-    let mut builder =
-        blobs::content(if part.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK }, &digest);
-    if let Some((range, size)) = part {
-        builder = builder.header(CONTENT_RANGE, format!("bytes {}-{}/{size}", range.start, range.end - 1));
-    }
+    let builder = blobs::content(&digest, part);
     let content = content.map_err(|error| BodyError::Read(error.into())).boxed();
     match length {
         Some(length) => response::send(builder.header(CONTENT_LENGTH, length), Body::stream(content, length)),
@@ -226,19 +214,12 @@ async fn list_tags(call: &HandlerContext, repository: &MirroredRepository, page:
     )
 }
 
-async fn list_referrers(
-    call: &HandlerContext,
-    repository: &MirroredRepository,
-    subject: Digest,
-    artifact_type: Option<String>,
-    page: &PageRequest,
-) -> HandlerResult {
-    let query = referrers::query(repository.name.clone(), subject, artifact_type, page)?;
+async fn list_referrers(call: &HandlerContext, repository: &MirroredRepository, query: ListReferrers) -> HandlerResult {
     let cached = match call.context.query(query.clone()).await {
         Err(error) if access::hides_repository(&error) => return referrers::respond_hidden(&query),
         cached => cached?,
     };
-    let upstream = repository.upstream_referrers(subject, query.last.is_some()).await;
+    let upstream = repository.upstream_referrers(query.subject, query.last.is_some()).await;
     // An empty list would say that the image is not signed.
     if let (true, None, Some(error)) = (cached.items.is_empty(), &upstream.items, &upstream.error) {
         return Err(unavailable(&repository.mirror.defined.name, error));

@@ -36,12 +36,11 @@ mod token;
 mod uploads;
 
 use std::hash::{BuildHasher, RandomState};
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use http::header::{
     CACHE_CONTROL, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, COOKIE, HeaderName, HeaderValue, LOCATION,
     WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
@@ -54,10 +53,11 @@ use tracing::Instrument;
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::app::audit_log;
 use crate::features::mirrors::Mirrors;
+pub use crate::listener::ClientConnection;
 use crate::listener::ClientDisconnected;
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
-use crate::origin::{self, Origin, OriginFacts};
-use crate::push::receive::RequestBody;
+use crate::origin::{self, OriginFacts};
+use crate::push::receive::{self, RequestBody};
 use crate::request_context::RequestContext;
 use crate::upstream::REPLICATION_HEADER;
 use crate::web::{self, OpenedPage};
@@ -71,21 +71,9 @@ use roadstead_types::repository_name::RepositoryName;
 const API_VERSION: HeaderName = HeaderName::from_static("docker-distribution-api-version");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// The connection of a request.
-#[derive(Clone, Debug)]
-pub struct ClientConnection {
-    /// The address of the peer. Handlers get the address of the client if the request came through trusted proxies.
-    pub peer: SocketAddr,
-    pub tls: bool,
-    /// The name in the client certificate.
-    pub certificate: Option<Arc<str>>,
-    /// Set if the client has authenticated, or if the peer is a trusted proxy. The connection then keeps its slot while
-    /// it is being served.
-    pub is_known: Arc<AtomicBool>,
-}
-
 /// How a request arrived.
 struct RequestSource {
+    /// Its `peer` is the address of the client, also if the request came through trusted proxies.
     connection: ClientConnection,
     /// Whether the request names a host that can only mean this registry, or whether that does not matter: see
     /// [`dns_rebinding`].
@@ -241,12 +229,6 @@ fn version() -> HandlerResult {
     response::json(Response::builder(), "application/json", &serde_json::json!({}))
 }
 
-/// Whether `server.public_url` and `server.cors_origins` accept this value: `https://registry.example.com:8443`,
-/// without a path.
-pub fn is_origin(text: &str) -> bool {
-    Origin::parse(text).is_some()
-}
-
 /// The response to every request until the index is available.
 pub fn starting_up_response(method: &Method) -> Response<Body> {
     let error = error_mapping::unavailable(anyhow::anyhow!("no index node has answered yet"));
@@ -325,12 +307,12 @@ async fn answer(
             (Ok(()), Action::Administer(operation)) => {
                 Box::pin(administration::run(&call, operation, &mut body, &mut saved_body)).await
             }
-            (Ok(()), action) => dispatch(&call, body.take().unwrap_or_else(empty), action.clone()).await,
+            (Ok(()), action) => dispatch(&call, body.take().unwrap_or_default(), action.clone()).await,
             (Err(error), _) => Err(error),
         };
         // The cached result of a password check may be out of date: then the request is authorized again. Nothing was
         // read or changed.
-        let is_outdated = reply.as_ref().is_err_and(access::has_invalid_credentials);
+        let is_outdated = reply.as_ref().is_err_and(|error| error.status == StatusCode::UNAUTHORIZED);
         let Some(cache_key) = cache_key.filter(|_| is_outdated) else {
             let caller = &call.context.caller;
             return reply.map_err(|error| {
@@ -358,8 +340,16 @@ fn announced_length(headers: &HeaderMap) -> Option<u64> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-fn empty() -> RequestBody {
-    RequestBody::new(http_body_util::Empty::new().map_err(|never: std::convert::Infallible| match never {}))
+/// Reads a whole body. `None` means that it is longer than `limit`, and an error that it has ended early.
+async fn read_body(mut body: RequestBody, limit: usize) -> Result<Option<Bytes>, receive::BodyError> {
+    let mut bytes = BytesMut::new();
+    while let Some(frame) = body.frame().await {
+        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+        if bytes.len() > limit {
+            return Ok(None);
+        }
+    }
+    Ok(Some(bytes.freeze()))
 }
 
 /// Every request reserves memory for the largest handler here, and moves it several times. The handlers
@@ -390,9 +380,11 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
         Action::DeleteBlob { repository, digest } => Box::pin(blobs::delete(call, repository, digest)).await,
         Action::StartUpload { repository, start } => Box::pin(uploads::start(call, body, repository, start)).await,
         Action::UploadStatus { repository, upload } => uploads::status(call, &repository, &upload).await,
-        Action::AppendUpload { repository, upload } => Box::pin(uploads::append(call, body, repository, upload)).await,
+        Action::AppendUpload { repository, upload } => {
+            Box::pin(uploads::write(call, body, repository, upload, None)).await
+        }
         Action::FinishUpload { repository, upload, digest } => {
-            Box::pin(uploads::finish(call, body, repository, upload, digest)).await
+            Box::pin(uploads::write(call, body, repository, upload, Some(digest))).await
         }
         Action::CancelUpload { repository, upload } => Box::pin(uploads::cancel(call, &repository, &upload)).await,
         Action::GetManifest { repository, reference, head } => manifests::get(call, repository, reference, head).await,
@@ -404,20 +396,14 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
         Action::ListTags { repository, page } => tags::list(call, repository, &page).await,
         Action::TagHistory { repository, tag, page } => tags::history(call, repository, tag, &page).await,
         Action::ListReferrers { repository, subject, artifact_type, page } => {
-            referrers::list(call, repository, subject, artifact_type, &page).await
+            referrers::list(call, referrers::query(repository, subject, artifact_type, &page)?).await
         }
     }
 }
 
 /// Completes a response: adds the JSON of an error and the common headers, and removes the body for HEAD.
 fn complete_response(reply: HandlerResult, method: &Method, id: &str) -> Response<Body> {
-    let mut response = match reply {
-        Ok(response) => response,
-        Err(error) => {
-            log(&error);
-            response::error(&error)
-        }
-    };
+    let mut response = reply.inspect_err(log).unwrap_or_else(|error| response::error(&error));
     let headers = response.headers_mut();
     headers.insert(API_VERSION, HeaderValue::from_static("registry/2.0"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

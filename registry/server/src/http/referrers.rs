@@ -14,9 +14,8 @@ use crate::app::audit_log::Concealed;
 use crate::http::action::PageRequest;
 use roadstead_protocol::query::{ListReferrers, Page, Referrer};
 use roadstead_types::digest::Digest;
+use roadstead_types::manifest::OCI_INDEX;
 use roadstead_types::repository_name::RepositoryName;
-
-const IMAGE_INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
 /// The maximum size of a response: the manifest size that every client must support.
 const MAX_REFERRERS_BYTES: usize = 4 << 20;
@@ -41,14 +40,7 @@ struct Descriptor {
     annotations: BTreeMap<String, String>,
 }
 
-pub async fn list(
-    call: &HandlerContext,
-    repository: RepositoryName,
-    subject: Digest,
-    artifact_type: Option<String>,
-    page: &PageRequest,
-) -> HandlerResult {
-    let query = query(repository, subject, artifact_type, page)?;
+pub async fn list(call: &HandlerContext, query: ListReferrers) -> HandlerResult {
     match call.context.query(query.clone()).await {
         Err(error) if access::hides_repository(&error) => respond_hidden(&query),
         referrers => respond(Response::builder(), &query, referrers?),
@@ -82,7 +74,7 @@ pub fn respond(mut builder: Builder, query: &ListReferrers, referrers: Page<Refe
         builder = pagination::add_next_link(builder, &path, &filter, *limit, &last.digest.to_string());
     }
     let manifests = referrers.items.into_iter().map(descriptor).collect();
-    response::json(builder, IMAGE_INDEX, &ImageIndex { schema_version: 2, media_type: IMAGE_INDEX, manifests })
+    response::json(builder, OCI_INDEX, &ImageIndex { schema_version: 2, media_type: OCI_INDEX, manifests })
 }
 
 fn descriptor(referrer: Referrer) -> Descriptor {
@@ -144,7 +136,7 @@ mod tests {
         assert!(page.more && !page.items.is_empty());
         let index = ImageIndex {
             schema_version: 2,
-            media_type: IMAGE_INDEX,
+            media_type: OCI_INDEX,
             manifests: page.items.into_iter().map(descriptor).collect(),
         };
         assert!(serde_json::to_vec(&index).unwrap().len() <= MAX_REFERRERS_BYTES);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use http::header::{HeaderValue, RANGE, RETRY_AFTER};
+use http::header::HeaderValue;
 use http::{Method, Response, StatusCode};
 
 use super::action::{Action, PageRequest};
@@ -11,7 +11,7 @@ use super::response::{self, HandlerResult};
 use super::{
     HandlerContext, access, blobs, conditions, error_mapping, gated, manifests, mirrored, pagination, referrers, tags,
 };
-use crate::api_error::{ApiError, Code, internal_error};
+use crate::api_error::{ApiError, Code, forbidden, internal_error};
 use crate::features::mirrors::blobs::BlobBody;
 use crate::features::replications::{COMMAND_MARK, CopyError, RESTRICTED_REASON, ReplicatedRepository, own_mark};
 use crate::upstream::Identity::Account;
@@ -40,29 +40,21 @@ pub fn refuse_own(call: &HandlerContext, sender: &HeaderValue) -> Result<(), Api
 
 /// A replication cannot read a restricted repository, since its copy would not be restricted. `HEAD` stays open, for pushing.
 pub async fn refuse_restricted(call: &HandlerContext, sender: &HeaderValue, action: &Action) -> Result<(), ApiError> {
-    let (Action::GetManifest { repository, head: false, .. }
-    | Action::GetBlob { repository, head: false, .. }
-    | Action::ListTags { repository, .. }
-    | Action::ListReferrers { repository, .. }) = action
-    else {
-        return Ok(());
-    };
+    let is_head = matches!(action, Action::GetManifest { head: true, .. } | Action::GetBlob { head: true, .. });
+    let Some(repository) = action.pulled_repository().filter(|_| !is_head) else { return Ok(()) };
     let (index, query) = (&call.context.app.index, GetRestriction { repository: repository.clone() });
     if sender == COMMAND_MARK || split_mirror(repository).is_none() || index.query(query).await?.is_none() {
         return Ok(());
     }
     call.context.precheck(Verb::Pull, repository).await?;
-    Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, RESTRICTED_REASON))
+    Err(forbidden(RESTRICTED_REASON))
 }
 
 /// The repository of a request that may need the source. HEAD of a blob does not, since a client that sees it would not push it.
 pub fn repository(call: &HandlerContext, action: &Action) -> Option<ReplicatedRepository> {
     match action {
-        Action::GetManifest { repository, .. }
-        | Action::GetBlob { repository, head: false, .. }
-        | Action::ListTags { repository, .. }
-        | Action::ListReferrers { repository, .. } => call.mirrors.replications.fetching(repository),
-        _ => None,
+        Action::GetBlob { head: true, .. } => None,
+        _ => call.mirrors.replications.fetching(action.pulled_repository()?),
     }
 }
 
@@ -97,7 +89,7 @@ pub async fn copy_parts(call: &HandlerContext, name: &RepositoryName, manifest: 
     match pull.repository.copy_parts(manifest).await {
         Ok(()) => Ok(true),
         Err(CopyError::Lost(_) | CopyError::Unusable(_)) => Ok(false),
-        Err(CopyError::Refused(why)) => Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, why)),
+        Err(CopyError::Refused(why)) => Err(forbidden(why)),
         Err(error) => Err(unavailable(error)),
     }
 }
@@ -108,8 +100,7 @@ fn is_miss(error: &ApiError) -> bool {
 
 fn unavailable(error: impl std::fmt::Display) -> ApiError {
     let text = format!("this is not copied yet, and the source of the replication has failed: {error}");
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, text)
-        .header(RETRY_AFTER, HeaderValue::from_static("5"))
+    error_mapping::upstream_failure(text)
 }
 
 /// `None` if the source has no such thing. Many registries deny access to a repository that they lack.
@@ -171,13 +162,11 @@ impl Pull<'_> {
                 Ok(Some(found)) => {
                     // A client may pin what it gets, so it gets nothing that could stay behind.
                     repository.add_miss(&reference, found.digest).await.map_err(error_mapping::unavailable)?;
-                    let (manifest, asked) =
-                        (found.as_stored(app.index.time()), manifests::Asked::new(&reference, head));
+                    let (manifest, asked) = (found.as_stored(app.index.time()), (&reference, head, false));
                     if let Reference::Tag(tag) = &reference {
                         gated::refuse_uncopied(call, &repository.name, &manifest, tag).await?;
                     }
-                    return manifests::respond(call, &repository.name, manifest, Response::builder(), (asked, false))
-                        .await;
+                    return manifests::respond(call, &repository.name, manifest, Response::builder(), asked).await;
                 }
                 // Clients send HEAD before a push, which must work without the source.
                 Err(error) if !head => return Err(error),
@@ -191,7 +180,7 @@ impl Pull<'_> {
     async fn blob(&self, digest: Digest) -> HandlerResult {
         let Self { call, repository } = self;
         let request = |range| repository.active.remote.blob(Method::GET, &repository.path, &digest, range, Account);
-        let range = call.headers.get(RANGE).filter(|_| conditions::range_applies(&call.headers, &digest));
+        let range = conditions::range(&call.headers, &digest);
         if self.states(Vec::new()).await?.is_some()
             && let Some(response) = ask(request(range.cloned())).await?
         {

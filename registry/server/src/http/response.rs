@@ -60,6 +60,11 @@ pub fn created(location: String, digest: &Digest) -> Builder {
         .header(CONTENT_LENGTH, 0)
 }
 
+/// `202 Accepted`, the response to a deletion.
+pub fn deleted() -> HandlerResult {
+    empty(Response::builder().status(StatusCode::ACCEPTED).header(CONTENT_LENGTH, 0))
+}
+
 /// The response to a failed request.
 pub fn error(error: &ApiError) -> Response<Body> {
     let bytes = error_json(error);

@@ -7,7 +7,7 @@ use http::{Request, Response};
 
 use super::{Body, handle, starting_up_response};
 use crate::features::mirrors::Mirrors;
-use crate::listener::ConnectionInfo;
+use crate::listener::ClientConnection;
 use crate::listener::accept::Handler;
 use crate::listener::body::TimedRequestBody;
 
@@ -30,13 +30,11 @@ impl Handler for ApiHandler {
     fn handle(
         &self,
         request: Request<TimedRequestBody>,
-        connection: ConnectionInfo,
+        connection: ClientConnection,
     ) -> impl Future<Output = Response<Body>> + Send + 'static {
         let Some(mirrors) = self.registry.get() else {
             return Either::Left(std::future::ready(starting_up_response(request.method())));
         };
-        let ConnectionInfo { peer, tls, certificate, is_known } = connection;
-        let connection = super::ClientConnection { peer, tls, certificate, is_known };
         Either::Right(handle(Arc::clone(mirrors), request, connection))
     }
 }

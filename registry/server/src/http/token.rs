@@ -6,15 +6,13 @@
 
 use std::time::Duration;
 
-use bytes::BytesMut;
 use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{HeaderMap, Response};
-use http_body_util::BodyExt;
 use serde::Serialize;
 
 use super::response::{self, HandlerResult};
-use super::{RequestSource, access, mirror_names};
-use crate::api_error::{ApiError, bad_request, internal_error};
+use super::{RequestSource, access, mirror_names, read_body};
+use crate::api_error::{ApiError, bad_request, forbidden, internal_error};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
 use crate::features::mirrors::definitions::ActiveMirrors;
@@ -135,8 +133,12 @@ pub async fn issue(
     audited: &mut AuditedCaller,
 ) -> HandlerResult {
     let (mut request, credentials) = if post {
-        let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, form(body)).await;
-        let request = TokenRequest::parse(&form.map_err(|_| bad_request("the client sent the form too slowly"))??)?;
+        let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, read_body(body, MAX_TOKEN_FORM_BYTES))
+            .await
+            .map_err(|_| bad_request("the client sent the form too slowly"))?
+            .map_err(|_| bad_request("the form ended early; send it again"))?
+            .ok_or_else(|| bad_request("the form is larger than 64 KiB"))?;
+        let request = TokenRequest::parse(&form)?;
         let credentials = request.credentials()?;
         (request, credentials)
     } else {
@@ -159,11 +161,7 @@ pub async fn issue(
     let Granted { authentication, access, is_stale } = grant_access(app, &credentials, &request.scopes, source).await?;
     audited.known.clone_from(&authentication.caller.subject);
     if authentication.caller.subject.as_deref() == Some(SCANNER_SUBJECT) {
-        return Err(ApiError::new(
-            http::StatusCode::FORBIDDEN,
-            crate::api_error::Code::Denied,
-            "the token of a scan cannot be renewed",
-        ));
+        return Err(forbidden("the token of a scan cannot be renewed"));
     }
     let is_nothing = !request.scopes.is_empty() && access.iter().all(TokenScope::is_catalog);
     if is_nothing && authentication.caller.everyone != app.config.access.anonymous_access() {
@@ -306,18 +304,6 @@ fn ttl_seconds(authentication: &Authentication, now: Time) -> u64 {
     authentication
         .expires
         .map_or(lifetime, |expires| expires.saturating_sub(now.0 / 1000).clamp(MIN_TOKEN_TTL_SECONDS, lifetime))
-}
-
-async fn form(mut body: RequestBody) -> Result<BytesMut, ApiError> {
-    let mut bytes = BytesMut::new();
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| bad_request("the form ended early; send it again"))?;
-        bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        if bytes.len() > MAX_TOKEN_FORM_BYTES {
-            return Err(bad_request("the form is larger than 64 KiB"));
-        }
-    }
-    Ok(bytes)
 }
 
 #[cfg(test)]

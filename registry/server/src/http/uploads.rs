@@ -3,9 +3,9 @@
 //! Changes run in their own tasks. If the client disconnects, they still complete, so that the client can resume from
 //! what was received.
 
-use std::future::Future;
+use std::ops::Range;
 
-use http::header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderValue, LOCATION, RANGE};
+use http::header::{CONTENT_LENGTH, CONTENT_RANGE, LOCATION, RANGE};
 use http::response::Builder;
 use http::{HeaderMap, Response, StatusCode};
 
@@ -14,9 +14,8 @@ use super::{HandlerContext, announced_length};
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::http::action::{MountSource, UploadStart};
 use crate::push::receive::RequestBody;
-use crate::push::upload::{self, ChunkRange};
 use crate::push::upload_id::{RawUploadId, SignedUploadId};
-use crate::push::{PushError, mount};
+use crate::push::{PushError, mount, upload};
 use crate::request_context::RequestContext;
 use roadstead_types::content_range;
 use roadstead_types::digest::{Algorithm, Digest};
@@ -58,37 +57,27 @@ pub async fn status(call: &HandlerContext, repository: &RepositoryName, text: &R
     response::empty(status_response(StatusCode::NO_CONTENT, repository, &upload, offset))
 }
 
-pub async fn append(
+/// Appends the body to an upload. With a digest, this finishes the upload.
+pub async fn write(
     call: &HandlerContext,
     body: RequestBody,
     repository: RepositoryName,
     text: RawUploadId,
+    digest: Option<Digest>,
 ) -> HandlerResult {
     let context = call.context.fork();
     let upload = upload::verify_upload_id(&context, &repository, &text)?;
-    let claim = claim(&call.headers).map_err(|error| at_offset(error, &repository, &upload, None))?;
-    check_length(&call.headers, claim)?;
+    let claim = claim(&call.headers).map_err(|error| error.header(LOCATION, location(&repository, &upload)))?;
+    check_length(&call.headers, claim.clone())?;
     let (name, target) = (repository.clone(), upload.clone());
-    let result = detached(async move { upload::append(&context, &name, &target, claim, body).await }).await?;
-    let offset = result.map_err(|error| convert_error(error, &repository, &upload))?;
-    response::empty(status_response(StatusCode::ACCEPTED, &repository, &upload, offset).header(CONTENT_LENGTH, 0))
-}
-
-pub async fn finish(
-    call: &HandlerContext,
-    body: RequestBody,
-    repository: RepositoryName,
-    text: RawUploadId,
-    digest: Digest,
-) -> HandlerResult {
-    let context = call.context.fork();
-    let upload = upload::verify_upload_id(&context, &repository, &text)?;
-    let claim = claim(&call.headers).map_err(|error| at_offset(error, &repository, &upload, None))?;
-    check_length(&call.headers, claim)?;
-    let (name, target) = (repository.clone(), upload.clone());
-    let result = detached(async move { upload::finish(&context, &name, &target, digest, claim, body).await }).await?;
-    result.map_err(|error| convert_error(error, &repository, &upload))?;
-    response::empty(blob_created(&repository, &digest))
+    let result = if let Some(digest) = digest {
+        let done = detached(async move { upload::finish(&context, &name, &target, digest, claim, body).await }).await;
+        done?.map(|()| blob_created(&repository, &digest))
+    } else {
+        let done = detached(async move { upload::append(&context, &name, &target, claim, body).await }).await;
+        done?.map(|offset| accepted(&repository, &upload, offset))
+    };
+    response::empty(result.map_err(|error| convert_error(error, &repository, &upload))?)
 }
 
 pub async fn cancel(call: &HandlerContext, repository: &RepositoryName, text: &RawUploadId) -> HandlerResult {
@@ -106,7 +95,7 @@ async fn detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'sta
 fn begin_upload(context: &RequestContext, repository: &RepositoryName, algorithm: Algorithm) -> HandlerResult {
     let upload = upload::begin(context, repository, algorithm)?;
     let app = &context.app;
-    let mut builder = status_response(StatusCode::ACCEPTED, repository, &upload, 0).header(CONTENT_LENGTH, 0);
+    let mut builder = accepted(repository, &upload, 0);
     if app.config.uploads.chunk_min_bytes > 0 {
         builder = builder.header(OCI_CHUNK_MIN_LENGTH, app.config.uploads.chunk_min_bytes);
     }
@@ -134,40 +123,27 @@ fn status_response(status: StatusCode, repository: &RepositoryName, upload: &Sig
         .header(DOCKER_UPLOAD_UUID, upload.text.as_str())
 }
 
-/// Converts an error. If the bytes do not continue the upload, the response contains the position to resume from.
-fn convert_error(error: PushError, repository: &RepositoryName, upload: &SignedUploadId) -> ApiError {
-    match error {
-        PushError::Offset { offset } => at_offset(error.into(), repository, upload, Some(offset)),
-        error => error.into(),
-    }
+fn accepted(repository: &RepositoryName, upload: &SignedUploadId, offset: u64) -> Builder {
+    status_response(StatusCode::ACCEPTED, repository, upload, offset).header(CONTENT_LENGTH, 0)
 }
 
-fn at_offset(error: ApiError, repository: &RepositoryName, upload: &SignedUploadId, offset: Option<u64>) -> ApiError {
-    let mut error = error;
-    if let Ok(value) = HeaderValue::try_from(location(repository, upload)) {
-        error = error.header(LOCATION, value);
-    }
-    match offset.map(|offset| HeaderValue::try_from(range(offset))) {
-        Some(Ok(value)) => error.header(RANGE, value),
-        _ => error,
-    }
+/// Converts an error. If the bytes do not continue the upload, the response contains the position to resume from.
+fn convert_error(error: PushError, repository: &RepositoryName, upload: &SignedUploadId) -> ApiError {
+    let PushError::Offset { offset } = error else { return error.into() };
+    ApiError::from(error).header(LOCATION, location(repository, upload)).header(RANGE, range(offset))
 }
 
 /// The range that a chunk announces.
-fn claim(headers: &HeaderMap) -> Result<Option<ChunkRange>, ApiError> {
+fn claim(headers: &HeaderMap) -> Result<Option<Range<u64>>, ApiError> {
     let Some(value) = headers.get(CONTENT_RANGE) else { return Ok(None) };
-    match value.to_str().ok().and_then(content_range::parse) {
-        Some(bytes) => Ok(Some(ChunkRange { start: bytes.start, end: bytes.end })),
-        None => Err(ApiError::new(
-            StatusCode::RANGE_NOT_SATISFIABLE,
-            Code::BlobUploadInvalid,
-            "invalid Content-Range; use <first>-<last>, the positions of the chunk in the blob",
-        )),
-    }
+    value.to_str().ok().and_then(content_range::parse).map(Some).ok_or_else(|| {
+        let text = "invalid Content-Range; use <first>-<last>, the positions of the chunk in the blob";
+        ApiError::new(StatusCode::RANGE_NOT_SATISFIABLE, Code::BlobUploadInvalid, text)
+    })
 }
 
 /// Rejects a body before it is read if its announced length contradicts its range.
-fn check_length(headers: &HeaderMap, claim: Option<ChunkRange>) -> Result<(), ApiError> {
+fn check_length(headers: &HeaderMap, claim: Option<Range<u64>>) -> Result<(), ApiError> {
     match (announced_length(headers), claim) {
         (Some(actual), Some(claim)) if actual != claim.end - claim.start => {
             Err(PushError::Size { expected: claim.end - claim.start, actual }.into())
@@ -179,13 +155,15 @@ fn check_length(headers: &HeaderMap, claim: Option<ChunkRange>) -> Result<(), Ap
 #[cfg(test)]
 #[allow(clippy::unwrap_used, clippy::expect_used)]
 mod tests {
+    use http::HeaderValue;
+
     use super::*;
 
     #[test]
     fn a_malformed_content_range_is_rejected_as_unsatisfiable() {
         let claim_in =
             |text: &str| claim(&HeaderMap::from_iter([(CONTENT_RANGE, HeaderValue::try_from(text).unwrap())]));
-        assert_eq!(claim_in("0-9").unwrap(), Some(ChunkRange { start: 0, end: 10 }));
+        assert_eq!(claim_in("0-9").unwrap(), Some(0..10));
         assert_eq!(claim(&HeaderMap::new()).unwrap(), None);
         assert_eq!(claim_in("bytes 0-1/2").unwrap_err().status, StatusCode::RANGE_NOT_SATISFIABLE);
     }
@@ -193,9 +171,9 @@ mod tests {
     #[test]
     fn a_length_that_contradicts_the_range_is_rejected_before_the_body_is_read() {
         let headers = HeaderMap::from_iter([(CONTENT_LENGTH, HeaderValue::from_static("5"))]);
-        assert!(check_length(&headers, Some(ChunkRange { start: 10, end: 15 })).is_ok());
+        assert!(check_length(&headers, Some(10..15)).is_ok());
         assert!(check_length(&headers, None).is_ok());
-        let error = check_length(&headers, Some(ChunkRange { start: 10, end: 16 })).unwrap_err();
+        let error = check_length(&headers, Some(10..16)).unwrap_err();
         assert_eq!((error.status, error.code), (StatusCode::BAD_REQUEST, Code::SizeInvalid));
     }
 

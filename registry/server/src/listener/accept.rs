@@ -17,7 +17,7 @@ use super::drain::Drain;
 use super::metrics::ServerMetrics;
 use super::timeouts::CloseReason;
 use super::tls::ServerCertificate;
-use super::{ConnectionInfo, ConnectionLimits, connection};
+use super::{ClientConnection, ConnectionLimits, connection};
 use roadstead_config::telemetry::LogDedup;
 
 /// What the kernel keeps for a slow client, besides the bytes in transit. By default that is up to 4 MiB, which count against the memory
@@ -33,7 +33,7 @@ pub trait Handler: Send + Sync + 'static {
     fn handle(
         &self,
         request: Request<TimedRequestBody>,
-        connection: ConnectionInfo,
+        connection: ClientConnection,
     ) -> impl Future<Output = Response<Self::Body>> + Send + 'static;
 }
 
@@ -59,10 +59,11 @@ pub async fn run<H: Handler>(listener: TcpListener, service: ListenerService<H>)
     loop {
         let accepted = tokio::select! {
             () = service.drain.begun() => break,
-            accepted = accept(&listener) => accepted,
+            accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok(socket) => spawn_connection(socket, &service, &connections, &limiter),
+            Ok((socket, _)) => spawn_connection(socket, &service, &connections, &limiter),
+            Err(error) if is_disconnected(&error) => {}
             Err(error) => {
                 if log.is_due(&error.to_string()) {
                     tracing::warn!(%error, "could not accept a connection");
@@ -133,14 +134,4 @@ fn accept_backlog(listener: TcpListener, sockets: &mut Vec<TcpStream>) -> io::Re
 /// Whether the client disconnected before the connection was accepted.
 fn is_disconnected(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset)
-}
-
-async fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
-    loop {
-        match listener.accept().await {
-            Ok((socket, _)) => return Ok(socket),
-            Err(error) if is_disconnected(&error) => {}
-            Err(error) => return Err(error),
-        }
-    }
 }

@@ -138,28 +138,22 @@ impl Drop for ActiveRequest {
 /// that the client reads.
 #[derive(Debug)]
 pub struct TimedResponseBody<B> {
-    content: Content<B>,
-    /// The rest of the last data from `content`.
+    content: Option<B>,
+    /// The rest of the last data from `content`, or else the text.
     rest: Bytes,
     /// The maximum size of a piece.
     piece: usize,
     running: ActiveRequest,
 }
 
-#[derive(Debug)]
-enum Content<B> {
-    Handler(B),
-    Text(Bytes),
-}
-
 impl<B> TimedResponseBody<B> {
     pub fn handler(body: B, running: ActiveRequest, version: Version) -> Self {
         let piece = if version < Version::HTTP_2 { usize::MAX } else { HTTP2_PIECE_BYTES };
-        Self { content: Content::Handler(body), rest: Bytes::new(), piece, running }
+        Self { content: Some(body), rest: Bytes::new(), piece, running }
     }
 
     pub fn text(text: impl Into<Bytes>, running: ActiveRequest) -> Self {
-        Self { content: Content::Text(text.into()), rest: Bytes::new(), piece: usize::MAX, running }
+        Self { content: None, rest: text.into(), piece: usize::MAX, running }
     }
 
     /// Returns the next piece of `data` and keeps the rest.
@@ -181,11 +175,8 @@ impl<B: Body<Data = Bytes> + Unpin> Body for TimedResponseBody<B> {
         let this = &mut *self;
         this.running.timeouts.response_polled(this.running.request);
         let frame = if this.rest.is_empty() {
-            match &mut this.content {
-                Content::Handler(body) => ready!(Pin::new(body).poll_frame(cx)),
-                Content::Text(text) if text.is_empty() => None,
-                Content::Text(text) => Some(Ok(Frame::data(std::mem::take(text)))),
-            }
+            let Some(body) = &mut this.content else { return Poll::Ready(None) };
+            ready!(Pin::new(body).poll_frame(cx))
         } else {
             Some(Ok(Frame::data(std::mem::take(&mut this.rest))))
         };
@@ -199,19 +190,11 @@ impl<B: Body<Data = Bytes> + Unpin> Body for TimedResponseBody<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_empty()
-            && match &self.content {
-                Content::Handler(body) => body.is_end_stream(),
-                Content::Text(text) => text.is_empty(),
-            }
+        self.rest.is_empty() && self.content.as_ref().is_none_or(B::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        let left = match &self.content {
-            Content::Handler(body) => body.size_hint(),
-            Content::Text(text) => SizeHint::with_exact(text.len() as u64),
-        };
-        match left.exact() {
+        match self.content.as_ref().map_or(Some(0), |body| body.size_hint().exact()) {
             Some(bytes) => SizeHint::with_exact(bytes + self.rest.len() as u64),
             None => SizeHint::default(),
         }

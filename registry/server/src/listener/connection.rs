@@ -13,10 +13,10 @@ use tokio::net::TcpStream;
 use super::accept::{Handler, ListenerService};
 use super::connection_limit::ConnectionSlot;
 use super::drain::Drain;
-use super::stream::{ClientStream, Socket, canonical_address};
+use super::stream::{ClientStream, Socket};
 use super::timeouts::{CloseReason, ConnectionTimeouts};
 use super::tls::client_certificate_name;
-use super::{ConnectionInfo, ConnectionLimits, MAX_HEAD_BYTES, respond};
+use super::{ClientConnection, ConnectionLimits, MAX_HEAD_BYTES, respond};
 
 /// The first bytes of HTTP/2 without TLS. No method of HTTP/1.1 begins with them.
 const HTTP2_PREFACE: &[u8] = b"PRI ";
@@ -65,7 +65,8 @@ pub async fn serve<H: Handler>(socket: TcpStream, service: Arc<ListenerService<H
         Err(_) => return record_closed(&service, peer, CloseReason::Silent),
     };
     let (tls, is_known) = (service.certificates.is_some(), slot.authenticated_flag());
-    let connection = ConnectionInfo { peer: canonical_address(peer), tls, certificate, is_known };
+    let canonical = SocketAddr::new(peer.ip().to_canonical(), peer.port());
+    let connection = ClientConnection { peer: canonical, tls, certificate, is_known };
     let timeouts = slot.timeouts();
     timeouts.handshake_done(matches!(protocol, Protocol::Http2), Instant::now());
     let stream = TokioIo::new(ClientStream::new(socket, Arc::clone(&timeouts)));
@@ -86,11 +87,9 @@ pub async fn serve<H: Handler>(socket: TcpStream, service: Arc<ListenerService<H
         }
     };
     match ending {
-        Ended::Done => {}
-        Ended::Broke(error) => {
-            tracing::debug!(%peer, error = &error as &dyn std::error::Error, "a connection failed");
-        }
-        Ended::Cut(reason) => record_closed(&service, peer, reason),
+        Ok(None) => {}
+        Err(error) => tracing::debug!(%peer, error = &error as &dyn std::error::Error, "a connection failed"),
+        Ok(Some(reason)) => record_closed(&service, peer, reason),
     }
 }
 
@@ -100,37 +99,27 @@ pub async fn wait_for_drain(drain: &Drain, linger: Duration) {
     tokio::time::sleep(linger).await;
 }
 
-/// How a connection ended.
-enum Ended {
-    Done,
-    Broke(hyper::Error),
-    Cut(CloseReason),
-}
-
 /// Runs a connection until it ends, exceeds a limit, or must close. During a drain it gets `linger` before the graceful
-/// shutdown.
-async fn drive<C>(
-    serving: C,
+/// shutdown. Returns the reason if a limit has closed it.
+async fn drive(
+    serving: impl GracefulConnection<Error = hyper::Error>,
     timeouts: &ConnectionTimeouts,
     slot: &ConnectionSlot,
     drain: &Drain,
     linger: Duration,
-) -> Ended
-where
-    C: GracefulConnection<Error = hyper::Error>,
-{
+) -> hyper::Result<Option<CloseReason>> {
     let mut serving = std::pin::pin!(serving);
     let mut draining = false;
     loop {
         tokio::select! {
-            result = serving.as_mut() => return result.map_or_else(Ended::Broke, |()| Ended::Done),
-            why = timeouts.wait_for_timeout() => return Ended::Cut(why),
-            () = slot.evicted() => return Ended::Cut(CloseReason::Crowded),
+            result = serving.as_mut() => return result.map(|()| None),
+            why = timeouts.wait_for_timeout() => return Ok(Some(why)),
+            () = slot.evicted() => return Ok(Some(CloseReason::Crowded)),
             () = wait_for_drain(drain, linger), if !draining => {
                 draining = true;
                 serving.as_mut().graceful_shutdown();
             }
-            () = drain.over() => return Ended::Done,
+            () = drain.over() => return Ok(None),
         }
     }
 }

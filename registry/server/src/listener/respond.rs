@@ -8,27 +8,24 @@ use std::sync::Arc;
 use futures::FutureExt;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use hyper::body::Incoming;
-use serde_json::json;
 
 use super::accept::{Handler, ListenerService};
 use super::body::{ActiveRequest, TimedRequestBody, TimedResponseBody};
-use super::smuggling::HeadError;
+use super::smuggling::{HeadError, error_body};
 use super::timeouts::ConnectionTimeouts;
-use super::{ClientDisconnected, ConnectionInfo, MAX_TARGET_BYTES};
-use crate::api_error::Code;
+use super::{ClientConnection, ClientDisconnected, MAX_TARGET_BYTES};
 
 /// Answers one request, even if the handler panics.
 pub(super) async fn respond<H: Handler>(
     service: Arc<ListenerService<H>>,
     request: Request<Incoming>,
-    connection: ConnectionInfo,
+    connection: ClientConnection,
     timeouts: Arc<ConnectionTimeouts>,
 ) -> Result<Response<TimedResponseBody<H::Body>>, Infallible> {
     let version = request.version();
     let (running, head_good) = ActiveRequest::begin(Arc::clone(&timeouts));
     if let Some(refusal) = find_defect(&request, head_good) {
-        let text = refusal.json();
-        return Ok(reject(refusal.status(), text, version, running));
+        return Ok(reject(refusal.status(), refusal.message(), version, running));
     }
     let mut request = request.map(|body| TimedRequestBody::new(body, service.limits, Arc::clone(&timeouts)));
     let safe = request.method().is_safe();
@@ -50,9 +47,7 @@ pub(super) async fn respond<H: Handler>(
     let Ok(mut response) = handled else {
         tracing::error!(%peer, "a request panicked; this is a bug, please report it");
         let message = "the registry could not process the request; an administrator can find the cause in its log";
-        let code = Code::Unsupported.into_str();
-        let text = json!({ "errors": [{ "code": code, "message": message, "detail": null }] }).to_string();
-        return Ok(reject(StatusCode::INTERNAL_SERVER_ERROR, text, version, running));
+        return Ok(reject(StatusCode::INTERNAL_SERVER_ERROR, message, version, running));
     };
     let must_go = version < Version::HTTP_2 && service.drain.is_started();
     if timeouts.must_close() || must_go {
@@ -82,11 +77,11 @@ fn find_defect<B>(request: &Request<B>, head_good: bool) -> Option<HeadError> {
 /// afterwards.
 fn reject<B>(
     status: StatusCode,
-    json: String,
+    text: &str,
     version: Version,
     running: ActiveRequest,
 ) -> Response<TimedResponseBody<B>> {
-    let mut response = Response::new(TimedResponseBody::text(json, running));
+    let mut response = Response::new(TimedResponseBody::text(error_body(text), running));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -44,21 +44,21 @@ impl HeadError {
         }
     }
 
-    /// The body of the response.
-    pub fn json(self) -> String {
-        let code = Code::Unsupported.into_str();
-        serde_json::json!({ "errors": [{ "code": code, "message": self.message(), "detail": null }] }).to_string()
-    }
-
     /// The complete response. The connection is closed after it.
     pub fn response(self) -> Vec<u8> {
-        let (status, body) = (self.status(), self.json());
+        let (status, body) = (self.status(), error_body(self.message()));
         format!(
             "HTTP/1.1 {status}\r\ncontent-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
             body.len()
         )
         .into_bytes()
     }
+}
+
+/// The body of an error response of the server itself.
+pub fn error_body(message: &str) -> String {
+    let code = Code::Unsupported.into_str();
+    serde_json::json!({ "errors": [{ "code": code, "message": message, "detail": null }] }).to_string()
 }
 
 /// The result after some bytes.

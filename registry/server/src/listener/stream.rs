@@ -5,7 +5,7 @@
 //! response that told it to stop (413, 431). So this stream sends FIN first and reads on for a moment.
 
 use std::io::{self, IoSlice};
-use std::net::{Shutdown, SocketAddr};
+use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,6 +35,16 @@ pub enum Socket {
     Tls(Box<TlsStream<TcpStream>>),
     /// The socket was moved out to linger.
     Gone,
+}
+
+impl Socket {
+    fn writer(&mut self) -> io::Result<Pin<&mut (dyn AsyncWrite + Unpin)>> {
+        match self {
+            Self::Plain(stream) => Ok(Pin::new(stream)),
+            Self::Tls(stream) => Ok(Pin::new(stream)),
+            Self::Gone => Err(io::ErrorKind::NotConnected.into()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -78,18 +88,10 @@ impl ClientStream {
     /// Writes the server's own response, then ends the stream.
     fn poll_reject(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Some(answer) = self.rejection.as_mut().filter(|answer| !answer.is_empty()) {
-            let written = match &mut self.socket {
-                Socket::Plain(stream) => Pin::new(stream).poll_write(cx, answer),
-                Socket::Tls(stream) => Pin::new(stream).poll_write(cx, answer),
-                Socket::Gone => return Poll::Ready(Ok(())),
-            };
-            let count = ready!(written)?;
+            let count = ready!(self.socket.writer()?.poll_write(cx, answer))?;
             answer.drain(..count);
         }
-        match &mut self.socket {
-            Socket::Tls(stream) => Pin::new(stream).poll_flush(cx),
-            Socket::Plain(_) | Socket::Gone => Poll::Ready(Ok(())),
-        }
+        self.socket.writer()?.poll_flush(cx)
     }
 
     fn wrote<T>(&mut self, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
@@ -129,11 +131,7 @@ impl AsyncRead for ClientStream {
 
 impl AsyncWrite for ClientStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let result = match &mut self.socket {
-            Socket::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Socket::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Socket::Gone => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
-        };
+        let result = self.socket.writer()?.poll_write(cx, bytes);
         self.wrote(result)
     }
 
@@ -142,11 +140,7 @@ impl AsyncWrite for ClientStream {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = match &mut self.socket {
-            Socket::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
-            Socket::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
-            Socket::Gone => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
-        };
+        let result = self.socket.writer()?.poll_write_vectored(cx, parts);
         self.wrote(result)
     }
 
@@ -168,11 +162,7 @@ impl AsyncWrite for ClientStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.socket {
-            Socket::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
-            Socket::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
-            Socket::Gone => Poll::Ready(Ok(())),
-        }
+        self.socket.writer()?.poll_shutdown(cx)
     }
 }
 
@@ -214,9 +204,4 @@ async fn linger(socket: TcpStream) {
             Err(_) => return,
         }
     }
-}
-
-/// The address of the peer, as IPv4 if it is an IPv4-mapped IPv6 address.
-pub fn canonical_address(peer: SocketAddr) -> SocketAddr {
-    SocketAddr::new(peer.ip().to_canonical(), peer.port())
 }

@@ -10,7 +10,7 @@ use futures::StreamExt;
 use tokio::sync::Semaphore;
 
 use super::PushError;
-use super::upload::new_key;
+use super::upload::{new_key, object_key};
 use crate::app::App;
 use roadstead_index::Index;
 use roadstead_protocol::command::{Command, ReplaceSegments};
@@ -52,9 +52,8 @@ pub fn start(app: &Arc<App>, repository: &RepositoryName, digest: Digest, size: 
             };
             run(&app.index, &app.cache, &StoredBlob { digest, size, segments: blob.segments, damaged: false }).await
         };
-        match merged.await {
-            Ok(_) => {}
-            Err(error) => tracing::info!(%digest, %error, "could not merge the chunks of a blob; the next scrub does"),
+        if let Err(error) = merged.await {
+            tracing::info!(%digest, %error, "could not merge the chunks of a blob; the next scrub does");
         }
     });
 }
@@ -75,10 +74,7 @@ pub async fn run(index: &Index, cache: &BlobCache, blob: &StoredBlob) -> Result<
         }
     };
     writer.finish().await?;
-    let old = blob.segments.iter().filter_map(|segment| match &segment.place {
-        SegmentLocation::Object(key) => Some(key.clone()),
-        SegmentLocation::Inline(_) => None,
-    });
+    let old = blob.segments.iter().filter_map(object_key);
     let new = Segment { length: blob.size, place: SegmentLocation::Object(key.clone()), sums: sums.finish() };
     let replace = ReplaceSegments { digest: blob.digest, old: old.collect(), new };
     match index.submit(None, Command::ReplaceSegments(replace)).await {

@@ -5,6 +5,7 @@
 
 use super::PushError;
 use crate::request_context::RequestContext;
+use roadstead_protocol::access::messages::ReadableSources;
 use roadstead_protocol::command::{Command, MountBlob, Refusal};
 use roadstead_protocol::query::{GetBlob, Lookup};
 use roadstead_types::digest::Digest;
@@ -15,7 +16,8 @@ const MAX_MOUNT_SOURCES: usize = 100;
 
 /// The repositories that have the blob and that the caller may read.
 pub async fn mount_sources(context: &RequestContext, digest: Digest) -> Result<Vec<RepositoryName>, PushError> {
-    Ok(context.sources(digest, MAX_MOUNT_SOURCES).await?)
+    let query = ReadableSources { caller: context.caller.clone(), digest, limit: MAX_MOUNT_SOURCES };
+    Ok(context.query_authorized(query).await?)
 }
 
 /// Links the blob from the first repository in `from` that has it. Returns whether one did.
@@ -30,14 +32,18 @@ pub async fn mount(
     }
     let command = Command::MountBlob(MountBlob { repository: repository.clone(), digest, from });
     match context.submit(command).await.map_err(PushError::from) {
-        // A damaged blob counts as missing, so that the client pushes it, which repairs it. This needs a linearizable
-        // read.
-        Ok(_) => {
-            let get = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
-            let lookup = context.query(get).await?;
-            Ok(matches!(lookup, Lookup::Here(blob) if !blob.damaged))
-        }
+        Ok(_) => has_intact_blob(context, repository, digest).await,
         Err(PushError::Refused(Refusal::MountSourceUnknown)) => Ok(false),
         Err(error) => Err(error),
     }
+}
+
+/// A damaged blob counts as missing, so that the client pushes it, which repairs it. This needs a linearizable read.
+pub async fn has_intact_blob(
+    context: &RequestContext,
+    name: &RepositoryName,
+    digest: Digest,
+) -> Result<bool, PushError> {
+    let query = GetBlob { repository: name.clone(), digest, linearizable: true, for_push: true };
+    Ok(matches!(context.query(query).await?, Lookup::Here(blob) if !blob.damaged))
 }

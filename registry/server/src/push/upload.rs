@@ -7,6 +7,9 @@
 mod open_upload;
 mod restarted;
 
+use std::ops::Range;
+
+use super::mount::has_intact_blob;
 use super::receive::{BodyEnd, ReceivedBody, RequestBody};
 use super::resumable_hash::{Hasher, UploadHashes};
 use super::upload_id::SignedUploadId;
@@ -17,17 +20,11 @@ use open_upload::{OpenUpload, delete_unreferenced, submit};
 pub use open_upload::{new_key, object_key};
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{BlobLink, CancelUpload, Command, CommitBlob, FinishedUpload, Refusal};
-use roadstead_protocol::query::{self, GetBlob, GetUpload, Lookup};
+use roadstead_protocol::query::{self, GetUpload};
 use roadstead_types::digest::{Algorithm, Digest};
+use roadstead_types::random;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::Segment;
-
-/// The bytes that a request announces: from `start` up to, but not including, `end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ChunkRange {
-    pub start: u64,
-    pub end: u64,
-}
 
 /// The maximum number of segments of one upload. The record of the blob lists all of them until they are merged.
 pub const MAX_UPLOAD_SEGMENTS: usize = 10_000;
@@ -38,17 +35,10 @@ pub fn begin(
     repository: &RepositoryName,
     algorithm: Algorithm,
 ) -> Result<SignedUploadId, PushError> {
-    let mut random = [0; 10];
-    roadstead_types::random::fill(&mut random).map_err(|error| PushError::Hash(error.into()))?;
-    SignedUploadId::create(
-        &context.app.index.cluster().upload_key,
-        repository,
-        context.subject(),
-        context.app.index.time(),
-        algorithm,
-        random,
-    )
-    .ok_or_else(|| PushError::Hash(anyhow::anyhow!("the upload key of the cluster is invalid")))
+    let random = random::bytes().map_err(|error| PushError::Hash(error.into()))?;
+    let index = &context.app.index;
+    SignedUploadId::create(&index.cluster().upload_key, repository, context.subject(), index.time(), algorithm, random)
+        .ok_or_else(|| PushError::Hash(anyhow::anyhow!("the upload key of the cluster is invalid")))
 }
 
 /// Verifies the upload ID of a client.
@@ -74,31 +64,30 @@ pub async fn offset(
     }
 }
 
-/// Appends `body` and returns the new position of the upload.
+/// Appends `body` and returns the new position of the upload. `claim` has the bytes that the request announces.
 pub async fn append(
     context: &RequestContext,
     repository: &RepositoryName,
     upload: &SignedUploadId,
-    claim: Option<ChunkRange>,
+    claim: Option<Range<u64>>,
     body: RequestBody,
 ) -> Result<u64, PushError> {
-    let mut target = OpenUpload::open(upload, find(context, repository, upload, true).await?)?;
+    let mut target = OpenUpload::open(context, repository, upload, find(context, repository, upload, true).await?)?;
     if target.segment_count() >= MAX_UPLOAD_SEGMENTS {
         return Err(PushError::TooManyChunks);
     }
-    check_claim(claim, target.offset)?;
+    check_claim(claim.as_ref(), target.offset)?;
     let begin = target.offset;
     let hashes = UploadHashes::new(target.resume(upload.algorithm)?);
-    let received = target.receive(context, repository, hashes, body).await?;
+    let received = target.receive(hashes, body).await?;
     let actual = target.offset - begin + received.length;
-    let received = match (&received.ending, claim.map(|claim| claim.end - claim.start)) {
-        (BodyEnd::Complete, Some(expected)) if expected != actual => {
-            received.discard().await;
-            return Err(PushError::Size { expected, actual });
-        }
-        _ => received,
-    };
-    target.record(context, repository, received).await
+    if let (BodyEnd::Complete, Some(expected)) = (&received.ending, claim.map(|claim| claim.end - claim.start))
+        && expected != actual
+    {
+        received.discard().await;
+        return Err(PushError::Size { expected, actual });
+    }
+    target.record(received).await
 }
 
 /// Appends `body` and commits the whole upload as a blob of the repository.
@@ -107,20 +96,20 @@ pub async fn finish(
     repository: &RepositoryName,
     upload: &SignedUploadId,
     digest: Digest,
-    claim: Option<ChunkRange>,
+    claim: Option<Range<u64>>,
     body: RequestBody,
 ) -> Result<(), PushError> {
     let state = find(context, repository, upload, false).await?;
     if matches!(state, Some(query::Upload::Finished { digest: finished }) if finished == digest) {
         return confirm_finished(context, repository, digest).await;
     }
-    let mut target = OpenUpload::open(upload, state)?;
-    check_claim(claim, target.offset)?;
+    let mut target = OpenUpload::open(context, repository, upload, state)?;
+    check_claim(claim.as_ref(), target.offset)?;
     let mut hashes = UploadHashes::new(target.resume(digest.algorithm())?);
     // Without a claim this may be the rest of the blob, or the whole blob again: see `restarted`.
     hashes.request = (claim.is_none() && target.offset > 0).then(|| Hasher::new(digest.algorithm()));
     let end = claim.map(|claim| claim.end);
-    complete(context, repository, &mut target, digest, end, hashes, body).await
+    complete(&mut target, digest, end, hashes, body).await
 }
 
 /// Commits the body of a single request as a blob of the repository.
@@ -130,46 +119,43 @@ pub async fn upload_whole(
     digest: Digest,
     body: RequestBody,
 ) -> Result<(), PushError> {
-    let mut target = OpenUpload::internal(begin(context, repository, digest.algorithm())?);
+    let mut target = OpenUpload::internal(context, repository, begin(context, repository, digest.algorithm())?);
     let hashes = UploadHashes::new(Hasher::new(digest.algorithm()));
-    complete(context, repository, &mut target, digest, None, hashes, body).await
+    complete(&mut target, digest, None, hashes, body).await
 }
 
 /// Receives the rest of a blob and commits it. `end` is the size of the blob, if the client announced it.
 async fn complete(
-    context: &RequestContext,
-    repository: &RepositoryName,
-    target: &mut OpenUpload,
+    target: &mut OpenUpload<'_>,
     digest: Digest,
     end: Option<u64>,
     hashes: UploadHashes,
     body: RequestBody,
 ) -> Result<(), PushError> {
-    let result = match target.receive(context, repository, hashes, body).await {
-        Ok(received) => commit_received(context, repository, target, digest, end, received).await,
+    let result = match target.receive(hashes, body).await {
+        Ok(received) => commit_received(target, digest, end, received).await,
         Err(error) => Err(error),
     };
     // An upload that exceeds a quota is removed now and not when it expires. So is one that no client can resume.
     let is_refused = matches!(result, Err(PushError::Refused(Refusal::QuotaExceeded { .. })));
     if result.is_err() && if target.is_named { is_refused } else { target.offset > 0 } {
-        cancel_refused(context, repository, &target.upload).await;
+        cancel_refused(target).await;
     }
     result
 }
 
 async fn commit_received(
-    context: &RequestContext,
-    repository: &RepositoryName,
-    target: &mut OpenUpload,
+    target: &mut OpenUpload<'_>,
     digest: Digest,
     end: Option<u64>,
     received: ReceivedBody,
 ) -> Result<(), PushError> {
     if matches!(received.ending, BodyEnd::Broken(_)) && target.is_named {
         // The client may ask for the position and resume from there.
-        return target.record(context, repository, received).await.map(|_| ());
+        return target.record(received).await.map(|_| ());
     }
-    let (offset, length) = (target.offset, received.length);
+    let OpenUpload { context, repository, offset, .. } = *target;
+    let length = received.length;
     if restarted::contains_whole_blob(&received, &digest) {
         let segment = received.keep().await?;
         let commit = CommitBlob { repository: repository.clone(), digest, size: length, upload: None, segment };
@@ -179,12 +165,11 @@ async fn commit_received(
     let stored = if received.hashes.upload.algorithm() == digest.algorithm() {
         keep_if_valid(received, digest, size).await
     } else {
-        rehash_and_keep_if_valid(context, repository, target, received, digest, size).await
+        rehash_and_keep_if_valid(target, received, digest, size).await
     };
     let segment = match stored {
-        Err(PushError::Digest { expected, actual }) if length == 0 => {
-            let wrong = PushError::Digest { expected, actual };
-            return restarted::commit_restarted(context, repository, &target.segments, digest, wrong).await;
+        Err(wrong @ PushError::Digest { .. }) if length == 0 => {
+            return restarted::commit_restarted(target, digest, wrong).await;
         }
         stored => stored?,
     };
@@ -201,8 +186,8 @@ async fn commit_received(
 }
 
 /// Cancels a rejected upload, if possible.
-async fn cancel_refused(context: &RequestContext, repository: &RepositoryName, upload: &SignedUploadId) {
-    if let Err(error) = cancel(context, repository, upload).await {
+async fn cancel_refused(target: &OpenUpload<'_>) {
+    if let Err(error) = cancel(target.context, target.repository, &target.upload).await {
         tracing::warn!(%error, "could not cancel a rejected upload; it will expire");
     }
 }
@@ -244,10 +229,8 @@ async fn confirm_finished(
     repository: &RepositoryName,
     digest: Digest,
 ) -> Result<(), PushError> {
-    let query = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
-    match context.query(query).await? {
-        Lookup::Here(blob) if !blob.damaged => {}
-        Lookup::Here(_) | Lookup::Nothing | Lookup::NoRepository => return Err(PushError::UploadUnknown),
+    if !has_intact_blob(context, repository, digest).await? {
+        return Err(PushError::UploadUnknown);
     }
     match context.submit(Command::RenewLink(BlobLink { repository: repository.clone(), digest })).await {
         Err(IndexError::Refused { refusal: Refusal::BlobUnknown { .. }, .. }) => Err(PushError::UploadUnknown),
@@ -255,7 +238,7 @@ async fn confirm_finished(
     }
 }
 
-fn check_claim(claim: Option<ChunkRange>, offset: u64) -> Result<(), PushError> {
+fn check_claim(claim: Option<&Range<u64>>, offset: u64) -> Result<(), PushError> {
     match claim {
         Some(claim) if claim.start != offset => Err(PushError::Offset { offset }),
         _ => Ok(()),
@@ -264,33 +247,21 @@ fn check_claim(claim: Option<ChunkRange>, offset: u64) -> Result<(), PushError> 
 
 /// Keeps the received bytes if they are complete and have the right digest. Otherwise removes them.
 async fn keep_if_valid(received: ReceivedBody, expected: Digest, size: u64) -> Result<Option<Segment>, PushError> {
-    let actual = received.hashes.upload.digest().map_err(|error| PushError::Hash(error.into()));
-    let wrong = match (&received.ending, actual) {
-        (BodyEnd::Complete | BodyEnd::Full, Ok(_)) if received.length != size => {
-            Some(PushError::Size { expected: size, actual: received.length })
-        }
-        (BodyEnd::Complete | BodyEnd::Full, Ok(actual)) if actual != expected => {
-            Some(PushError::Digest { expected: Box::new(expected), actual: Box::new(actual) })
-        }
-        (BodyEnd::Broken(error), Ok(_)) => Some(PushError::Body(error.to_string().into())),
-        (_, Err(error)) => Some(error),
-        (BodyEnd::Complete | BodyEnd::Full, Ok(_)) => None,
+    let error = match (&received.ending, received.hashes.upload.digest()) {
+        (_, Err(error)) => PushError::Hash(error.into()),
+        (BodyEnd::Broken(error), _) => PushError::Body(error.to_string().into()),
+        _ if received.length != size => PushError::Size { expected: size, actual: received.length },
+        (_, Ok(actual)) if actual == expected => return Ok(received.keep().await?),
+        (_, Ok(actual)) => PushError::Digest { expected: Box::new(expected), actual: Box::new(actual) },
     };
-    match wrong {
-        None => Ok(received.keep().await?),
-        Some(error) => {
-            received.discard().await;
-            Err(error)
-        }
-    }
+    received.discard().await;
+    Err(error)
 }
 
 /// Like [`keep_if_valid`], for a digest of another algorithm than the upload was hashed with. The whole upload is read
 /// again, but only once: if the digest is wrong, the upload is cancelled.
 async fn rehash_and_keep_if_valid(
-    context: &RequestContext,
-    repository: &RepositoryName,
-    target: &OpenUpload,
+    target: &OpenUpload<'_>,
     received: ReceivedBody,
     expected: Digest,
     size: u64,
@@ -301,17 +272,17 @@ async fn rehash_and_keep_if_valid(
         return Err(PushError::Size { expected: size, actual });
     }
     let last = received.keep().await?;
-    let hashed = restarted::rehash(context, target.segments.iter().chain(&last), expected.algorithm()).await;
+    let hashed = restarted::rehash(target.context, target.segments.iter().chain(&last), expected.algorithm()).await;
     let error = match hashed.and_then(|hasher| hasher.digest().map_err(|error| PushError::Hash(error.into()))) {
         Ok(actual) if actual == expected => return Ok(last),
         Ok(actual) => {
-            cancel_refused(context, repository, &target.upload).await;
+            cancel_refused(target).await;
             PushError::Digest { expected: Box::new(expected), actual: Box::new(actual) }
         }
         Err(error) => error,
     };
     if let Some(key) = last.as_ref().and_then(object_key) {
-        delete_unreferenced(context, &key).await;
+        delete_unreferenced(target.context, &key).await;
     }
     Err(error)
 }

@@ -26,8 +26,7 @@ pub async fn respond_multipart(
     ranges: Vec<Range<u64>>,
     stale: bool,
 ) -> HandlerResult {
-    let mut random = [0; 16];
-    roadstead_types::random::fill(&mut random).map_err(|error| internal_error().cause(error))?;
+    let random = roadstead_types::random::bytes().map_err(|error| internal_error().cause(error))?;
     let multipart = Multipart::new(random, blob.size);
     let length = multipart.length(&ranges);
     let builder = response_with_digest(StatusCode::PARTIAL_CONTENT, &blob.digest)

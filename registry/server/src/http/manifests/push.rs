@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::StatusCode;
 
-use crate::api_error::{ApiError, Code};
+use crate::api_error::{ApiError, Code, forbidden};
 use crate::http::{HandlerContext, error_mapping, replicated};
 use crate::push::{fail_points, manifest_command};
 use roadstead_index::IndexError;
@@ -107,7 +107,7 @@ fn convert_error(error: IndexError) -> ApiError {
     match error {
         IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. } => {
             let text = "permission denied to move a tag that exists; push a new tag, or ask a registry administrator for access";
-            ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
+            forbidden(text)
         }
         error => error.into(),
     }

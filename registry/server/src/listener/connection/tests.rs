@@ -32,7 +32,7 @@ impl Handler for TestHandler {
     fn handle(
         &self,
         request: Request<TimedRequestBody>,
-        connection: ConnectionInfo,
+        connection: ClientConnection,
     ) -> impl Future<Output = Response<Full<Bytes>>> + Send + 'static {
         async move {
             assert!(request.uri().path() != "/panic", "as asked");

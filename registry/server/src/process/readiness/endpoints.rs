@@ -13,7 +13,7 @@ use prometheus::{Encoder, Registry, TextEncoder};
 use tower::ServiceExt;
 
 use super::Readiness;
-use crate::listener::ConnectionInfo;
+use crate::listener::ClientConnection;
 use crate::listener::accept::Handler;
 use crate::listener::body::TimedRequestBody;
 
@@ -42,7 +42,7 @@ impl Handler for AdminHandler {
     fn handle(
         &self,
         request: Request<TimedRequestBody>,
-        _: ConnectionInfo,
+        _: ClientConnection,
     ) -> impl Future<Output = Response<Body>> + Send + 'static {
         let answer = self.0.clone().oneshot(request.map(|_| Body::empty()));
         async move { answer.await.unwrap_or_else(|never| match never {}) }

@@ -17,7 +17,9 @@ use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// An upload and its position.
 #[derive(Debug)]
-pub struct OpenUpload {
+pub struct OpenUpload<'r> {
+    pub context: &'r RequestContext,
+    pub repository: &'r RepositoryName,
     pub upload: SignedUploadId,
     /// Whether the client knows the upload and can resume it.
     pub is_named: bool,
@@ -28,10 +30,15 @@ pub struct OpenUpload {
     hash: Option<HashState>,
 }
 
-impl OpenUpload {
+impl<'r> OpenUpload<'r> {
     /// Opens the upload that a client named, with its state from the index.
-    pub fn open(upload: &SignedUploadId, state: Option<query::Upload>) -> Result<Self, PushError> {
-        let new = Self { is_named: true, ..Self::internal(upload.clone()) };
+    pub fn open(
+        context: &'r RequestContext,
+        repository: &'r RepositoryName,
+        upload: &SignedUploadId,
+        state: Option<query::Upload>,
+    ) -> Result<Self, PushError> {
+        let new = Self { is_named: true, ..Self::internal(context, repository, upload.clone()) };
         match state {
             None => Ok(new),
             Some(query::Upload::Open { offset, segments, omitted, hash, .. }) => {
@@ -42,8 +49,8 @@ impl OpenUpload {
     }
 
     /// A new upload that no client knows.
-    pub const fn internal(upload: SignedUploadId) -> Self {
-        Self { upload, is_named: false, offset: 0, segments: Vec::new(), omitted: 0, hash: None }
+    pub const fn internal(context: &'r RequestContext, repository: &'r RepositoryName, upload: SignedUploadId) -> Self {
+        Self { context, repository, upload, is_named: false, offset: 0, segments: Vec::new(), omitted: 0, hash: None }
     }
 
     pub fn segment_count(&self) -> usize {
@@ -59,13 +66,8 @@ impl OpenUpload {
     }
 
     /// Receives `body`. Records each object that it fills, and returns the content of the last one.
-    pub async fn receive(
-        &mut self,
-        context: &RequestContext,
-        repository: &RepositoryName,
-        mut hashes: UploadHashes,
-        body: RequestBody,
-    ) -> Result<ReceivedBody, PushError> {
+    pub async fn receive(&mut self, mut hashes: UploadHashes, body: RequestBody) -> Result<ReceivedBody, PushError> {
+        let Self { context, repository, .. } = *self;
         let _running = context.app.metrics.upload_running();
         let mut source = BodyReader::new(body);
         loop {
@@ -82,24 +84,19 @@ impl OpenUpload {
                 && restarted::has_same_beginning(&context.app.store, first, &segment).await?
             {
                 // The client sends the whole blob again: it goes into a new upload, because this one keeps its content.
-                *self = Self::internal(super::begin(context, repository, self.upload.algorithm)?);
+                *self = Self::internal(context, repository, super::begin(context, repository, self.upload.algorithm)?);
                 hashes.upload = request;
             }
-            self.add(context, repository, segment, hashes.upload.save()).await?;
+            self.add(segment, hashes.upload.save()).await?;
         }
     }
 
     /// Records the received bytes as the next segment, even if the client disconnected after them.
-    pub async fn record(
-        &mut self,
-        context: &RequestContext,
-        repository: &RepositoryName,
-        mut received: ReceivedBody,
-    ) -> Result<u64, PushError> {
+    pub async fn record(&mut self, mut received: ReceivedBody) -> Result<u64, PushError> {
         let ending = std::mem::replace(&mut received.ending, BodyEnd::Complete);
         let hash = received.hashes.upload.save();
         if let Some(segment) = received.keep().await? {
-            self.add(context, repository, segment, hash).await?;
+            self.add(segment, hash).await?;
         }
         match ending {
             BodyEnd::Complete | BodyEnd::Full => Ok(self.offset),
@@ -107,23 +104,17 @@ impl OpenUpload {
         }
     }
 
-    async fn add(
-        &mut self,
-        context: &RequestContext,
-        repository: &RepositoryName,
-        segment: Segment,
-        hash: HashState,
-    ) -> Result<(), PushError> {
+    async fn add(&mut self, segment: Segment, hash: HashState) -> Result<(), PushError> {
         let key = object_key(&segment);
         let record = RecordUpload {
-            repository: repository.clone(),
+            repository: self.repository.clone(),
             upload: self.upload.id.clone(),
             expected_offset: self.offset,
             segment: segment.clone(),
             hash,
-            expires: self.upload.expires(context.app.config.uploads.ttl_seconds),
+            expires: self.upload.expires(self.context.app.config.uploads.ttl_seconds),
         };
-        if let Outcome::Upload { offset } = submit(context, Command::RecordUpload(record), key).await? {
+        if let Outcome::Upload { offset } = submit(self.context, Command::RecordUpload(record), key).await? {
             self.offset = offset;
             self.segments.push(segment);
         }
@@ -133,8 +124,7 @@ impl OpenUpload {
 
 /// The key of a new object.
 pub fn new_key(index: &Index) -> Result<ObjectKey, PushError> {
-    let mut random = [0; 16];
-    roadstead_types::random::fill(&mut random).map_err(|error| PushError::Hash(error.into()))?;
+    let random = roadstead_types::random::bytes().map_err(|error| PushError::Hash(error.into()))?;
     let cluster = index.cluster();
     Ok(ObjectKey::new(&cluster.id, cluster.epoch, index.time(), u128::from_le_bytes(random)))
 }

@@ -15,12 +15,12 @@ use http_body_util::StreamBody;
 use super::super::PushError;
 use super::super::receive::{BodyError, ReceivedBody, RequestBody};
 use super::super::resumable_hash::Hasher;
+use super::open_upload::OpenUpload;
 use crate::request_context::RequestContext;
 use roadstead_store::Store;
 use roadstead_store::blob_reader::{self, ReadError};
 use roadstead_types::checksum::CHUNK_BYTES;
 use roadstead_types::digest::{Algorithm, Digest};
-use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// How many of the last segments are examined to find the beginning of a repeated upload.
@@ -55,13 +55,8 @@ pub async fn has_same_beginning(store: &Arc<dyn Store>, first: &Segment, other: 
 /// Commits the content from the last segment on that repeats the beginning of the upload. This serves clients that send
 /// the whole blob again with `PATCH`. The content is copied, because an upload can only be committed as a whole.
 /// Returns `wrong` if that is not the blob either.
-pub async fn commit_restarted(
-    context: &RequestContext,
-    repository: &RepositoryName,
-    segments: &[Segment],
-    digest: Digest,
-    wrong: PushError,
-) -> Result<(), PushError> {
+pub async fn commit_restarted(target: &OpenUpload<'_>, digest: Digest, wrong: PushError) -> Result<(), PushError> {
+    let OpenUpload { context, repository, segments, .. } = target;
     let store = &context.app.store;
     let Some(first) = segments.first() else { return Err(wrong) };
     for at in (1..segments.len()).rev().take(MAX_REPEATED_SEGMENTS) {
