@@ -1,6 +1,7 @@
 //! Connects to running processes as an administrator: to the index nodes that the configuration names, or to the
 //! registry on this machine through the socket in its data directory.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -117,16 +118,11 @@ impl AdminClient {
             let status = self.peer(&name).call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_CALL_TIMEOUT).await;
             (name, status.map_err(|error| error.to_string()))
         };
-        let mut names = self.names.clone();
-        let mut statuses = futures::future::join_all(names.iter().cloned().map(fetch_status)).await;
+        let mut statuses = futures::future::join_all(self.names.iter().cloned().map(fetch_status)).await;
         // Also ask members that the configuration does not name.
-        let reported: Vec<_> =
-            statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).flat_map(|s| &s.members).collect();
-        let mut unlisted: Vec<_> = reported.into_iter().map(|member| member.name.clone()).collect();
-        unlisted.retain(|name| name != "self" && !names.contains(name));
-        unlisted.sort();
-        unlisted.dedup();
-        names.extend(unlisted.clone());
+        let reported = statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).flat_map(|s| &s.members);
+        let mut unlisted: BTreeSet<_> = reported.map(|member| member.name.clone()).collect();
+        unlisted.retain(|name| name != "self" && !self.names.contains(name));
         statuses.extend(futures::future::join_all(unlisted.into_iter().map(fetch_status)).await);
         statuses
     }
@@ -140,11 +136,8 @@ impl AdminClient {
     pub async fn leader_status(&self) -> anyhow::Result<NodeStatus> {
         let began = Instant::now();
         loop {
-            let is_leader = |status: &NodeStatus| status.leader == Some(status.id);
             let statuses = self.statuses().await;
-            let leaders =
-                statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).filter(|status| is_leader(status));
-            if let Some(status) = leaders.max_by_key(|status| status.term) {
+            if let Some(status) = claimed_leader(&statuses) {
                 return Ok(status.clone());
             }
             if began.elapsed() > LEADER_SEARCH_TIMEOUT {
@@ -161,6 +154,12 @@ impl AdminClient {
             tokio::time::sleep(LEADER_SEARCH_INTERVAL).await;
         }
     }
+}
+
+/// The node that claims to lead in the highest term. One that lost its majority can still believe that it leads.
+pub(crate) fn claimed_leader(statuses: &[(String, Result<NodeStatus, String>)]) -> Option<&NodeStatus> {
+    let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
+    answers.filter(|status| status.leader == Some(status.id)).max_by_key(|status| status.term)
 }
 
 /// Finds a member by its id, its address, or the host in its address.

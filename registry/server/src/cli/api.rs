@@ -12,13 +12,14 @@ use std::path::PathBuf;
 use anyhow::Context;
 use bytes::Bytes;
 use clap::Args;
+use futures::FutureExt;
 use serde::Serialize;
 
 use super::admin::AdminClient;
 use super::login::registries::{Registries, stored_credentials};
 use super::login::store::UserFile;
 use super::terminal::{Progress, escape_invisible};
-use super::{ConfigArgs, Failure};
+use super::{ConfigArgs, Failure, block_on};
 use crate::origin::Origin;
 use remote::{Credentials, Remote, origin_of};
 use roadstead_api::call;
@@ -87,9 +88,8 @@ impl ApiArgs {
         &self,
         work: impl FnOnce(ApiClient) -> F,
     ) -> Result<(), Failure> {
-        let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-        let api = runtime.block_on(self.connect())?;
-        runtime.block_on(work(api)).map_err(Failure::Run)
+        // Boxed, so that the runtime is compiled once and not for each command.
+        block_on(async { Ok(work(self.connect().await?).await?) }.boxed_local())
     }
 
     /// Prints an answer as JSON, or else with `as_text`.
@@ -214,16 +214,12 @@ impl ApiClient {
 
     /// Returns the body of a success.
     async fn exchange(&self, call: ApiCall) -> anyhow::Result<Bytes> {
-        let (status, bytes) = match self {
+        let ApiReply { status, body: bytes } = match self {
             Self::Http(remote) => remote.exchange(&call).await?,
             Self::Admin(admin, _) if call.path == GetStatus::route().path => {
-                let reply: ApiReply = admin.call_leader(REGISTRY_STATUS_PATH, &()).await?;
-                (reply.status, reply.body)
+                admin.call_leader(REGISTRY_STATUS_PATH, &()).await?
             }
-            Self::Admin(admin, _) => {
-                let reply: ApiReply = admin.call_leader(API_RPC_PATH, &call).await?;
-                (reply.status, reply.body)
-            }
+            Self::Admin(admin, _) => admin.call_leader(API_RPC_PATH, &call).await?,
         };
         if (200..300).contains(&status) {
             return Ok(bytes);

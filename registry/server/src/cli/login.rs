@@ -12,11 +12,11 @@ use std::path::PathBuf;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 
-use super::Failure;
 use super::api::files::read_ca_certificates;
 use super::api::remote::Credentials;
 use super::api::{ApiArgs, ApiClient, redact_url, warn_about_plain_http};
 use super::terminal::{escape_invisible, print_line};
+use super::{Failure, block_on};
 use registries::{Registries, Registry};
 use roadstead_api::accounts::WhoAmI;
 use roadstead_api::call;
@@ -52,10 +52,6 @@ pub(crate) struct LogoutArgs {
     registry: Option<String>,
 }
 
-fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::runtime::Runtime::new().context("could not start the runtime")?.block_on(work)
-}
-
 pub(crate) fn run(arguments: &LoginArgs) -> Result<(), Failure> {
     Ok(block_on(login(arguments))?)
 }
@@ -71,7 +67,7 @@ pub(crate) fn logout(arguments: &LogoutArgs) -> Result<(), Failure> {
 /// Returns whether there was a login.
 async fn forget(host: &str) -> anyhow::Result<bool> {
     let removed = Registries::update(|registries| registries.remove(host))?;
-    let existed = Logins::update(|logins| logins.remove(host))? || removed.is_some();
+    let existed = Logins::update(|logins| logins.remove(host).is_some())? || removed.is_some();
     password::revoke(removed).await;
     Ok(existed)
 }
@@ -160,7 +156,7 @@ async fn login_with_provider(arguments: &LoginArgs, base: &str, ca: Option<Strin
             .context("the provider returned no ID token; allow the scope openid for its client")?,
         refresh_token: tokens.refresh_token,
     };
-    Logins::update(|logins| logins.put(&host, login))?;
+    Logins::update(|logins| logins.insert(host, login))?;
     Ok(offer.name.clone())
 }
 

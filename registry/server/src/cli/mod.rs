@@ -17,6 +17,7 @@ pub(crate) mod times;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::Args;
 
 use roadstead_config::Config;
@@ -99,6 +100,11 @@ impl ConfigArgs {
         let problems = check(&config);
         if problems.is_empty() { Ok(config) } else { Err(Failure::Check(problems)) }
     }
+}
+
+/// Runs the work of a command on a new runtime.
+pub(crate) fn block_on<T, E: From<anyhow::Error>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+    tokio::runtime::Runtime::new().context("could not start the runtime")?.block_on(work)
 }
 
 /// The environment variables that set keys of the configuration.

@@ -4,13 +4,12 @@ use std::sync::Once;
 use std::time::Duration;
 
 use anyhow::Context;
-use bytes::Bytes;
 
 use super::{print_warnings, redact_url, trust_hint};
 use crate::login::external_token::http_client_with_ca;
 use crate::origin::Origin;
 use roadstead_api::call;
-use roadstead_protocol::rpc::messages::ApiCall;
+use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 
 const API_REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -94,7 +93,7 @@ impl Remote {
     }
 
     /// Returns the status and the body of the response.
-    pub(super) async fn exchange(&self, call: &ApiCall) -> anyhow::Result<(u16, Bytes)> {
+    pub(super) async fn exchange(&self, call: &ApiCall) -> anyhow::Result<ApiReply> {
         if self.is_default && call.method != "GET" {
             self.named_host.call_once(|| eprintln!("roadstead: using the registry {}", self.url));
         }
@@ -109,7 +108,7 @@ impl Remote {
             let status = response.status().as_u16();
             let body = response.bytes().await.context("could not read the response")?;
             if status != 401 || !matches!(credentials, Credentials::Docker { .. }) {
-                return Ok((status, body));
+                return Ok(ApiReply { status, body });
             }
             let reason = call::error_message(&body).unwrap_or_else(|| status.to_string());
             let warning = format!("going on without the credentials of docker login, which were refused: {reason}");

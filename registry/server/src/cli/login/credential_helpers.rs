@@ -5,17 +5,17 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::super::Failure;
 use super::registries::Registries;
 use super::store::{Login, Logins, UserFile};
-use super::{block_on, forget, host_of, provider};
+use super::{forget, host_of, provider};
+use crate::cli::times::now;
+use crate::cli::{Failure, block_on};
 
 /// Docker recognizes this exact text as "no credentials".
 const CREDENTIALS_NOT_FOUND: &str = "credentials not found in native keychain";
@@ -36,10 +36,12 @@ pub(crate) fn run_docker_helper() -> Option<ExitCode> {
     (name == "docker-credential-roadstead").then(|| answer_docker(arguments.next().as_deref()))
 }
 
+fn read_input() -> anyhow::Result<String> {
+    std::io::read_to_string(std::io::stdin().take(MAX_HELPER_INPUT_BYTES)).context("could not read stdin")
+}
+
 fn answer_docker(verb: Option<&str>) -> ExitCode {
-    let mut input = String::new();
-    let read = std::io::stdin().take(MAX_HELPER_INPUT_BYTES).read_to_string(&mut input);
-    let done = read.context("could not read stdin").and_then(|_| match verb {
+    let done = read_input().and_then(|input| match verb {
         Some("get") => get(input.trim()),
         Some("list") => list(),
         Some("erase") => block_on(forget(&host_of(&input))).map(|_| String::new()),
@@ -72,7 +74,7 @@ fn get(server: &str) -> anyhow::Result<String> {
 
 fn list() -> anyhow::Result<String> {
     let mut users: BTreeMap<_, _> =
-        Logins::read()?.hosts().map(|host| (host.clone(), TOKEN_USER_NAME.to_owned())).collect();
+        Logins::read()?.into_keys().map(|host| (host, TOKEN_USER_NAME.to_owned())).collect();
     users.extend(
         Registries::read()?.hosts.into_iter().filter_map(|(host, registry)| Some((host, registry.token?.user))),
     );
@@ -82,7 +84,7 @@ fn list() -> anyhow::Result<String> {
 /// A valid token of the provider with which the user has logged in to a registry.
 pub(super) async fn provider_token(host: &str) -> anyhow::Result<Option<String>> {
     let Some(login) = Logins::read()?.get(host).cloned() else { return Ok(None) };
-    Ok(Some(if is_valid(&login.id_token, now()) { login.id_token } else { renew(host, login).await? }))
+    Ok(Some(if is_valid(&login.id_token, now().0 / 1000) { login.id_token } else { renew(host, login).await? }))
 }
 
 /// Renews an expired token and stores the new one.
@@ -102,7 +104,7 @@ async fn renew(host: &str, login: Login) -> anyhow::Result<String> {
     let tokens = tokens.await.with_context(expired)?;
     let token = tokens.id_token.with_context(expired)?;
     let renewed = Login { id_token: token.clone(), refresh_token: tokens.refresh_token, ..login };
-    Logins::update(|logins| logins.put(host, renewed))?;
+    Logins::update(|logins| logins.insert(host.to_owned(), renewed))?;
     Ok(token)
 }
 
@@ -111,10 +113,6 @@ fn is_valid(token: &str, now: u64) -> bool {
         token.split('.').nth(1).and_then(|part| base64::engine::general_purpose::URL_SAFE_NO_PAD.decode(part).ok());
     let claims: Option<Value> = payload.and_then(|payload| serde_json::from_slice(&payload).ok());
     claims.and_then(|claims| claims.get("exp")?.as_u64()).is_some_and(|end| now + MIN_TOKEN_SECONDS < end)
-}
-
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 #[derive(Debug, Deserialize)]
@@ -138,13 +136,7 @@ struct Answer {
 
 /// Answers a request of the kubelet.
 pub(crate) fn run_kubelet_plugin() -> Result<(), Failure> {
-    let mut input = String::new();
-    std::io::stdin()
-        .take(MAX_HELPER_INPUT_BYTES)
-        .read_to_string(&mut input)
-        .context("could not read stdin")
-        .map_err(Failure::Run)?;
-    println!("{}", answer(&input).map_err(Failure::Run)?);
+    println!("{}", answer(&read_input()?)?);
     Ok(())
 }
 

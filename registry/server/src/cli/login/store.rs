@@ -19,9 +19,7 @@ const CREDENTIAL_HELPER: &str = "roadstead";
 const MAX_SYMLINKS: usize = 40;
 
 /// The tokens of providers, by registry.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(super) struct Logins(BTreeMap<String, Login>);
+pub(super) type Logins = BTreeMap<String, Login>;
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Login {
@@ -74,34 +72,16 @@ impl UserFile for Logins {
     const NAME: &str = "logins.json";
 }
 
-impl Logins {
-    pub fn get(&self, host: &str) -> Option<&Login> {
-        self.0.get(host)
+/// The directory in an environment variable, or else `default` in the home directory.
+fn directory_in(variable: &str, default: &str) -> anyhow::Result<PathBuf> {
+    match std::env::var_os(variable) {
+        Some(directory) if !directory.is_empty() => Ok(directory.into()),
+        _ => Ok(PathBuf::from(std::env::var_os("HOME").context("HOME is not set")?).join(default)),
     }
-
-    pub fn put(&mut self, host: &str, login: Login) {
-        self.0.insert(host.to_owned(), login);
-    }
-
-    pub fn remove(&mut self, host: &str) -> bool {
-        self.0.remove(host).is_some()
-    }
-
-    pub fn hosts(&self) -> impl Iterator<Item = &String> {
-        self.0.keys()
-    }
-}
-
-fn home() -> anyhow::Result<PathBuf> {
-    std::env::var_os("HOME").map(PathBuf::from).context("HOME is not set")
 }
 
 fn file(name: &str) -> anyhow::Result<PathBuf> {
-    let directory = match std::env::var_os("XDG_CONFIG_HOME") {
-        Some(directory) if !directory.is_empty() => PathBuf::from(directory),
-        _ => home()?.join(".config"),
-    };
-    Ok(directory.join("roadstead").join(name))
+    Ok(directory_in("XDG_CONFIG_HOME", ".config")?.join("roadstead").join(name))
 }
 
 /// Reads a JSON file. `None` means that the file is missing or empty; Docker treats both alike. Errors do not include
@@ -188,11 +168,7 @@ fn remove_helper(config: &mut Value, host: &str) -> bool {
 }
 
 pub(super) fn docker_file() -> anyhow::Result<PathBuf> {
-    let directory = match std::env::var_os("DOCKER_CONFIG") {
-        Some(directory) if !directory.is_empty() => PathBuf::from(directory),
-        _ => home()?.join(".docker"),
-    };
-    Ok(directory.join("config.json"))
+    Ok(directory_in("DOCKER_CONFIG", ".docker")?.join("config.json"))
 }
 
 #[cfg(test)]

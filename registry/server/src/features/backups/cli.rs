@@ -10,8 +10,9 @@ use clap::Subcommand;
 use serde_json::json;
 
 use crate::cli::admin::AdminClient;
+use crate::cli::api::print_json;
 use crate::cli::times::parse_duration;
-use crate::cli::{ConfigArgs, Failure};
+use crate::cli::{ConfigArgs, Failure, block_on};
 use roadstead_config::{Config, StorageKind};
 use roadstead_index::archive::restore::{FoundBackup, find_backups};
 use roadstead_index::archive::verify::{self, VerifyReport};
@@ -83,28 +84,20 @@ pub(crate) enum BackupCommand {
 }
 
 pub(crate) fn run(verb: BackupCommand) -> Result<(), Failure> {
-    let (BackupCommand::Now { config, .. }
-    | BackupCommand::List { config, .. }
-    | BackupCommand::Verify { config, .. }
-    | BackupCommand::Delete { config, .. }) = &verb;
-    let config = config.clone().load()?;
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-    runtime.block_on(answer(verb, config)).map_err(Failure::Run)
+    Ok(match verb {
+        BackupCommand::Now { name, keep, json, config } => block_on(now(&config.load()?, name, keep, json)),
+        BackupCommand::List { cluster, json, config } => block_on(list(&config.load()?, cluster, json)),
+        BackupCommand::Verify { name, objects, cluster, json, config } => {
+            block_on(verify(&config.load()?, name, objects, cluster, json))
+        }
+        BackupCommand::Delete { name, config } => block_on(delete(&config.load()?, name)),
+    }?)
 }
 
-async fn answer(verb: BackupCommand, config: Config) -> anyhow::Result<()> {
-    match verb {
-        BackupCommand::Now { name, keep, json, .. } => now(&config, name, keep, json).await,
-        BackupCommand::List { cluster, json, .. } => list(&config, cluster, json).await,
-        BackupCommand::Verify { name, objects, cluster, json, .. } => {
-            verify(&config, name, objects, cluster, json).await
-        }
-        BackupCommand::Delete { name, .. } => {
-            AdminClient::new(&config).await?.call_leader::<_, ()>(BACKUP_DELETE_PATH, &name).await?;
-            println!("deleted {name}");
-            Ok(())
-        }
-    }
+async fn delete(config: &Config, name: String) -> anyhow::Result<()> {
+    AdminClient::new(config).await?.call_leader::<_, ()>(BACKUP_DELETE_PATH, &name).await?;
+    println!("deleted {name}");
+    Ok(())
 }
 
 async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_json: bool) -> anyhow::Result<()> {
@@ -196,8 +189,7 @@ async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow
                     "keep_until": until(backup).flatten() })
             })
             .collect();
-        println!("{}", serde_json::to_string_pretty(&rows)?);
-        return Ok(());
+        return print_json(&rows);
     }
     println!("{:<32} {:>5} {:>10} {:>20} {:>12}  KEPT", "NAME", "EPOCH", "POSITION", "TIME (UTC)", "BYTES");
     for backup in &backups {
@@ -253,7 +245,7 @@ async fn verify(
         reports.insert(format!("backup {}", backup.name), report);
     }
     if as_json {
-        println!("{}", serde_json::to_string_pretty(&reports)?);
+        print_json(&reports)?;
     } else {
         for (title, report) in &reports {
             let objects_checked =

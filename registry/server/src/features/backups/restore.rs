@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 
 use super::cli::open_store;
-use crate::cli::{ConfigArgs, Failure, data_dir};
+use crate::cli::{ConfigArgs, Failure, block_on, data_dir};
 use roadstead_config::{Config, Role, StorageKind, telemetry};
 use roadstead_index::archive::owner::{self, StoreOwner};
 use roadstead_index::archive::restore::{Restore, RestoreSummary, RestoreTarget};
@@ -50,8 +50,7 @@ pub(crate) struct RestoreArgs {
 pub(crate) fn run(arguments: RestoreArgs) -> Result<(), Failure> {
     let config = arguments.config.clone().load()?;
     telemetry::init_logging(&config.log).map_err(Failure::Run)?;
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-    runtime.block_on(restore(arguments, config)).map_err(Failure::Run)
+    Ok(block_on(restore(arguments, config))?)
 }
 
 async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {

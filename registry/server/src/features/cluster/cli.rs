@@ -12,7 +12,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 
 use crate::cli::admin::{AdminClient, find_member};
-use crate::cli::{ConfigArgs, Failure};
+use crate::cli::{ConfigArgs, Failure, block_on};
 use roadstead_config::Config;
 use roadstead_index::raft::membership::{NOT_CAUGHT_UP, PROMOTION_MAX_LAG};
 use roadstead_protocol::rpc::messages::{BootstrapCluster, JoinCluster, JoinReply, Member, MembershipChange};
@@ -139,8 +139,7 @@ pub(crate) fn run(IndexArgs { verb, json }: IndexArgs) -> Result<(), Failure> {
     | IndexCommand::Raise { config, .. }
     | IndexCommand::AcceptTime { config }) = &verb;
     let config = config.clone().load()?;
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime").map_err(Failure::Run)?;
-    runtime.block_on(answer(verb, config, Output { json })).map_err(Failure::Run)
+    Ok(block_on(answer(verb, config, Output { json }))?)
 }
 
 async fn answer(verb: IndexCommand, config: Config, output: Output) -> anyhow::Result<()> {

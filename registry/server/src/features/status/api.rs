@@ -1,6 +1,7 @@
 //! The API operation that shows the state of the registry: what is stored, the index nodes, the backups, and the mirrors.
 
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use crate::cli::admin::claimed_leader;
 use roadstead_api::mirrors::Mirrors;
 use roadstead_api::status::{self as api, BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, risks_at};
@@ -62,10 +63,8 @@ fn problem_of(status: &NodeStatus) -> Option<String> {
 /// The nodes with their distance from the end of the log.
 fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> {
     let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
-    let end = answers.clone().map(|status| status.applied).max().unwrap_or_default();
-    // An earlier leader that lost its majority can still believe that it leads.
-    let leader = answers.filter(|status| status.leader == Some(status.id)).max_by_key(|status| status.term);
-    let leader = leader.map(|status| status.id);
+    let end = answers.map(|status| status.applied).max().unwrap_or_default();
+    let leader = claimed_leader(statuses).map(|status| status.id);
     let node = |(name, status): &(String, Result<NodeStatus, String>)| match status {
         Ok(status) => NodeBody {
             name: status.name.clone(),

@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, print_json};
-use crate::cli::table::{Align, print_table};
+use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
 use crate::display_size::display_size as size;
 use roadstead_api::status::{BackupBody, CacheBody, GetStatus, NodeBody, StatusBody};
@@ -97,8 +97,7 @@ fn print_status(status: StatusBody) {
         let state = if complete { "complete" } else { "incomplete" };
         [name, created, expires.unwrap_or_else(|| "never".to_owned()), state.to_owned()]
     };
-    let columns = [("BACKUP", Align::Left), ("CREATED", Align::Left), ("EXPIRES", Align::Left), ("STATE", Align::Left)];
-    print_table(columns, &backups.into_iter().map(backup).collect::<Vec<_>>());
+    print_rows(["BACKUP", "CREATED", "EXPIRES", "STATE"], backups.into_iter().map(backup));
 }
 
 /// Runs kubectl, which has the access of the reader. First the conditions of the Registry, then this command in one of its Pods.

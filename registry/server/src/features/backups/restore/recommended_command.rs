@@ -1,8 +1,7 @@
 //! The command that restores a lost index, ready to be run: it contains the program and the options of this process.
 //! Secrets in the options are hidden.
 
-/// Printed instead of a secret, as by `roadstead config show`.
-const MASKED_VALUE: &str = "***";
+use roadstead_config::secrets::HIDDEN_SECRET;
 
 /// The command as text. `force` also replaces an index in the data directory.
 pub fn restore_command(force: bool) -> String {
@@ -25,7 +24,7 @@ fn build_command(arguments: &[String], force: bool) -> String {
 fn without_secret(word: &str) -> String {
     match word.rsplit_once("--set=").map_or(word, |(_, assignment)| assignment).split_once('=') {
         Some((key, value)) if key.contains("secret") || key.contains("password") => {
-            format!("{}{MASKED_VALUE}", &word[..word.len() - value.len()])
+            format!("{}{HIDDEN_SECRET}", &word[..word.len() - value.len()])
         }
         _ => word.to_owned(),
     }

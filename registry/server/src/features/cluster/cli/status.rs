@@ -4,14 +4,14 @@ use anyhow::bail;
 use serde_json::json;
 
 use super::name_of;
-use crate::cli::admin::AdminClient;
+use crate::cli::admin::{AdminClient, claimed_leader};
+use crate::cli::api::print_json;
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 
 pub(super) async fn status(admin: &AdminClient, as_json: bool) -> anyhow::Result<()> {
     let statuses = admin.statuses().await;
     let answers: Vec<&NodeStatus> = statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
-    let claimed_leader = answers.iter().filter(|s| s.leader == Some(s.id)).max_by_key(|s| s.term).copied();
-    // A leader that lost its majority can still believe that it leads.
+    let claimed_leader = claimed_leader(&statuses);
     let leader = claimed_leader.filter(|leader| has_quorum(leader, &answers));
     // The leader knows the members. Without a leader, use the node that has applied the most entries.
     let best = claimed_leader.or_else(|| answers.iter().max_by_key(|status| status.applied).copied());
@@ -45,21 +45,18 @@ pub(super) async fn status(admin: &AdminClient, as_json: bool) -> anyhow::Result
                 "applied": status.applied, "end": status.end, "level": status.level, "version": status.version }));
         }
     }
-    let unreachable: Vec<_> = statuses
-        .iter()
-        .filter_map(|(name, status)| Some(json!({ "name": name, "reason": status.as_ref().err()? })))
-        .collect();
+    let unreachable = statuses.iter().filter_map(|(name, status)| Some((name, status.as_ref().err()?)));
     if as_json {
+        let silent: Vec<_> = unreachable.map(|(name, reason)| json!({ "name": name, "reason": reason })).collect();
         let all = json!({
             "cluster": best.and_then(|status| status.cluster.clone()),
             "leader": leader.map(|leader| leader.id),
             "term": best.map(|status| status.term),
             "level": best.map(|status| status.level_in_force),
             "members": rows,
-            "silent": unreachable,
+            "silent": silent,
         });
-        println!("{}", serde_json::to_string_pretty(&all)?);
-        return Ok(());
+        return print_json(&all);
     }
     println!(
         "cluster {}, term {}, level {}",
@@ -67,35 +64,22 @@ pub(super) async fn status(admin: &AdminClient, as_json: bool) -> anyhow::Result
         best.map_or(0, |status| status.term),
         best.map_or(0, |status| status.level_in_force)
     );
-    println!(
-        "{:<28} {:>15} {:<9} {:<6} {:>10} {:>10} {:>5}  VERSION",
-        "NAME", "ID", "ROLE", "LEADS", "APPLIED", "END", "LEVEL"
-    );
+    let print_row = |[name, id, role, leads, applied, end, level, version]: [String; 8]| {
+        println!("{name:<28} {id:>15} {role:<9} {leads:<6} {applied:>10} {end:>10} {level:>5}  {version}");
+    };
+    let columns = ["name", "id", "role", "leads", "applied", "end", "level", "version"];
+    print_row(columns.map(str::to_uppercase));
     for row in &rows {
         let text = |key: &str| match &row[key] {
             serde_json::Value::Null => "-".to_owned(),
             serde_json::Value::String(text) => text.clone(),
+            serde_json::Value::Bool(leads) => if *leads { "yes" } else { "" }.to_owned(),
             other => other.to_string(),
         };
-        let leads = if row["leads"] == true { "yes" } else { "" };
-        println!(
-            "{:<28} {:>15} {:<9} {:<6} {:>10} {:>10} {:>5}  {}",
-            text("name"),
-            text("id"),
-            text("role"),
-            leads,
-            text("applied"),
-            text("end"),
-            text("level"),
-            text("version")
-        );
+        print_row(columns.map(text));
     }
-    for unreachable in &unreachable {
-        println!(
-            "{} does not answer: {}",
-            unreachable["name"].as_str().unwrap_or("?"),
-            unreachable["reason"].as_str().unwrap_or("?")
-        );
+    for (name, reason) in unreachable {
+        println!("{name} does not answer: {reason}");
     }
     match (leader, claimed_leader) {
         (Some(_), _) => Ok(()),
