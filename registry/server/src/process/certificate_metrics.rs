@@ -29,12 +29,6 @@ impl CertificateMetrics {
     }
 }
 
-impl std::fmt::Debug for CertificateMetrics {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("CertificateMetrics")
-    }
-}
-
 impl Collector for CertificateMetrics {
     fn desc(&self) -> Vec<&Desc> {
         self.loaded.desc()

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use prometheus::Registry;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 use super::readiness::Readiness;
 use crate::app::App;
@@ -17,6 +19,7 @@ use crate::app::pull_recorder::PullRecorder;
 use crate::app::request_metrics::HttpMetrics;
 use crate::cli::admin_socket::AdminSocket;
 use crate::cli::{data_dir, peers};
+use crate::features::start_workers;
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
 use crate::reclaim::{ReclaimMetrics, Reclaimer, gc_settings};
@@ -35,15 +38,30 @@ use roadstead_store::instrumented::StoreMetrics;
 /// Everything that a command needs to run the registry.
 pub(super) struct OpenRegistry {
     pub app: Arc<App>,
-    /// `None` if another process collects garbage.
-    pub reclaimer: Option<Reclaimer>,
-    pub workers: Option<WorkerContext>,
-    /// `None` if the index is not archived, or another process archives it.
-    pub archiver: Option<Archiver>,
+    /// `None` if the index is in other processes.
+    pub work: Option<IndexWork>,
     /// The socket for administrators on this host.
     pub socket: Option<AdminSocket>,
     /// The lock on the data directory.
     _claim: Option<File>,
+}
+
+/// The background work of a process that has the index.
+pub(super) struct IndexWork {
+    pub reclaimer: Reclaimer,
+    workers: WorkerContext,
+    /// `None` if the index is not archived.
+    archiver: Option<Archiver>,
+}
+
+impl IndexWork {
+    /// Returns the task of the archiver, and the other tasks.
+    pub fn start(self, config: &Config, stop: &CancellationToken) -> (Option<JoinHandle<()>>, Vec<JoinHandle<()>>) {
+        let archiving = self.archiver.map(|archiver| archiver.start(stop));
+        let mut tasks = self.reclaimer.start(config, stop);
+        tasks.push(start_workers(self.workers, config, stop));
+        (archiving, tasks)
+    }
 }
 
 /// The store, and the metrics of the work on it.
@@ -66,8 +84,7 @@ impl StoreParts {
         Ok(Self { store, reclaim_metrics, archive_metrics, worker_metrics })
     }
 
-    /// The archiver of the index, if the configuration enables archiving.
-    pub fn archiver(&self, config: &Config, index: &Index) -> Option<Archiver> {
+    pub fn into_work(self, config: &Config, index: &Index) -> IndexWork {
         let archive = &config.archive;
         let options = archive::ArchiveOptions {
             close_after: Duration::from_secs(archive.seconds),
@@ -76,8 +93,11 @@ impl StoreParts {
             snapshot_age: Duration::from_secs(archive.snapshot_seconds),
             keep: usize::try_from(archive.snapshots).unwrap_or(usize::MAX),
         };
-        let archiver = || Archiver::new(index.clone(), Arc::clone(&self.store), options, self.archive_metrics.clone());
-        config.is_archive_enabled().then(archiver)
+        let archiver = || Archiver::new(index.clone(), Arc::clone(&self.store), options, self.archive_metrics);
+        let archiver = config.is_archive_enabled().then(archiver);
+        let archived = archiver.as_ref().map(Archiver::archived);
+        let reclaimer = Reclaimer { index: index.clone(), store: self.store, metrics: self.reclaim_metrics, archived };
+        IndexWork { reclaimer, workers: WorkerContext { index: index.clone(), metrics: self.worker_metrics }, archiver }
     }
 }
 
@@ -95,17 +115,10 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     index.set_gc_settings(gc_settings(&config)).await.context("could not apply the retention settings")?;
     index.log_available_level().await.context("could not read the feature level")?;
     let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
-    let archiver = parts.archiver(&config, &index);
-    let StoreParts { store, reclaim_metrics, worker_metrics, .. } = parts;
-    let workers = Some(WorkerContext { index: index.clone(), metrics: worker_metrics });
-    let reclaimer = Some(Reclaimer {
-        index: index.clone(),
-        store: Arc::clone(&store),
-        metrics: reclaim_metrics,
-        archived: archiver.as_ref().map(Archiver::archived),
-    });
+    let store = Arc::clone(&parts.store);
+    let work = Some(parts.into_work(&config, &index));
     let app = app(config, registry, index, store, metrics, drain).await?;
-    Ok(OpenRegistry { app, reclaimer, workers, archiver, socket, _claim: Some(claim) })
+    Ok(OpenRegistry { app, work, socket, _claim: Some(claim) })
 }
 
 /// Opens a registry whose index is in other processes, and waits until an index node answers.
@@ -130,7 +143,7 @@ pub(super) async fn open_remote(
     let index = Index::with_remote(remote, cluster);
     store_owner::wait_for_store(store.as_ref(), &index, &config, readiness).await?;
     let app = app(config, registry, index, store, metrics, drain).await?;
-    Ok(OpenRegistry { app, reclaimer: None, workers: None, archiver: None, socket: None, _claim: None })
+    Ok(OpenRegistry { app, work: None, socket: None, _claim: None })
 }
 
 async fn app(

@@ -7,8 +7,7 @@
 pub mod endpoints;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -34,16 +33,22 @@ const STORE_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 pub struct Readiness {
     drain: Drain,
     needs: OnceLock<Dependencies>,
+    observed: Mutex<Observed>,
+}
+
+/// What earlier checks and other parts of the process have found.
+#[derive(Debug, Default)]
+struct Observed {
     /// Whether the store has answered once, so that its configuration is right.
-    has_store: AtomicBool,
+    has_store: bool,
     /// When the last check of the store began, if it succeeded, and the number of failed calls until then.
-    store_checked: Mutex<Option<(Instant, u64)>>,
+    store_checked: Option<(Instant, u64)>,
     /// Why a starting process waits for its store.
-    missing_store: Mutex<Option<String>>,
+    missing_store: Option<String>,
     /// Why the store rejects the first required write, although it can be read.
-    refused: Mutex<Option<String>>,
+    refused: Option<String>,
     /// Why the mirrors of the configuration are not in force.
-    mirrors: Mutex<Option<String>>,
+    mirrors: Option<String>,
 }
 
 /// The dependencies that are checked.
@@ -93,17 +98,6 @@ pub struct ReadinessReport {
 }
 
 impl ReadinessReport {
-    fn new(
-        index: DependencyState,
-        store: DependencyState,
-        has_store: bool,
-        space: DependencyState,
-        process: DependencyState,
-    ) -> Self {
-        let ready = has_store && [&index, &space, &process].into_iter().all(DependencyState::is_good);
-        Self { ready, index, store, space, process, mirrors: None }
-    }
-
     pub fn ready(&self) -> bool {
         self.ready
     }
@@ -112,15 +106,11 @@ impl ReadinessReport {
 impl Readiness {
     /// The readiness of a starting process.
     pub fn new(drain: Drain) -> Self {
-        Self {
-            drain,
-            needs: OnceLock::new(),
-            has_store: AtomicBool::new(false),
-            store_checked: Mutex::default(),
-            missing_store: Mutex::default(),
-            refused: Mutex::default(),
-            mirrors: Mutex::default(),
-        }
+        Self { drain, needs: OnceLock::new(), observed: Mutex::default() }
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends the startup: from now on these dependencies are checked.
@@ -131,16 +121,16 @@ impl Readiness {
 
     /// Reports that the startup waits for the store, and why.
     pub fn set_waiting_for_store(&self, reason: String) {
-        *self.missing_store.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        self.observed().missing_store = Some(reason);
     }
 
     /// Records whether the store rejected a write that must succeed before anything is served. `None` clears it.
     pub fn set_store_write_error(&self, refused: Option<&StoreError>) {
-        *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = refused.map(describe);
+        self.observed().refused = refused.map(describe);
     }
 
     pub fn set_mirrors_problem(&self, problem: Option<String>) {
-        *self.mirrors.lock().unwrap_or_else(PoisonError::into_inner) = problem;
+        self.observed().mirrors = problem;
     }
 
     /// Checks all dependencies concurrently.
@@ -148,34 +138,29 @@ impl Readiness {
         let process = if self.drain.is_started() { DependencyState("ending".into()) } else { DependencyState::good() };
         let Some(needs) = self.needs.get() else {
             let starting = || DependencyState("starting".into());
-            let store = self.missing_store.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            return ReadinessReport::new(
-                starting(),
-                store.map_or_else(starting, DependencyState),
-                false,
-                starting(),
-                process,
-            );
+            let store = self.observed().missing_store.clone().map_or_else(starting, DependencyState);
+            let (index, space) = (starting(), starting());
+            return ReadinessReport { ready: false, index, store, space, process, mirrors: None };
         };
         let (index, (store, answers)) = tokio::join!(needs.index(), self.check_store(needs));
-        let has_store = answers || self.has_store.load(Ordering::Relaxed);
-        self.has_store.store(has_store, Ordering::Relaxed);
-        let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let store = refused.filter(|_| store.is_good()).map_or(store, DependencyState);
-        let mirrors = self.mirrors.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        ReadinessReport { mirrors, ..ReadinessReport::new(index, store, has_store, needs.space(), process) }
+        let space = needs.space();
+        let mut observed = self.observed();
+        observed.has_store |= answers;
+        let store = observed.refused.clone().filter(|_| store.is_good()).map_or(store, DependencyState);
+        let ready = observed.has_store && [&index, &space, &process].into_iter().all(DependencyState::is_good);
+        ReadinessReport { ready, index, store, space, process, mirrors: observed.mirrors.clone() }
     }
 
     /// Like [`Dependencies::store`], but does not ask a remote store that has just answered and has not failed since.
     async fn check_store(&self, needs: &Dependencies) -> (DependencyState, bool) {
         let (now, failures) = (Instant::now(), needs.store.failures());
-        let last = *self.store_checked.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.observed().store_checked;
         let is_current = last.is_some_and(|(at, before)| now < at + STORE_CHECK_INTERVAL && before == failures);
         if is_current && needs.store.is_remote() {
             return (DependencyState::good(), true);
         }
         let (state, answers) = needs.store().await;
-        *self.store_checked.lock().unwrap_or_else(PoisonError::into_inner) = state.is_good().then_some((now, failures));
+        self.observed().store_checked = state.is_good().then_some((now, failures));
         (state, answers)
     }
 }
@@ -202,12 +187,7 @@ impl Dependencies {
     /// the object is new, or not ours.
     async fn store(&self) -> (DependencyState, bool) {
         let probe = ObjectKey("OWNER".into());
-        let read = async {
-            match self.store.read(&probe, 0..1).await {
-                Ok(mut bytes) => bytes.next().await.unwrap_or(Ok(bytes::Bytes::new())).map(drop),
-                Err(error) => Err(error),
-            }
-        };
+        let read = async { self.store.read(&probe, 0..1).await?.next().await.transpose().map(drop) };
         match tokio::time::timeout(READINESS_CHECK_TIMEOUT, read).await {
             Ok(Ok(())) => (DependencyState::good(), true),
             Ok(Err(StoreError::NotFound { .. })) => match self.blobs().await {

@@ -22,12 +22,11 @@ pub(crate) fn run(config: Config) -> anyhow::Result<()> {
     if existing.is_empty() {
         bail!("could not scrub: there is no registry in {} (server.data)", config.server.data.display());
     }
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime")?;
-    runtime.block_on(async {
+    crate::cli::block_on(async {
         let registry = telemetry::metrics_registry().context("could not set up the metrics")?;
         let opened = Box::pin(open::open_local(config, &registry, Drain::new())).await?;
-        let reclaimer = opened.reclaimer.context("a process of role registry has nothing to scrub")?;
-        let report = scrub::run(&reclaimer, None).await.context("could not read all objects")?;
+        let work = opened.work.context("a process of role registry has nothing to scrub")?;
+        let report = scrub::run(&work.reclaimer, None).await.context("could not read all objects")?;
         opened.app.index.close().await.context("could not close the index")?;
         println!("{} blobs, {} bytes read", report.blobs, report.bytes);
         for digest in &report.damaged {

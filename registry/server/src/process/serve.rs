@@ -18,13 +18,18 @@ use tokio_util::task::TaskTracker;
 use super::certificate_files;
 use super::readiness::Readiness;
 use super::readiness::endpoints::AdminHandler;
+use crate::api::calls::AdminRpcServer;
 use crate::cli::{ConfigArgs, Failure};
 use crate::listener::ConnectionLimits;
 use crate::listener::accept::{self, ListenerService};
 use crate::listener::drain::{Drain, Signals};
 use crate::listener::metrics::ServerMetrics;
 use roadstead_config::warnings::warnings;
-use roadstead_config::{Config, Role, telemetry};
+use roadstead_config::{AnonymousAccess, Config, Role, telemetry};
+use roadstead_index::Index;
+use roadstead_index::archive::admin_rpc::BackupRpcHandler;
+use roadstead_index::archive::backups::Backups;
+use roadstead_store::Store;
 
 /// The most connections that the admin listener serves at once.
 const MAX_ADMIN_CONNECTIONS: usize = 64;
@@ -130,6 +135,12 @@ impl Process {
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.admin).await;
         tracing::info!("stopped");
     }
+}
+
+/// The handler of the calls of administrators on the host or in the cluster.
+fn admin_rpc(index: Index, store: Arc<dyn Store>, config: &Config, everyone: AnonymousAccess) -> Arc<AdminRpcServer> {
+    let backups = BackupRpcHandler(Backups::new(index.clone(), Arc::clone(&store)));
+    Arc::new(AdminRpcServer { index, store, everyone, config: config.clone(), backups })
 }
 
 fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {

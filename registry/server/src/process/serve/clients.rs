@@ -9,15 +9,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::startup_message::{self, BeforePush};
-use super::{Process, SHUTDOWN_TIMEOUT, bind, systemd};
-use crate::api::calls::AdminRpcServer;
+use super::{Process, SHUTDOWN_TIMEOUT, admin_rpc, bind, systemd};
 use crate::api::open_registry::has_administrator;
 use crate::app::{App, cache_tasks};
 use crate::cli::peers;
 use crate::features::mirrors::Mirrors;
 use crate::features::mirrors::configured::ConfiguredMirrors;
 use crate::features::scans::scanner::Scanner;
-use crate::features::start_workers;
 use crate::http::service;
 use crate::listener::ConnectionLimits;
 use crate::listener::accept::{self, ListenerService};
@@ -28,8 +26,6 @@ use crate::process::open::{self, OpenRegistry};
 use crate::process::readiness::{Dependencies, IndexDependency};
 use roadstead_config::{AnonymousAccess, Config, Role};
 use roadstead_index::Index;
-use roadstead_index::archive::admin_rpc::BackupRpcHandler;
-use roadstead_index::archive::backups::Backups;
 
 /// How often to check whether the index still runs.
 const INDEX_HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -117,22 +113,12 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     // Only now, since its directory is in the data directory, which this process has locked.
     let scanner = Scanner::in_process(&app, address).await.context("could not start to scan images")?;
     let stop_background = CancellationToken::new();
-    let mut background = Vec::new();
-    if let Some((reclaimer, workers)) = opened.reclaimer.zip(opened.workers) {
-        background = reclaimer.start(&app.config, &stop_background);
-        background.push(start_workers(workers, &app.config, &stop_background));
-    }
-    background.extend(opened.archiver.map(|archiver| archiver.start(&stop_background)));
+    let started = opened.work.map(|work| work.start(&app.config, &stop_background));
+    let (archiving, mut background) = started.unwrap_or_default();
+    background.extend(archiving);
     let everyone = app.config.access.anonymous_access();
     if let Some(socket) = opened.socket {
-        let backups = Backups::new(app.index.clone(), Arc::clone(&app.store));
-        socket.answers.set_admin_handler(Arc::new(AdminRpcServer {
-            index: app.index.clone(),
-            store: Arc::clone(&app.store),
-            everyone,
-            config: app.config.clone(),
-            backups: BackupRpcHandler(backups),
-        }));
+        socket.answers.set_admin_handler(admin_rpc(app.index.clone(), Arc::clone(&app.store), &app.config, everyone));
         background.push(tokio::spawn(socket.serve(stop_background.clone())));
     }
     if let Some(certificates) = certificates {
@@ -170,7 +156,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     // With TLS, clients must use the name in the certificate and trust its CA. Both are unknown here, so there are no
     // examples.
     if scheme == "http" {
-        startup_message::print_examples(address, &before_push(&app).await);
+        startup_message::print(&startup_message::examples(address, &before_push(&app).await));
     }
 
     let ended = tokio::select! {

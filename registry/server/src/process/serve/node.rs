@@ -7,21 +7,15 @@ use anyhow::{Context, bail};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Process, SHUTDOWN_TIMEOUT, bind, startup_message, systemd};
-use crate::api::calls::AdminRpcServer;
+use super::{Process, SHUTDOWN_TIMEOUT, admin_rpc, bind, startup_message, systemd};
 use crate::cli::{data_dir, peers};
-use crate::features::start_workers;
 use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open;
 use crate::process::open::store_owner::ensure_store_owner;
 use crate::process::readiness::{Dependencies, IndexDependency, Readiness};
-use crate::reclaim::{Reclaimer, gc_settings};
-use crate::workers::WorkerContext;
+use crate::reclaim::gc_settings;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_config::{AnonymousAccess, Config};
-use roadstead_index::archive::Archiver;
-use roadstead_index::archive::admin_rpc::BackupRpcHandler;
-use roadstead_index::archive::backups::Backups;
 use roadstead_index::archive::owner::OwnerError;
 use roadstead_index::local::{self, LocalIndex};
 use roadstead_index::metrics::IndexMetrics;
@@ -203,32 +197,16 @@ async fn lead(
         };
         let index = Index::with_node(local.clone(), cluster);
         tokio::spawn(cluster_monitor::monitor_cluster(local.clone()));
-        let backups = Backups::new(index.clone(), Arc::clone(&parts.store));
         let everyone = config.access.anonymous.unwrap_or(AnonymousAccess::Nothing);
-        answers.set_admin_handler(Arc::new(AdminRpcServer {
-            index: index.clone(),
-            store: Arc::clone(&parts.store),
-            everyone,
-            config: config.clone(),
-            backups: BackupRpcHandler(backups),
-        }));
-        let archiver = parts.archiver(&config, &index);
-        let archived = archiver.as_ref().map(Archiver::archived);
-        archiving = archiver.map(|archiver| archiver.start(&stop));
-        let reclaimer = Reclaimer {
-            index: index.clone(),
-            store: Arc::clone(&parts.store),
-            metrics: parts.reclaim_metrics,
-            archived,
-        };
-        let mut tasks = reclaimer.start(&config, &stop);
-        let workers = WorkerContext { index: index.clone(), metrics: parts.worker_metrics };
-        tasks.push(start_workers(workers, &config, &stop));
+        let store = Arc::clone(&parts.store);
+        answers.set_admin_handler(admin_rpc(index.clone(), Arc::clone(&store), &config, everyone));
+        let (archiver, tasks) = parts.into_work(&config, &index).start(&config, &stop);
+        archiving = archiver;
         let (mut prepared, mut failed, mut log) = (None, None, LogDedup::new());
         loop {
             let term = index.health().map(|health| health.term);
             if index.is_leader() && prepared != term {
-                match prepare(&index, parts.store.as_ref(), &config).await {
+                match prepare(&index, store.as_ref(), &config).await {
                     Ok(()) => {
                         readiness.set_store_write_error(None);
                         prepared = term;

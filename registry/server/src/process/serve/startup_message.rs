@@ -12,7 +12,7 @@ pub(super) enum BeforePush<'a> {
     CreateAdministrator(&'a Path),
 }
 
-fn print(text: &str) {
+pub(super) fn print(text: &str) {
     // Errors are ignored, since stdout may be closed.
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
 }
@@ -29,12 +29,8 @@ pub(super) fn print_node(name: &str, address: SocketAddr, admin: SocketAddr) {
     ));
 }
 
-/// Prints what users can do next.
-pub(super) fn print_examples(address: SocketAddr, before: &BeforePush<'_>) {
-    print(&examples(address, before));
-}
-
-fn examples(address: SocketAddr, before: &BeforePush<'_>) -> String {
+/// What users can do next.
+pub(super) fn examples(address: SocketAddr, before: &BeforePush<'_>) -> String {
     // Docker uses plain HTTP for loopback addresses. `localhost` is the name that users type.
     let host = if address.ip().is_loopback() || address.ip().is_unspecified() {
         "localhost".into()
