@@ -136,10 +136,7 @@ impl Visible {
 impl Query for ListRepositoryDetails {
     type Answer = AuthorizedAnswer<Part<RepositoryDetails>>;
     const NAME: &'static str = "list_repository_details";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let visible = match Visible::of(records, self.caller.as_ref())? {
@@ -259,10 +256,7 @@ fn is_of_attachment(tag: &str) -> bool {
 impl Query for ListTagDetails {
     type Answer = Lookup<Part<TagDetails>>;
     const NAME: &'static str = "list_tag_details";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let name = &self.repository;

@@ -187,10 +187,7 @@ fn list_before(
 impl Query for ListEvents {
     type Answer = AuthorizedAnswer<EventPage>;
     const NAME: &'static str = "list_events";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     /// A node whose state is stale knows fewer events, never others.
     fn accepts_stale(&self) -> bool {
@@ -243,10 +240,7 @@ impl Query for GetEventRange {
 impl Query for ListTagsAt {
     type Answer = Lookup<TagsAt>;
     const NAME: &'static str = "list_tags_at";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         tag_history::list_at(records, self)
@@ -256,10 +250,7 @@ impl Query for ListTagsAt {
 impl Query for ListDeleted {
     type Answer = Page<DeletedManifest>;
     const NAME: &'static str = "list_deleted";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(keys::digest);

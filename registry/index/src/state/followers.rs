@@ -131,10 +131,7 @@ pub fn record<T: serde::Serialize>(
 impl Query for ListFailures {
     type Answer = Page<Failure>;
     const NAME: &'static str = "list_failures";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (table, last) = (table(&self.name), self.after.map(cursor_key));

@@ -1,13 +1,12 @@
 //! Notes: descriptions of repositories and deprecations of tags. They belong to names, so they outlast a deletion and its undo.
 
 use super::access::invalid;
-use super::query::{Query, RepositoryQuery};
+use super::query::Query;
 use super::retention;
 use super::retention::evaluation::Evaluator;
 use super::{repositories, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::notes::{Deprecation, GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, Notes};
 use roadstead_protocol::retention::{Newest, Notice};
@@ -101,10 +100,7 @@ pub fn warnings(
 impl Query for GetNotes {
     type Answer = Notes;
     const NAME: &'static str = "get_notes";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (all, name) = (retention::of_repository(records, &self.repository)?, &self.repository);
@@ -120,13 +116,5 @@ impl Query for GetNotes {
                 (evaluator.pause_reason(records)?, retention::exceeded_limit(records, name)?.is_some());
         }
         Ok(notes)
-    }
-}
-
-impl RepositoryQuery for GetNotes {
-    const AUTHORIZED_NAME: &'static str = "asked_get_notes";
-
-    fn required_permission(&self) -> (Verb, &RepositoryName) {
-        (Verb::Pull, &self.repository)
     }
 }

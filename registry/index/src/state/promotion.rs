@@ -50,10 +50,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Pro
 impl Query for CheckPromotion {
     type Answer = Result<(), Refusal>;
     const NAME: &'static str = "check_promotion";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         if let Some(caller) = &self.caller

@@ -11,8 +11,7 @@ use super::{
 };
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end};
-use crate::state::query::{ManifestCache, Query, RepositoryQuery};
-use roadstead_protocol::access::policy::Verb;
+use crate::state::query::{ManifestCache, Query};
 use roadstead_protocol::query::{
     Blob, BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects,
     ListBackups, ListBlobs, ListReferrers, ListRepositories, ListTags, Lookup, Manifest, Page, PinnedBackup, Referrer,
@@ -131,10 +130,7 @@ impl Query for FindParts {
     /// In the order of the requested digests.
     type Answer = Vec<StoredSizes>;
     const NAME: &'static str = "find_parts";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let find = |digest| {
@@ -145,14 +141,6 @@ impl Query for FindParts {
             })
         };
         self.digests.iter().map(find).collect()
-    }
-}
-
-impl RepositoryQuery for FindParts {
-    const AUTHORIZED_NAME: &'static str = "asked_find_parts";
-
-    fn required_permission(&self) -> (Verb, &RepositoryName) {
-        (Verb::Push, &self.repository)
     }
 }
 
@@ -232,10 +220,7 @@ pub(super) fn parse_key_text<T: std::str::FromStr>(table: Table, key: &[u8]) -> 
 impl Query for ListTags {
     type Answer = Option<Page<Tag>>;
     const NAME: &'static str = "list_tags";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         if !repositories::exists(records, &self.repository)? {
@@ -250,10 +235,7 @@ impl Query for ListTags {
 impl Query for ListRepositories {
     type Answer = Page<RepositoryName>;
     const NAME: &'static str = "list_repositories";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(String::as_bytes);
@@ -266,10 +248,7 @@ impl Query for ListRepositories {
 impl Query for ListReferrers {
     type Answer = Page<Referrer>;
     const NAME: &'static str = "list_referrers";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         referrers::list(records, self)
@@ -279,10 +258,7 @@ impl Query for ListReferrers {
 impl Query for TagHistory {
     type Answer = Lookup<Vec<TagChange>>;
     const NAME: &'static str = "tag_history";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let changes = tag_history::list(records, &self.repository, &self.tag, self.limit)?;
@@ -293,10 +269,7 @@ impl Query for TagHistory {
 impl Query for BlobRepositories {
     type Answer = Vec<RepositoryName>;
     const NAME: &'static str = "blob_repositories";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let prefix = keys::digest(&self.digest);
@@ -331,10 +304,7 @@ pub(super) fn visit_repositories_of_blob(
 impl Query for DueObjects {
     type Answer = Vec<ObjectKey>;
     const NAME: &'static str = "due_objects";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let holds = backups::current_holds(records, self.archived)?;
@@ -355,10 +325,7 @@ impl Query for ListBackups {
 impl Query for KnownObjects {
     type Answer = Vec<ObjectKey>;
     const NAME: &'static str = "known_objects";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut known = Vec::new();
@@ -379,10 +346,7 @@ impl Query for KnownObjects {
 impl Query for ListBlobs {
     type Answer = Page<StoredBlob>;
     const NAME: &'static str = "list_blobs";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(keys::digest);

@@ -28,6 +28,9 @@ pub trait Query: Listed + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Its name on the wire, which never changes.
     const NAME: &'static str;
 
+    /// Whether the query may visit many records. If it does, it leaves the threads that serve connections: see [`super::small_view`].
+    const IS_SCAN: bool = false;
+
     /// Answers from the state in `records`.
     ///
     /// # Errors
@@ -46,9 +49,9 @@ pub trait Query: Listed + Serialize + DeserializeOwned + Send + Sync + 'static {
         false
     }
 
-    /// Whether the query may visit many records. If it does, it leaves the threads that serve connections: see [`super::small_view`].
+    /// [`Self::IS_SCAN`], unless it depends on the arguments. Callers ask this method.
     fn is_scan(&self) -> bool {
-        false
+        Self::IS_SCAN
     }
 
     /// Whether `answer` is final, so that it is valid even if the state it was read from is stale. This is true only for existing content

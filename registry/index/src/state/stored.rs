@@ -80,10 +80,7 @@ pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) 
 impl Query for ListStored {
     type Answer = Vec<(String, StoredRecord)>;
     const NAME: &'static str = "list_stored";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         followers::list(records, &stored_name(&self.kind, ""))

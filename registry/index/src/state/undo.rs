@@ -162,10 +162,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) 
 impl Query for CheckUndo {
     type Answer = AuthorizedAnswer<()>;
     const NAME: &'static str = "check_undo";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         Ok(guard::authorize_command(records, &self.caller, &Command::Undo(self.undo.clone()))?.map(drop))

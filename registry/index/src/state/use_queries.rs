@@ -187,10 +187,7 @@ impl UseCollector<'_> {
 impl Query for GetImageUsage {
     type Answer = Uses;
     const NAME: &'static str = "get_uses";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let restarted = knowledge::restarted(records, settings::level(records)?, super::time(records)?)?;
@@ -250,10 +247,7 @@ impl Query for ListClusters {
 impl Query for ListUsedImages {
     type Answer = Page<ImageUse>;
     const NAME: &'static str = "list_used_images";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(keys::used_image);

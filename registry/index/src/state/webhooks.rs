@@ -83,10 +83,7 @@ pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) 
 impl Query for ListWebhooks {
     type Answer = Vec<(String, WebhookRecord)>;
     const NAME: &'static str = "list_webhooks";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         followers::list(records, "")

@@ -76,10 +76,7 @@ impl<'q> AuditCollector<'q> {
 impl Query for ListAudit {
     type Answer = AuditPage;
     const NAME: &'static str = "list_audit";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let from = self.after.saturating_add(1).to_be_bytes();
@@ -94,10 +91,7 @@ impl Query for ListAudit {
 impl Query for ListLatestAudit {
     type Answer = AuditPage;
     const NAME: &'static str = "list_latest_audit";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let until = match self.until {

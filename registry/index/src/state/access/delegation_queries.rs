@@ -22,10 +22,7 @@ use roadstead_protocol::webhook::ListWebhooks;
 impl Query for GetAuthors {
     type Answer = Vec<Authored>;
     const NAME: &'static str = "get_authors";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let authored = |name: &String| {
@@ -40,10 +37,7 @@ impl Query for GetAuthors {
 impl Query for ListAuthored {
     type Answer = Vec<ObjectName>;
     const NAME: &'static str = "list_authored";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(id) = authors::id_of(records, &self.subject)? else { return Ok(Vec::new()) };
@@ -63,10 +57,7 @@ impl Query for ListAuthored {
 impl Query for ListAuthorless {
     type Answer = Vec<ObjectName>;
     const NAME: &'static str = "list_authorless";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let rules = policies::in_force(records)?.rules;
@@ -123,10 +114,7 @@ impl Query for ListAuthorless {
 impl Query for CheckDelegation {
     type Answer = AuthorizedAnswer<()>;
     const NAME: &'static str = "check_delegation";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         Ok(match guard::resolve_caller(records, &self.caller)? {

@@ -24,7 +24,11 @@ use roadstead_protocol::access::policy::{Policy, Verb, Verbs};
 use roadstead_protocol::browse::{GetImage, ListTagDetails};
 use roadstead_protocol::changes::{ListDeleted, ListTagsAt};
 use roadstead_protocol::image_list::{ListImages, PlanDeletion};
-use roadstead_protocol::query::{GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, Page, TagHistory};
+use roadstead_protocol::notes::GetNotes;
+use roadstead_protocol::query::{
+    FindParts, GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, Page, TagHistory,
+};
+use roadstead_protocol::replication::GetCopies;
 use roadstead_protocol::statistics::ListTagPulls;
 use roadstead_protocol::uses::GetImageUsage;
 use roadstead_types::repository_name::RepositoryName;
@@ -125,10 +129,7 @@ impl Query for GetAccount {
 impl Query for ListAccounts {
     type Answer = Page<AccountView>;
     const NAME: &'static str = "list_accounts";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(String::as_bytes);
@@ -163,10 +164,7 @@ impl Query for ListTokens {
 impl Query for ListPolicies {
     type Answer = Vec<(String, Policy)>;
     const NAME: &'static str = "list_policies";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         policies::all(records)
@@ -176,10 +174,7 @@ impl Query for ListPolicies {
 impl Query for ListQuotas {
     type Answer = Vec<QuotaView>;
     const NAME: &'static str = "list_quotas";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut found = Vec::new();
@@ -199,10 +194,7 @@ impl Query for ListQuotas {
 impl Query for ListIssuers {
     type Answer = Vec<IssuerView>;
     const NAME: &'static str = "list_issuers";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let all = issuers::all(records)?.into_iter();
@@ -388,6 +380,9 @@ repository_query!(ListTagDetails, "asked_list_tag_details", Pull);
 repository_query!(ListImages, "asked_list_images", Pull);
 repository_query!(PlanDeletion, "asked_plan_deletion", Pull);
 repository_query!(ListTagPulls, "asked_list_tag_pulls", Pull);
+repository_query!(FindParts, "asked_find_parts", Push);
+repository_query!(GetNotes, "asked_get_notes", Pull);
+repository_query!(GetCopies, "asked_get_copies", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
 repository_query!(roadstead_protocol::scan::queries::GetScans, "asked_get_scans", Pull);
 
@@ -402,10 +397,7 @@ impl RepositoryQuery for GetBlob {
 impl Query for VisibleRepositories {
     type Answer = AuthorizedAnswer<VisiblePage>;
     const NAME: &'static str = "visible_repositories";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let resolved = match guard::resolve_caller(records, &self.caller)? {
@@ -444,10 +436,7 @@ impl Query for VisibleRepositories {
 impl Query for ReadableSources {
     type Answer = AuthorizedAnswer<Vec<RepositoryName>>;
     const NAME: &'static str = "readable_sources";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let resolved = match guard::resolve_caller(records, &self.caller)? {

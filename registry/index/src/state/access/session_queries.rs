@@ -42,10 +42,7 @@ impl Query for ListSessions {
 impl Query for ListExternalUsers {
     type Answer = Page<ExternalUserView>;
     const NAME: &'static str = "list_people";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(String::as_bytes);

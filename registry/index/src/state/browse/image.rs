@@ -22,10 +22,7 @@ const DEFAULT_PLATFORM: &str = "linux/amd64";
 impl Query for GetImage {
     type Answer = Lookup<Image>;
     const NAME: &'static str = "get_image";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let name = &self.repository;

@@ -19,10 +19,7 @@ const MAX_HITS_PER_REPOSITORY: usize = 5;
 impl Query for SearchImages {
     type Answer = AuthorizedAnswer<Part<SearchHit>>;
     const NAME: &'static str = "search_images";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let visible = match Visible::of(records, self.caller.as_ref())? {

@@ -53,10 +53,7 @@ fn signatures(
 impl Query for GetEvidence {
     type Answer = Evidence;
     const NAME: &'static str = "get_evidence";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let manifest = match &self.bytes {

@@ -172,10 +172,7 @@ fn candidates(records: &dyn Records, query: &PlanDeletion, matches: Matches) -> 
 impl Query for PlanDeletion {
     type Answer = Result<DeletionPlan, Refusal>;
     const NAME: &'static str = "plan_deletion";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let name = &self.repository;

@@ -183,10 +183,7 @@ impl Query for ListImages {
     /// `None` if there is no such repository.
     type Answer = Option<ImageList>;
     const NAME: &'static str = "list_images";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let name = &self.repository;

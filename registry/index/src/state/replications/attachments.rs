@@ -52,10 +52,7 @@ pub fn without_kept_attachments<'i>(
 impl Query for ListSpared {
     type Answer = BTreeSet<ItemKey>;
     const NAME: &'static str = "list_spared";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(InventoryItem { repository, .. }) = self.deletions.first() else { return Ok(BTreeSet::new()) };

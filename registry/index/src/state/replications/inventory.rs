@@ -193,10 +193,7 @@ impl Reader<'_> {
 impl Query for ListInventory {
     type Answer = AuthorizedAnswer<InventoryPage>;
     const NAME: &'static str = "list_inventory";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         read(records, &self.scope, |reader| reader.page(self))
@@ -206,10 +203,7 @@ impl Query for ListInventory {
 impl Query for ListInventoryChanges {
     type Answer = AuthorizedAnswer<InventoryChanges>;
     const NAME: &'static str = "list_inventory_changes";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         read(records, &self.scope, |reader| reader.changes(&self.after))

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use super::{MISS_KIND, UPLOADS_KIND, all, differences_key, get, item_key, items, key, local_changes, scope_of};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, load, prefix_end, try_scan};
-use crate::state::query::{Query, RepositoryQuery};
-use roadstead_protocol::access::policy::Verb;
+use crate::state::query::Query;
 use roadstead_protocol::replication::{
     Copies, Difference, GetCopies, ListDifferences, ListMisses, ListReplications, ListUploads, Miss, Phase,
     ReplicationRecord,
 };
-use roadstead_types::repository_name::RepositoryName;
 
 const MISSES_PER_QUERY: usize = if cfg!(test) { 2 } else { 1000 };
 
@@ -49,10 +47,7 @@ impl Query for ListUploads {
 impl Query for ListMisses {
     type Answer = Vec<Miss>;
     const NAME: &'static str = "list_misses";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(ReplicationRecord { created, .. }) = get(records, &self.name)? else { return Ok(Vec::new()) };
@@ -94,13 +89,5 @@ impl Query for GetCopies {
             .transpose()?;
         let has_diverged = record.flatten().is_some_and(|record| record.phase() == Some(Phase::Diverged));
         Ok(Copies { replication: scope.filter(|_| !has_diverged).map(|scope| scope.name), states })
-    }
-}
-
-impl RepositoryQuery for GetCopies {
-    const AUTHORIZED_NAME: &'static str = "asked_get_copies";
-
-    fn required_permission(&self) -> (Verb, &RepositoryName) {
-        (Verb::Pull, &self.repository)
     }
 }

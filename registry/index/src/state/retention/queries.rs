@@ -24,10 +24,7 @@ const MAX_LISTED_LIMITS: usize = 100;
 impl Query for ListRetentions {
     type Answer = Vec<RetentionView>;
     const NAME: &'static str = "list_retentions";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (has_report, silent) =
@@ -60,10 +57,7 @@ impl Query for ListRetentions {
 impl Query for RetentionScan {
     type Answer = ScanPage;
     const NAME: &'static str = "survey";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (all, name) = (retention::of_repository(records, &self.repository)?, &self.repository);

@@ -20,10 +20,7 @@ const MAX_REPLAYED_CHANGES: usize = 20_000;
 impl Query for ReplayRetention {
     type Answer = Option<Vec<Replayed>>;
     const NAME: &'static str = "replay_retention";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (all, name, prefix) = (

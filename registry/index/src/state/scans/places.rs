@@ -125,10 +125,7 @@ fn add_uses(records: &dyn Records, places: &mut [ImagePlace]) -> Result<(), Reco
 impl Query for LocateImages {
     type Answer = AuthorizedAnswer<Vec<ImagePlace>>;
     const NAME: &'static str = "locate_images";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let pullable = match Pullable::of(records, self.caller.as_ref())? {

@@ -38,10 +38,7 @@ fn digests(
 impl Query for GetScans {
     type Answer = Lookup<(Digest, Vec<PlatformScan>)>;
     const NAME: &'static str = "get_scans";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let name = &self.repository;
@@ -88,10 +85,7 @@ fn source(records: &dyn Records, digest: &Digest) -> Result<Option<RepositoryNam
 impl Query for NextScans {
     type Answer = Vec<(Digest, RepositoryName)>;
     const NAME: &'static str = "next_scans";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (mut found, mut scanned, prefix) = (Vec::new(), 0, [Kind::Queue as u8]);
@@ -113,10 +107,7 @@ impl Query for ListSboms {
     /// With the digest after which the next page begins.
     type Answer = (Vec<ListedSbom>, Option<Digest>);
     const NAME: &'static str = "list_sboms";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let kind = if self.only_unmatched { Kind::Unmatched } else { Kind::Record };
@@ -143,10 +134,7 @@ impl Query for GetSbom {
 impl Query for ListUnscanned {
     type Answer = AuthorizedAnswer<Unscanned>;
     const NAME: &'static str = "list_unscanned";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let pullable = match Pullable::of(records, self.caller.as_ref())? {

@@ -86,10 +86,7 @@ pub(super) fn running_platforms(
 impl Query for ListRunning {
     type Answer = AuthorizedAnswer<RunningPage>;
     const NAME: &'static str = "list_running";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let pullable = match Pullable::of(records, self.caller.as_ref())? {

@@ -28,10 +28,7 @@ impl Days {
 impl Query for GetStatistics {
     type Answer = AuthorizedAnswer<Statistics>;
     const NAME: &'static str = "get_statistics";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let scope = match ResolvedScope::of(records, &self.scope)? {
@@ -68,10 +65,7 @@ impl Query for ListTagPulls {
     /// `None` if there is no such repository.
     type Answer = Option<Vec<(Tag, Vec<u64>)>>;
     const NAME: &'static str = "list_tag_pulls";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (prefix, mut top) = (keys::count(TAG_KIND, &keys::repository(&self.repository)), BTreeMap::new());

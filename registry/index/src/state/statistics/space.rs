@@ -77,10 +77,7 @@ fn shares(
 impl Query for GetSpace {
     type Answer = AuthorizedAnswer<SpacePage>;
     const NAME: &'static str = "get_space";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let scope = match ResolvedScope::of(records, &self.scope)? {
@@ -122,10 +119,7 @@ impl Query for GetSpace {
 impl Query for GetFreed {
     type Answer = Freed;
     const NAME: &'static str = "get_freed";
-
-    fn is_scan(&self) -> bool {
-        true
-    }
+    const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut named: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
