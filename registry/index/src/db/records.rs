@@ -3,6 +3,8 @@
 //! Queries read through [`Records`], which `store` implements for the database. Commands write through [`Transaction`].
 //! Values are MessagePack with field names, so old records can still be read after a field was added.
 
+mod memory;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::ops::{Bound, ControlFlow};
@@ -14,6 +16,7 @@ use serde::de::DeserializeOwned;
 
 use super::checksums::ChecksumChain;
 pub use super::table::Table;
+pub use memory::MemoryRecords;
 use roadstead_protocol::command::Refusal;
 use roadstead_types::time::Time;
 
@@ -93,7 +96,32 @@ pub fn scan_prefix(
     }
     records.scan(table, prefix, &prefix_end(prefix), false, &mut |key, value| {
         found.push((key.to_vec(), value.clone()));
-        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        go_on_if(found.len() < limit)
+    })?;
+    Ok(found)
+}
+
+/// Whether any key begins with `prefix`.
+pub fn has_prefix(records: &dyn Records, table: Table, prefix: &[u8]) -> Result<bool, RecordsError> {
+    let mut any = false;
+    records.scan(table, prefix, &prefix_end(prefix), false, &mut |_, _| {
+        any = true;
+        ControlFlow::Break(())
+    })?;
+    Ok(any)
+}
+
+/// The first keys of a range, at most `limit`, which must not be 0.
+pub fn scan_keys(
+    records: &dyn Records,
+    table: Table,
+    (from, to): (&[u8], &[u8]),
+    limit: usize,
+) -> Result<Vec<Vec<u8>>, RecordsError> {
+    let mut found = Vec::new();
+    records.scan(table, from, to, false, &mut |key, _| {
+        found.push(key.to_vec());
+        go_on_if(found.len() < limit)
     })?;
     Ok(found)
 }
@@ -116,6 +144,17 @@ pub fn try_scan(
     result
 }
 
+/// Like [`try_scan`], for the keys that begin with `prefix`. `visit` gets the rest of each key.
+pub fn try_scan_prefix(
+    records: &dyn Records,
+    table: Table,
+    prefix: &[u8],
+    descending: bool,
+    mut visit: impl FnMut(&[u8], &Bytes) -> Result<ControlFlow<()>, RecordsError>,
+) -> Result<(), RecordsError> {
+    try_scan(records, table, (prefix, &prefix_end(prefix)), descending, |key, value| visit(&key[prefix.len()..], value))
+}
+
 /// Goes on with a scan while a condition holds.
 pub const fn go_on_if(condition: bool) -> ControlFlow<()> {
     if condition { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
@@ -130,6 +169,18 @@ pub fn scan_prefix_decoded<T: DeserializeOwned>(
 ) -> Result<Vec<(Vec<u8>, T)>, RecordsError> {
     let found = scan_prefix(records, table, prefix, limit)?;
     found.into_iter().map(|(key, value)| Ok((key, decode(table, &value)?))).collect()
+}
+
+/// Like [`scan_prefix_decoded`], with the name that follows the prefix in each key.
+pub fn scan_named<T: DeserializeOwned>(
+    records: &dyn Records,
+    table: Table,
+    prefix: &[u8],
+    limit: usize,
+) -> Result<Vec<(String, T)>, RecordsError> {
+    let found = scan_prefix_decoded(records, table, prefix, limit)?;
+    let name = |key: &[u8]| String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
+    Ok(found.into_iter().map(|(key, record)| (name(&key), record)).collect())
 }
 
 /// Lower bounds for the times of the oldest records in some tables, learned from earlier entries. With them, an entry scans for
@@ -160,19 +211,17 @@ pub fn expired_records<T: DeserializeOwned>(
     is_old: impl Fn(Time) -> bool,
     time: impl Fn(&T) -> Time,
 ) -> Result<(Vec<ExpiredRecord>, Time), RecordsError> {
-    let (mut old, mut stays, mut result) = (Vec::new(), now, Ok(()));
-    records.scan(table, from, &[], false, &mut |key, value| {
-        match decode::<T>(table, value).map(|record| time(&record)) {
-            Ok(time) if is_old(time) && old.len() < limit => {
-                old.push(ExpiredRecord { key: key.to_vec(), bytes: key.len() + value.len() });
-                return ControlFlow::Continue(());
-            }
-            Ok(time) => stays = time,
-            Err(error) => result = Err(error),
+    let (mut old, mut stays) = (Vec::new(), now);
+    try_scan(records, table, (from, &[]), false, |key, value| {
+        let time = time(&decode(table, value)?);
+        if is_old(time) && old.len() < limit {
+            old.push(ExpiredRecord { key: key.to_vec(), bytes: key.len() + value.len() });
+            return Ok(ControlFlow::Continue(()));
         }
-        ControlFlow::Break(())
+        stays = time;
+        Ok(ControlFlow::Break(()))
     })?;
-    result.map(|()| (old, stays))
+    Ok((old, stays))
 }
 
 /// The table and the key of a record.
@@ -388,15 +437,14 @@ impl Records for Transaction<'_> {
         };
         let range = changes.range::<[u8], _>((Bound::Included(from), upper));
         if descending {
-            merge(self.base, table, from, to, true, range.rev().peekable(), |ours, base| ours > base, visit)
+            merge(self.base, table, from, to, true, range.rev().peekable(), visit)
         } else {
-            merge(self.base, table, from, to, false, range.peekable(), |ours, base| ours < base, visit)
+            merge(self.base, table, from, to, false, range.peekable(), visit)
         }
     }
 }
 
 /// Visits the changes and the records of `base` as one ordered sequence. A change replaces the record of `base` with the same key.
-#[allow(clippy::too_many_arguments)] // the arguments of a scan, and two that depend on its direction
 fn merge<'c>(
     base: &dyn Records,
     table: Table,
@@ -404,9 +452,9 @@ fn merge<'c>(
     to: &[u8],
     descending: bool,
     mut changes: Peekable<impl Iterator<Item = (&'c Arc<[u8]>, &'c Option<Bytes>)>>,
-    comes_first: impl Fn(&[u8], &[u8]) -> bool,
     visit: &mut Visit<'_>,
 ) -> Result<(), RecordsError> {
+    let comes_first = |ours: &[u8], base: &[u8]| if descending { ours > base } else { ours < base };
     let mut stopped = false;
     base.scan(table, from, to, descending, &mut |key, value| {
         while let Some((ours, change)) = changes.next_if(|(ours, _)| comes_first(ours, key)) {
@@ -435,56 +483,4 @@ fn merge<'c>(
         }
     }
     Ok(())
-}
-
-/// Records in memory.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemoryRecords(BTreeMap<RecordKey, Bytes>);
-
-impl MemoryRecords {
-    /// Writes what a transaction changed.
-    pub fn write(&mut self, changes: impl IntoIterator<Item = Change>) {
-        for (record_key, value) in changes {
-            match value {
-                Some(value) => self.0.insert(record_key, value),
-                None => self.0.remove(&record_key),
-            };
-        }
-    }
-
-    /// Every record, in order.
-    pub fn all(&self) -> impl Iterator<Item = (&RecordKey, &Bytes)> {
-        self.0.iter()
-    }
-}
-
-impl Records for MemoryRecords {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, RecordsError> {
-        Ok(self.0.get(&(table, key.to_vec())).cloned())
-    }
-
-    fn scan(
-        &self,
-        table: Table,
-        from: &[u8],
-        to: &[u8],
-        descending: bool,
-        visit: &mut Visit<'_>,
-    ) -> Result<(), RecordsError> {
-        if !to.is_empty() && to <= from {
-            return Ok(());
-        }
-        let mut inside = self
-            .0
-            .range((table, from.to_vec())..)
-            .take_while(|((t, key), _)| *t == table && (to.is_empty() || key.as_slice() < to));
-        let found: Vec<_> =
-            if descending { inside.by_ref().collect::<Vec<_>>().into_iter().rev().collect() } else { inside.collect() };
-        for ((_, key), value) in found {
-            if visit(key, value).is_break() {
-                break;
-            }
-        }
-        Ok(())
-    }
 }

@@ -4,13 +4,11 @@
 //! A backup may refer to objects that are condemned after its pin, so these are not deleted until the pin is removed. Objects that were
 //! recorded after its snapshot are not in the backup, so the pin does not hold them.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::objects::Object;
 use super::{Entry, settings};
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::command::{ForgetBackup, Outcome, PinBackup, Refusal, Reply, StoredSnapshot};
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_types::time::Time;
@@ -82,19 +80,7 @@ pub fn decode_pin(key: &[u8], value: &[u8]) -> Result<PinnedBackup, RecordsError
 
 /// All pins, ordered by name.
 pub fn all(records: &dyn Records) -> Result<Vec<PinnedBackup>, RecordsError> {
-    let mut found = Vec::new();
-    let mut result = Ok(());
-    records.scan(Table::Backups, &[], &[], false, &mut |key, value| match decode_pin(key, value) {
-        Ok(pin) => {
-            found.push(pin);
-            ControlFlow::Continue(())
-        }
-        Err(error) => {
-            result = Err(error);
-            ControlFlow::Break(())
-        }
-    })?;
-    result.map(|()| found)
+    scan_prefix(records, Table::Backups, &[], usize::MAX)?.iter().map(|(key, value)| decode_pin(key, value)).collect()
 }
 
 /// Prevents the deletion of condemned objects that a backup or the archive still needs.

@@ -9,7 +9,7 @@ use super::objects::{self, ObjectOwner};
 use super::uploads::{self, UploadState};
 use super::{links, mirrors, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, try_scan};
 use roadstead_protocol::command::{
     CommitBlob, GcSettings, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply,
 };
@@ -185,18 +185,15 @@ pub fn with_objects(
     records: &dyn Records,
     is_wanted: impl Fn(&Blob) -> bool,
 ) -> Result<Vec<(Digest, Vec<ObjectKey>)>, RecordsError> {
-    let (mut found, mut result) = (Vec::new(), Ok(()));
-    records.scan(Table::Blobs, &[], &[], false, &mut |key, value| {
-        match (decode::<Blob>(Table::Blobs, value), keys::digest_at(key)) {
-            (Ok(blob), Some(digest)) if is_wanted(&blob) => {
-                found.push((digest, objects::keys(&blob.segments).cloned().collect()));
-            }
-            (Ok(_), _) => {}
-            (Err(error), _) => result = Err(error),
+    let mut found = Vec::new();
+    try_scan(records, Table::Blobs, (&[], &[]), false, |key, value| {
+        let blob: Blob = decode(Table::Blobs, value)?;
+        if let Some(digest) = keys::digest_at(key).filter(|_| is_wanted(&blob)) {
+            found.push((digest, objects::keys(&blob.segments).cloned().collect()));
         }
-        if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        Ok(ControlFlow::Continue(()))
     })?;
-    result.map(|()| found)
+    Ok(found)
 }
 
 /// Replaces the segments of a blob with one object that has the same bytes. The old objects stay readable for the reader pause.

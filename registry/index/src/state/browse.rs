@@ -15,7 +15,7 @@ use super::query::Query;
 use super::repositories::{self, Repository, Visited};
 use super::tags::TagRecord;
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, prefix_end, try_scan};
 use roadstead_protocol::access::caller::{Caller, Denial};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::visibility::VisiblePrefixes;
@@ -86,7 +86,7 @@ impl Visible {
         for prefix in prefixes.iter() {
             repositories::visit_records(records, prefix.as_bytes(), prefix, &mut |name, record| {
                 cursors.push(PushCursor { position: record.push_position, name: name.to_string() });
-                if cursors.len() > MAX_SORTED_REPOSITORIES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                Ok(go_on_if(cursors.len() <= MAX_SORTED_REPOSITORIES))
             })?;
             if cursors.len() > MAX_SORTED_REPOSITORIES {
                 return Ok(None);
@@ -104,32 +104,26 @@ impl Visible {
         visit: &mut dyn FnMut(RepositoryName, &Repository) -> Visited,
     ) -> Result<Option<String>, RecordsError> {
         let after = last.map_or_else(Vec::new, |last| keys::successor(last.as_bytes()));
-        let (mut visited, mut examined, mut ends, mut result) = (0, None, false, Ok(()));
+        let (mut visited, mut examined, mut ends) = (0, None, false);
         for prefix in self.prefixes().iter() {
             let from = after.as_slice().max(prefix.as_bytes());
             repositories::visit_records(records, from, prefix, &mut |name, record| {
                 if visited == MAX_SCANNED_RECORDS {
                     ends = true;
-                    return ControlFlow::Break(());
+                    return Ok(ControlFlow::Break(()));
                 }
                 visited += 1;
                 examined = Some(name.as_str().to_owned());
-                if !self.has(&name) {
-                    return ControlFlow::Continue(());
+                if self.has(&name) && visit(name, record)?.is_break() {
+                    (examined, ends) = (None, true);
                 }
-                match visit(name, record) {
-                    Ok(ControlFlow::Continue(())) => return ControlFlow::Continue(()),
-                    Ok(ControlFlow::Break(())) => examined = None,
-                    Err(error) => result = Err(error),
-                }
-                ends = true;
-                ControlFlow::Break(())
+                Ok(go_on_if(!ends))
             })?;
             if ends {
                 break;
             }
         }
-        result.map(|()| examined.filter(|_| ends))
+        Ok(examined.filter(|_| ends))
     }
 }
 
@@ -290,28 +284,22 @@ impl Query for ListTagDetails {
         let from = [prefix.as_slice(), &after].concat();
         let mut reader = ManifestReader::new(records, name);
         let mut part = Part { items: Vec::new(), next: None };
-        let (mut examined, mut last, mut result) = (0, None, Ok(()));
-        records.scan(Table::Tags, &from, &prefix_end(&prefix), false, &mut |key, value| {
+        let (mut examined, mut last) = (0, None);
+        try_scan(records, Table::Tags, (&from, &prefix_end(&prefix)), false, |key, value| {
             let is_full = part.items.len() == self.limit || reader.bytes > MAX_PART_MANIFEST_BYTES;
             if is_full || examined == MAX_SCANNED_RECORDS {
                 part.next = last.take();
-                return ControlFlow::Break(());
+                return Ok(ControlFlow::Break(()));
             }
             examined += 1;
             let text = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
             if is_wanted(&text) {
-                match tag_details(&mut reader, &text, value) {
-                    Ok(details) => part.items.extend(details),
-                    Err(error) => {
-                        result = Err(error);
-                        return ControlFlow::Break(());
-                    }
-                }
+                part.items.extend(tag_details(&mut reader, &text, value)?);
             }
             last = Some(text);
-            ControlFlow::Continue(())
+            Ok(ControlFlow::Continue(()))
         })?;
-        result.map(|()| Lookup::Here(part))
+        Ok(Lookup::Here(part))
     }
 }
 

@@ -9,7 +9,7 @@ use super::query::Query;
 use super::settings::{self, ClockRecord};
 use super::{deleted, queries, tag_history};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded, try_scan};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::pattern::PatternVariables;
 use roadstead_protocol::access::policy::Verb;
@@ -118,8 +118,7 @@ fn list_after(
 ) -> Result<EventPage, RecordsError> {
     let (mut items, mut seen, mut more) = (Vec::new(), after, false);
     let (mut scanned, mut at) = (0, None);
-    let mut result = Ok(());
-    records.scan(Table::Events, &keys::position(after.position), &[], false, &mut |key, value| {
+    try_scan(records, Table::Events, (&keys::position(after.position), &[]), false, |key, value| {
         let position = events::position_of(key);
         let number = match at {
             Some((last, number)) if last == position => number + 1,
@@ -128,28 +127,21 @@ fn list_after(
         at = Some((position, number));
         let cursor = EventCursor { epoch: log.epoch, position, number };
         if cursor <= after {
-            return ControlFlow::Continue(());
+            return Ok(ControlFlow::Continue(()));
         }
         if items.len() == filter.query.limit || scanned == MAX_SCANNED_RECORDS {
             more = true;
-            return ControlFlow::Break(());
+            return Ok(ControlFlow::Break(()));
         }
         scanned += 1;
-        match decode::<events::Event>(Table::Events, value) {
-            Ok(event) => {
-                if filter.is_wanted(&event) {
-                    items.push(view(cursor, event, filter.hides_names()));
-                }
-                seen = cursor;
-                ControlFlow::Continue(())
-            }
-            Err(error) => {
-                result = Err(error);
-                ControlFlow::Break(())
-            }
+        let event = decode(Table::Events, value)?;
+        if filter.is_wanted(&event) {
+            items.push(view(cursor, event, filter.hides_names()));
         }
+        seen = cursor;
+        Ok(ControlFlow::Continue(()))
     })?;
-    result.map(|()| EventPage::Events { items, next: Some(seen), more })
+    Ok(EventPage::Events { items, next: Some(seen), more })
 }
 
 /// Lists events in descending order, before `before`.

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::manifests::{self, ManifestRecord};
 use super::queue::{self, Item};
-use super::{Entry, blobs, images, links, mirrors, pulls, settings};
+use super::{Entry, blobs, images, links, mirrors, pulls, queries, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end, scan_keys};
 use roadstead_protocol::changes;
 use roadstead_protocol::command::ManifestPart;
 use roadstead_types::digest::Digest;
@@ -46,7 +46,7 @@ pub fn get(
 
 /// The digests of the deleted manifests of a repository, at most `limit`.
 pub fn digests(records: &dyn Records, name: &RepositoryName, limit: usize) -> Result<Vec<Digest>, RecordsError> {
-    manifests::digests_in(records, Table::DeletedManifests, name, limit)
+    manifests::digests_in(records, Table::DeletedManifests, &keys::repository(name), limit)
 }
 
 /// Visits the repositories with deleted manifests whose names begin with `prefix`.
@@ -57,12 +57,8 @@ pub fn visit_repositories(
 ) -> Result<(), RecordsError> {
     let (mut from, to) = (prefix.as_bytes().to_vec(), prefix_end(prefix.as_bytes()));
     loop {
-        let mut next = None;
-        records.scan(Table::DeletedManifests, &from, &to, false, &mut |key, _| {
-            next = keys::after_repository(key).map(|(name, _)| name);
-            ControlFlow::Break(())
-        })?;
-        let Some(name) = next else { return Ok(()) };
+        let next = scan_keys(records, Table::DeletedManifests, (&from, &to), 1)?;
+        let Some((name, _)) = next.first().and_then(|key| keys::after_repository(key)) else { return Ok(()) };
         from = prefix_end(&keys::repository(&name));
         if visit(name).is_break() {
             return Ok(());
@@ -72,8 +68,7 @@ pub fn visit_repositories(
 
 /// Reads a record for a list. `key` is the part after the repository.
 pub fn view(key: &[u8], value: &[u8]) -> Result<changes::DeletedManifest, RecordsError> {
-    let digest = keys::digest_at(key)
-        .ok_or_else(|| RecordsError::Damaged { table: Table::DeletedManifests, reason: "not a digest".into() })?;
+    let digest = queries::parse_key_digest(Table::DeletedManifests, key)?;
     let DeletedManifest { manifest, position, time, who, until, .. } = decode(Table::DeletedManifests, value)?;
     let (media_type, size) = (manifest.media_type, manifest.size);
     Ok(changes::DeletedManifest { digest, media_type, size, position, time, who, until })

@@ -2,12 +2,11 @@
 //! come back with an image. All of it applies from [`RESTORE_LEVEL`] on.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use super::deleted::{self, DeletedManifest};
 use super::{images, manifests, settings, tag_history};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, try_scan_prefix};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
@@ -68,22 +67,14 @@ pub fn shared_with_deleted(
         return Ok(BTreeSet::new());
     }
     let own = with_parts(records, name, vec![*image], None)?;
-    let (mut shared, mut examined, mut result) = (Vec::new(), 0, Ok(()));
-    let prefix = keys::repository(name);
-    records.scan(Table::DeletedManifests, &prefix, &prefix_end(&prefix), false, &mut |key, value| {
-        if keys::digest_at(&key[prefix.len()..]).is_some_and(|digest| !own.contains(&digest)) {
-            match decode::<DeletedManifest>(Table::DeletedManifests, value) {
-                Ok(other) => shared.extend(other.manifest.children.into_iter().filter(|child| own.contains(child))),
-                Err(error) => result = Err(error),
-            }
+    let (mut shared, mut examined) = (Vec::new(), 0);
+    try_scan_prefix(records, Table::DeletedManifests, &keys::repository(name), false, |key, value| {
+        if keys::digest_at(key).is_some_and(|digest| !own.contains(&digest)) {
+            let other: DeletedManifest = decode(Table::DeletedManifests, value)?;
+            shared.extend(other.manifest.children.into_iter().filter(|child| own.contains(child)));
         }
         examined += 1;
-        if result.is_ok() && examined < MAX_EXAMINED_MANIFESTS {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
-        }
+        Ok(go_on_if(examined < MAX_EXAMINED_MANIFESTS))
     })?;
-    result?;
     with_parts(records, name, shared, Some(image))
 }

@@ -18,8 +18,6 @@ const MAX_EXPIRED_ITEMS: u32 = 1000;
 const MAX_EXPIRY_CHANGES: usize = 2000;
 /// The same below [`SCALE_LEVEL`].
 const OLD_MAX_EXPIRY_CHANGES: usize = 20_000;
-/// The manifests that one step of a sweep checks.
-const MANIFESTS_PER_SWEEP: usize = 200;
 
 pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Expire) -> Result<Reply, RecordsError> {
     let limit = expire.limit.min(MAX_EXPIRED_ITEMS);
@@ -64,7 +62,7 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             Item::ExceptionExpiring { name } => gates::announce_expiry(transaction, entry, name)?,
             Item::CacheFill { key } => mirrors::fills::expire(transaction, entry, key)?,
             Item::PinMirror { mirror, from } => mirrors::pins::step(transaction, entry, mirror, from)?,
-            Item::Sweep { after } => manifests::sweep(transaction, entry, after, MANIFESTS_PER_SWEEP)?,
+            Item::Sweep { after } => manifests::sweep(transaction, entry, after)?,
         }
     }
     let mut clock = settings::clock(transaction)?;

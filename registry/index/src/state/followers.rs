@@ -6,9 +6,7 @@ use super::queries::list_page;
 use super::query::Query;
 use super::{Entry, settings};
 use crate::db::keys;
-use crate::db::records::{
-    Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix, scan_prefix_decoded,
-};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_named, scan_prefix};
 use roadstead_protocol::changes::EventCursor;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::follower::{
@@ -38,9 +36,7 @@ pub fn list<T: serde::de::DeserializeOwned>(
     records: &dyn Records,
     prefix: &str,
 ) -> Result<Vec<(String, T)>, RecordsError> {
-    let found = scan_prefix_decoded(records, table(prefix), &key(prefix), usize::MAX)?;
-    let name = |key: &[u8]| String::from_utf8_lossy(&key[1 + prefix.len()..]).into_owned();
-    Ok(found.into_iter().map(|(key, record)| (name(&key), record)).collect())
+    scan_named(records, table(prefix), &key(prefix), usize::MAX)
 }
 
 fn attempts_key(name: &str) -> Vec<u8> {

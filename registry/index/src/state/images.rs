@@ -4,12 +4,11 @@
 //! `sha256-<hex>.sig`, and lists of referrers at `sha256-<hex>`.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
 use super::manifests::MAX_TAGS_PER_DELETION;
 use super::{Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, prefix_end, scan_prefix};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
 use roadstead_protocol::command::{GcSettings, Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
@@ -82,13 +81,7 @@ pub fn attached(
     name: &RepositoryName,
     subject: &Digest,
 ) -> Result<Vec<Digest>, RecordsError> {
-    let prefix = keys::in_repository(name, subject);
-    let mut found = Vec::new();
-    records.scan(table, &prefix, &prefix_end(&prefix), false, &mut |key, _| {
-        found.extend(keys::digest_at(&key[prefix.len()..]));
-        ControlFlow::Continue(())
-    })?;
-    Ok(found)
+    manifests::digests_in(records, table, &keys::in_repository(name, subject), usize::MAX)
 }
 
 pub fn mount(

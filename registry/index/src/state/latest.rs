@@ -10,7 +10,9 @@ use super::repositories::Repository;
 use super::tags::TagRecord;
 use super::{Entry, queries};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_prefix};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, scan_prefix, try_scan,
+};
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -42,7 +44,7 @@ pub fn sort_step(transaction: &mut Transaction<'_>, now: Time, after: &Bytes) ->
     let mut found = Vec::new();
     transaction.scan(Table::Tags, &from, &[], false, &mut |key, value| {
         found.push((key.to_vec(), value.clone()));
-        if found.len() < TAGS_PER_STEP { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        go_on_if(found.len() < TAGS_PER_STEP)
     })?;
     for (key, value) in &found {
         let damaged = || RecordsError::Damaged { table: Table::Tags, reason: "not a tag".into() };
@@ -191,18 +193,9 @@ fn visit_cursors(
         Some(PushCursor { position, name }) => [prefix, &keys::position(*position), name.as_bytes()].concat(),
         None => crate::db::records::prefix_end(prefix),
     };
-    let mut result = Ok(());
-    records.scan(table, prefix, &to, true, &mut |key, _| {
+    try_scan(records, table, (prefix, &to), true, |key, _| {
         let cursor = key.get(prefix.len()..).and_then(|rest| rest.split_first_chunk::<8>());
-        let visited = match cursor {
-            Some((position, name)) => queries::parse_key_text(table, name)
-                .and_then(|name| visit(PushCursor { position: u64::from_be_bytes(*position), name })),
-            None => Err(RecordsError::Damaged { table, reason: "short key".into() }),
-        };
-        visited.unwrap_or_else(|error| {
-            result = Err(error);
-            ControlFlow::Break(())
-        })
-    })?;
-    result
+        let (position, name) = cursor.ok_or_else(|| RecordsError::Damaged { table, reason: "short key".into() })?;
+        visit(PushCursor { position: u64::from_be_bytes(*position), name: queries::parse_key_text(table, name)? })
+    })
 }

@@ -5,15 +5,13 @@
 //! Deleted manifests that undo can restore hold the links of their blobs. A link that only they need is set aside: it stays, but counts
 //! neither for the repository nor for its quotas.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
 use super::{Entry, blobs, mirrors, repositories, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan_prefix};
 use roadstead_protocol::command::{BlobLink, GcSettings, Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -231,17 +229,14 @@ pub fn release(
 
 /// The blobs of a repository that are not set aside, at most `limit`.
 pub fn counted(records: &dyn Records, name: &RepositoryName, limit: usize) -> Result<Vec<Digest>, RecordsError> {
-    let prefix = keys::repository(name);
-    let (mut digests, mut result) = (Vec::new(), Ok(()));
-    records.scan(Table::Links, &prefix, &prefix_end(&prefix), false, &mut |key, value| {
-        match decode::<Link>(Table::Links, value) {
-            Ok(link) if link.is_set_aside => {}
-            Ok(_) => digests.extend(keys::digest_at(&key[prefix.len()..])),
-            Err(error) => result = Err(error),
+    let mut digests = Vec::new();
+    try_scan_prefix(records, Table::Links, &keys::repository(name), false, |key, value| {
+        if !decode::<Link>(Table::Links, value)?.is_set_aside {
+            digests.extend(keys::digest_at(key));
         }
-        if result.is_ok() && digests.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        Ok(go_on_if(digests.len() < limit))
     })?;
-    result.map(|()| digests)
+    Ok(digests)
 }
 
 /// Sets the unreferenced link of a deleted repository aside. It still has its grace period, unless that is 0 now.

@@ -14,7 +14,9 @@ use super::{
     settings, tags,
 };
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, prefix_end};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_keys, try_scan_prefix,
+};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
 use roadstead_types::digest::Digest;
@@ -52,21 +54,20 @@ pub fn get(
 
 /// The digests of the manifests of a repository, at most `limit`, in order.
 pub fn digests(records: &dyn Records, name: &RepositoryName, limit: usize) -> Result<Vec<Digest>, RecordsError> {
-    digests_in(records, Table::Manifests, name, limit)
+    digests_in(records, Table::Manifests, &keys::repository(name), limit)
 }
 
-/// The same for any table whose keys are a repository and a digest.
+/// The same for any table whose keys are a prefix and a digest.
 pub fn digests_in(
     records: &dyn Records,
     table: Table,
-    name: &RepositoryName,
+    prefix: &[u8],
     limit: usize,
 ) -> Result<Vec<Digest>, RecordsError> {
-    let prefix = keys::repository(name);
     let mut digests = Vec::new();
-    records.scan(table, &prefix, &prefix_end(&prefix), false, &mut |key, _| {
-        digests.extend(keys::digest_at(&key[prefix.len()..]));
-        if digests.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    try_scan_prefix(records, table, prefix, false, |key, _| {
+        digests.extend(keys::digest_at(key));
+        Ok(go_on_if(digests.len() < limit))
     })?;
     Ok(digests)
 }
@@ -417,21 +418,14 @@ pub fn expire_untagged(
     remove(transaction, entry, name, digest, entry.time)
 }
 
-/// Schedules the expiry of manifests that were already untagged when the policy was turned on. Each step checks at most `limit`
+/// The manifests that one step of a sweep checks.
+const MANIFESTS_PER_SWEEP: usize = 200;
+
+/// Schedules the expiry of manifests that were already untagged when the policy was turned on. Each step checks some
 /// manifests after the key `after`, and queues the next step.
-pub fn sweep(
-    transaction: &mut Transaction<'_>,
-    entry: &Entry<'_>,
-    after: &[u8],
-    limit: usize,
-) -> Result<(), RecordsError> {
-    let mut from = after.to_vec();
-    from.push(0);
-    let mut seen = Vec::new();
-    transaction.scan(Table::Manifests, if after.is_empty() { after } else { &from }, &[], false, &mut |key, _| {
-        seen.push(key.to_vec());
-        if seen.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
+pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, after: &[u8]) -> Result<(), RecordsError> {
+    let from = if after.is_empty() { Vec::new() } else { keys::successor(after) };
+    let mut seen = scan_keys(transaction, Table::Manifests, (&from, &[]), MANIFESTS_PER_SWEEP)?;
     for key in &seen {
         if let Some((name, rest)) = keys::after_repository(key)
             && let Some(digest) = keys::digest_at(rest)
@@ -439,7 +433,7 @@ pub fn sweep(
             schedule_untagged_expiry(transaction, entry, &name, &digest)?;
         }
     }
-    if seen.len() == limit
+    if seen.len() == MANIFESTS_PER_SWEEP
         && let Some(last) = seen.pop()
     {
         queue::push(transaction, entry.time, &Item::Sweep { after: last.into() });

@@ -10,13 +10,14 @@ use super::{
     tags, uploads,
 };
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end, try_scan, try_scan_prefix};
 use crate::state::query::{ManifestCache, Query};
 use roadstead_protocol::query::{
     Blob, BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects,
     ListBackups, ListBlobs, ListReferrers, ListRepositories, ListTags, Lookup, Manifest, Page, PinnedBackup, Referrer,
     Status, StoredBlob, TagChange, TagHistory, Upload,
 };
+use roadstead_types::digest::Digest;
 use roadstead_types::manifest::StoredSizes;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::{Reference, Tag};
@@ -183,30 +184,17 @@ pub(super) fn list_page<T>(
     limit: usize,
     read: impl Fn(&[u8], &[u8]) -> Result<T, RecordsError>,
 ) -> Result<Page<T>, RecordsError> {
-    let mut from = prefix.to_vec();
-    if let Some(last) = last {
-        from.extend_from_slice(last);
-        from.push(0);
-    }
+    let from = last.map_or_else(|| prefix.to_vec(), |last| [prefix, last, &[0]].concat());
     let mut page = Page { items: Vec::new(), more: false };
-    let mut result = Ok(());
-    records.scan(table, &from, &prefix_end(prefix), false, &mut |key, value| {
+    try_scan(records, table, (&from, &prefix_end(prefix)), false, |key, value| {
         if page.items.len() == limit {
             page.more = true;
-            return ControlFlow::Break(());
+            return Ok(ControlFlow::Break(()));
         }
-        match read(&key[prefix.len()..], value) {
-            Ok(item) => {
-                page.items.push(item);
-                ControlFlow::Continue(())
-            }
-            Err(error) => {
-                result = Err(error);
-                ControlFlow::Break(())
-            }
-        }
+        page.items.push(read(&key[prefix.len()..], value)?);
+        Ok(ControlFlow::Continue(()))
     })?;
-    result.map(|()| page)
+    Ok(page)
 }
 
 /// Parses the text at the end of a key.
@@ -215,6 +203,15 @@ pub(super) fn parse_key_text<T: std::str::FromStr>(table: Table, key: &[u8]) -> 
         .ok()
         .and_then(|text| text.parse().ok())
         .ok_or_else(|| RecordsError::Damaged { table, reason: "the key does not parse".into() })
+}
+
+/// Parses the digest at the end of a key.
+pub(super) fn parse_key_digest(table: Table, key: &[u8]) -> Result<Digest, RecordsError> {
+    keys::digest_at(key).ok_or_else(|| no_digest(table))
+}
+
+pub(super) fn no_digest(table: Table) -> RecordsError {
+    RecordsError::Damaged { table, reason: "not a digest".into() }
 }
 
 impl Query for ListTags {
@@ -283,22 +280,12 @@ impl Query for BlobRepositories {
 /// Visits the repositories that link a blob, in byte order, until `visit` breaks.
 pub(super) fn visit_repositories_of_blob(
     records: &dyn Records,
-    digest: &roadstead_types::digest::Digest,
+    digest: &Digest,
     visit: &mut dyn FnMut(RepositoryName) -> ControlFlow<()>,
 ) -> Result<(), RecordsError> {
-    let prefix = keys::digest(digest);
-    let mut result = Ok(());
-    records.scan(Table::LinksByDigest, &prefix, &prefix_end(&prefix), false, &mut |key, _| match parse_key_text(
-        Table::LinksByDigest,
-        &key[prefix.len()..],
-    ) {
-        Ok(name) => visit(name),
-        Err(error) => {
-            result = Err(error);
-            ControlFlow::Break(())
-        }
-    })?;
-    result
+    try_scan_prefix(records, Table::LinksByDigest, &keys::digest(digest), false, |key, _| {
+        Ok(visit(parse_key_text(Table::LinksByDigest, key)?))
+    })
 }
 
 impl Query for DueObjects {
@@ -351,8 +338,7 @@ impl Query for ListBlobs {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(keys::digest);
         list_page(records, Table::Blobs, &[], last.as_deref(), self.limit, |key, value| {
-            let digest = keys::digest_at(key)
-                .ok_or_else(|| RecordsError::Damaged { table: Table::Blobs, reason: "not a digest".into() })?;
+            let digest = parse_key_digest(Table::Blobs, key)?;
             let blob: blobs::Blob = decode(Table::Blobs, value)?;
             Ok(StoredBlob { digest, size: blob.size, segments: blob.segments, damaged: blob.damaged })
         })

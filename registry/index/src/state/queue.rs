@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::settings;
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, encode};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, encode, go_on_if, try_scan};
 use roadstead_protocol::command::{BlobLink, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
@@ -96,9 +96,12 @@ pub fn due(records: &dyn Records, now: Time, limit: usize) -> Result<Vec<(Time, 
 
 /// When the head of the expiry lane is due.
 pub fn next_due(records: &dyn Records) -> Result<Option<Time>, RecordsError> {
-    let since = settings::clock(records)?.expired_until;
+    head(records, EXPIRY_LANE, settings::clock(records)?.expired_until)
+}
+
+fn head(records: &dyn Records, lane: u8, since: Time) -> Result<Option<Time>, RecordsError> {
     let mut head = None;
-    scan(records, EXPIRY_LANE, since, Time(u64::MAX - 1), 1, &mut |time, _| {
+    scan(records, lane, since, Time(u64::MAX - 1), 1, &mut |time, _| {
         head = Some(time);
         Ok(ControlFlow::Break(()))
     })?;
@@ -134,20 +137,14 @@ pub fn condemned(
         if filter(&key)? {
             objects.push(key);
         }
-        Ok(if objects.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        Ok(go_on_if(objects.len() < limit))
     })?;
     Ok(objects)
 }
 
 /// When the oldest condemned object may be deleted.
 pub fn next_condemned(records: &dyn Records) -> Result<Option<Time>, RecordsError> {
-    let since = settings::clock(records)?.forgotten_until;
-    let mut head = None;
-    scan(records, CONDEMNED_LANE, since, Time(u64::MAX - 1), 1, &mut |time, _| {
-        head = Some(time);
-        Ok(ControlFlow::Break(()))
-    })?;
-    Ok(head)
+    head(records, CONDEMNED_LANE, settings::clock(records)?.forgotten_until)
 }
 
 /// Visits one item, with its due time and the payload of its key, and returns whether to go on.
@@ -162,24 +159,14 @@ fn scan(
     visit: &mut VisitItem<'_>,
 ) -> Result<(), RecordsError> {
     let mut left = limit;
-    let mut result = Ok(());
     if left == 0 {
-        return result;
+        return Ok(());
     }
-    records.scan(Table::Queue, &keys::due(lane, from), &keys::due(lane, to.after(1)), false, &mut |key, _| {
+    try_scan(records, Table::Queue, (&keys::due(lane, from), &keys::due(lane, to.after(1))), false, |key, _| {
         let Some((time, payload)) = key.get(1..).and_then(|rest| rest.split_first_chunk::<8>()) else {
-            result = Err(RecordsError::Damaged { table: Table::Queue, reason: "short key".into() });
-            return ControlFlow::Break(());
+            return Err(RecordsError::Damaged { table: Table::Queue, reason: "short key".into() });
         };
         left -= 1;
-        match visit(Time(u64::from_be_bytes(*time)), payload) {
-            Ok(ControlFlow::Continue(())) if left > 0 => ControlFlow::Continue(()),
-            Ok(_) => ControlFlow::Break(()),
-            Err(error) => {
-                result = Err(error);
-                ControlFlow::Break(())
-            }
-        }
-    })?;
-    result
+        Ok(go_on_if(visit(Time(u64::from_be_bytes(*time)), payload)?.is_continue() && left > 0))
+    })
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::queue::{self, Item};
 use super::{Entry, deleted, manifests};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, has_prefix, prefix_end, try_scan};
 use roadstead_protocol::command::PutManifest;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::{ListReferrers, Page, Referrer};
@@ -83,44 +83,31 @@ pub fn remove(transaction: &mut Transaction<'_>, name: &RepositoryName, subject:
 }
 
 pub fn exist(records: &dyn Records, name: &RepositoryName, subject: &Digest) -> Result<bool, RecordsError> {
-    Ok(!crate::db::records::scan_prefix(records, Table::Referrers, &keys::in_repository(name, subject), 1)?.is_empty())
+    has_prefix(records, Table::Referrers, &keys::in_repository(name, subject))
 }
 
 /// One page of the referrers of a digest.
 pub fn list(records: &dyn Records, list: &ListReferrers) -> Result<Page<Referrer>, RecordsError> {
     let prefix = keys::in_repository(&list.repository, &list.subject);
     let from = match &list.last {
-        Some(last) => {
-            let mut key = keys::pair(&list.repository, &list.subject, last);
-            key.push(0);
-            key
-        }
+        Some(last) => keys::successor(&keys::pair(&list.repository, &list.subject, last)),
         None => prefix.clone(),
     };
     let mut page = Page { items: Vec::new(), more: false };
     let mut bytes = 0;
-    let mut result = Ok(());
-    records.scan(Table::Referrers, &from, &prefix_end(&prefix), false, &mut |_, value| match decode::<Referrer>(
-        Table::Referrers,
-        value,
-    ) {
-        Ok(referrer) => {
-            if list.artifact_type.is_none() || list.artifact_type == referrer.artifact_type {
-                bytes += value.len();
-                if page.items.len() == list.limit || (bytes > MAX_REFERRERS_PAGE_BYTES && !page.items.is_empty()) {
-                    page.more = true;
-                    return ControlFlow::Break(());
-                }
-                page.items.push(referrer);
+    try_scan(records, Table::Referrers, (&from, &prefix_end(&prefix)), false, |_, value| {
+        let referrer: Referrer = decode(Table::Referrers, value)?;
+        if list.artifact_type.is_none() || list.artifact_type == referrer.artifact_type {
+            bytes += value.len();
+            if page.items.len() == list.limit || (bytes > MAX_REFERRERS_PAGE_BYTES && !page.items.is_empty()) {
+                page.more = true;
+                return Ok(ControlFlow::Break(()));
             }
-            ControlFlow::Continue(())
+            page.items.push(referrer);
         }
-        Err(error) => {
-            result = Err(error);
-            ControlFlow::Break(())
-        }
+        Ok(ControlFlow::Continue(()))
     })?;
-    result.map(|()| page)
+    Ok(page)
 }
 
 /// Removes the referrers of a removed subject that are not otherwise in use. They are untagged manifests now.

@@ -58,9 +58,9 @@ pub fn visit_records(
     records: &dyn Records,
     from: &[u8],
     prefix: &str,
-    visit: &mut dyn FnMut(RepositoryName, &Repository) -> ControlFlow<()>,
+    visit: &mut dyn FnMut(RepositoryName, &Repository) -> Visited,
 ) -> Result<(), RecordsError> {
-    visit_encoded(records, from, prefix, &mut |name, value| Ok(visit(name, &decode(Table::Repositories, value)?)))
+    visit_encoded(records, from, prefix, &mut |name, value| visit(name, &decode(Table::Repositories, value)?))
 }
 
 /// Whether to go on, or why the records cannot be read.

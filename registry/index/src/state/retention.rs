@@ -20,7 +20,9 @@ use super::queries::parse_key_text;
 use super::resources::Summary;
 use super::{Entry, replications, repositories};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, encode, load, scan_named, scan_prefix, scan_prefix_decoded,
+};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::retention::{Allowance, ExceededLimit, Mode, Retention, Rules, matches_any};
@@ -69,8 +71,7 @@ pub fn get(records: &dyn Records, name: &str) -> Result<Option<Retention>, Recor
 
 pub fn all(records: &dyn Records) -> Result<Arc<Retentions>, RecordsError> {
     RETENTIONS_CACHE.get_or_insert(&Summary::load(records)?.retention_sum, || {
-        let found = scan_prefix_decoded(records, Table::Retention, &[DEFINITION_KIND], usize::MAX)?;
-        Ok(found.into_iter().map(|(key, found)| (String::from_utf8_lossy(&key[1..]).into_owned(), found)).collect())
+        Ok(scan_named(records, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.into_iter().collect())
     })
 }
 

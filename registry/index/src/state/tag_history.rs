@@ -8,7 +8,9 @@ use super::queries::{self, MAX_SCANNED_RECORDS};
 use super::queue::{self, Item};
 use super::{Entry, events, repositories, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, prefix_end, scan_prefix};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, prefix_end, scan_prefix, try_scan_prefix,
+};
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
 use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
@@ -106,6 +108,17 @@ pub fn expire(
     Ok(())
 }
 
+/// Visits the changes of a tag with their log positions, the newest first. `prefix` is its [`keys::history`].
+fn visit_changes(
+    records: &dyn Records,
+    prefix: &[u8],
+    visit: &mut dyn FnMut(u64, Change) -> ControlFlow<()>,
+) -> Result<(), RecordsError> {
+    try_scan_prefix(records, Table::History, prefix, true, |key, value| {
+        Ok(visit(position_at(key), decode(Table::History, value)?))
+    })
+}
+
 /// Whether a tag has pointed at a manifest, as far as its newest changes tell.
 pub fn has_pointed_at(
     records: &dyn Records,
@@ -118,7 +131,7 @@ pub fn has_pointed_at(
     if exists(records, Table::Counts, &keys::count(TAG_HISTORY_KIND, &prefix))? {
         records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |_, value| {
             values.push(value.clone());
-            if values.len() < RESTORABLE_CHANGES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            go_on_if(values.len() < RESTORABLE_CHANGES)
         })?;
     }
     let changes = values.iter().map(|value| decode(Table::History, value)).collect::<Result<Vec<Change>, _>>()?;
@@ -132,17 +145,12 @@ pub fn newest(
     tag: &Tag,
     limit: usize,
 ) -> Result<Vec<(u64, Option<Digest>)>, RecordsError> {
-    let prefix = keys::history(name, tag);
     let mut changes = Vec::new();
-    let mut result = Ok(());
-    records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |key, value| {
-        match decode::<Change>(Table::History, value) {
-            Ok(change) => changes.push((position_at(&key[prefix.len()..]), change.digest)),
-            Err(error) => result = Err(error),
-        }
-        if result.is_ok() && changes.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    visit_changes(records, &keys::history(name, tag), &mut |position, change| {
+        changes.push((position, change.digest));
+        go_on_if(changes.len() < limit)
     })?;
-    result.map(|()| changes)
+    Ok(changes)
 }
 
 /// The position of the newest change of a tag, without changes that were undone and their undos. The change at `undo` always counts.
@@ -207,17 +215,9 @@ fn at(
 ) -> Result<Option<Option<Digest>>, RecordsError> {
     let prefix = keys::history(name, tag);
     let (mut found, mut before) = (None, None);
-    let mut result = Ok(());
-    records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |key, value| {
-        let change = match decode::<Change>(Table::History, value) {
-            Ok(change) => change,
-            Err(error) => {
-                result = Err(error);
-                return ControlFlow::Break(());
-            }
-        };
+    visit_changes(records, &prefix, &mut |changed, change| {
         let is_later = match moment {
-            Moment::Position(position) => position_at(&key[prefix.len()..]) > position,
+            Moment::Position(position) => changed > position,
             Moment::Time(time) => change.time > time,
         };
         if is_later {
@@ -227,7 +227,6 @@ fn at(
         found = Some(change.digest);
         ControlFlow::Break(())
     })?;
-    result?;
     if let Some(digest) = found {
         return Ok(digest.map(Some));
     }
@@ -290,25 +289,16 @@ pub fn list(
     let prefix = keys::history(name, tag);
     let oldest = settings::clock(records)?.time.before(settings::gc(records)?.history_age);
     let mut changes = Vec::new();
-    let mut result = Ok(());
     if limit == 0 {
         return Ok(changes);
     }
-    records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |key, value| {
-        let position = position_at(&key[prefix.len()..]);
-        match decode::<Change>(Table::History, value) {
-            // The newest change is the present state of the tag, so it is listed whatever its age.
-            Ok(change) if change.time >= oldest || changes.is_empty() => {
-                let Change { digest, time, who, before, cause } = change;
-                changes.push(TagChange { position, digest, time, who, before, cause });
-            }
-            Ok(_) => return ControlFlow::Break(()),
-            Err(error) => {
-                result = Err(error);
-                return ControlFlow::Break(());
-            }
+    visit_changes(records, &prefix, &mut |position, Change { digest, time, who, before, cause }| {
+        // The newest change is the present state of the tag, so it is listed whatever its age.
+        if time < oldest && !changes.is_empty() {
+            return ControlFlow::Break(());
         }
-        if changes.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        changes.push(TagChange { position, digest, time, who, before, cause });
+        go_on_if(changes.len() < limit)
     })?;
-    result.map(|()| changes)
+    Ok(changes)
 }

@@ -1,8 +1,6 @@
 //! Tags: a register for each (repository, tag). Conditions of requests are evaluated here, when the entry is applied, so they are atomic
 //! with the change.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas;
@@ -10,7 +8,7 @@ use super::gates::admissions;
 use super::queue::{self, Item};
 use super::{Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, has_prefix, load, try_scan_prefix};
 use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::mirror::TagCheck;
@@ -216,13 +214,7 @@ pub fn all(records: &dyn Records, name: &RepositoryName, limit: usize) -> Result
 
 /// Whether any tag of the repository points at the manifest.
 pub fn is_tagged(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
-    let prefix = keys::in_repository(name, digest);
-    let mut any = false;
-    records.scan(Table::TagsByDigest, &prefix, &prefix_end(&prefix), false, &mut |_, _| {
-        any = true;
-        ControlFlow::Break(())
-    })?;
-    Ok(any)
+    has_prefix(records, Table::TagsByDigest, &keys::in_repository(name, digest))
 }
 
 /// The tags of the repository that point at the manifest, at most `limit`.
@@ -232,18 +224,11 @@ pub fn tags_of(
     digest: &Digest,
     limit: usize,
 ) -> Result<Vec<Tag>, RecordsError> {
-    let prefix = keys::in_repository(name, digest);
+    let damaged = |_| RecordsError::Damaged { table: Table::TagsByDigest, reason: "not a tag".into() };
     let mut tags = Vec::new();
-    let mut damaged = false;
-    records.scan(Table::TagsByDigest, &prefix, &prefix_end(&prefix), false, &mut |key, _| {
-        match std::str::from_utf8(&key[prefix.len()..]).ok().and_then(|text| text.parse().ok()) {
-            Some(tag) => tags.push(tag),
-            None => damaged = true,
-        }
-        if damaged || tags.len() >= limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    try_scan_prefix(records, Table::TagsByDigest, &keys::in_repository(name, digest), false, |key, _| {
+        tags.push(queries::parse_key_text(Table::TagsByDigest, key).map_err(damaged)?);
+        Ok(go_on_if(tags.len() < limit))
     })?;
-    if damaged {
-        return Err(RecordsError::Damaged { table: Table::TagsByDigest, reason: "not a tag".into() });
-    }
     Ok(tags)
 }

@@ -9,7 +9,7 @@ use super::use_names::{names_in_mirror, names_without_host};
 use super::uses::{self, ClusterRecord, IMAGE_KEY};
 use super::{deleted, images, manifests, pulls, repositories, settings, tags};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, decode, scan_named, scan_prefix};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::Page;
 use roadstead_protocol::retention::{Rules, attached_to};
@@ -74,12 +74,11 @@ pub fn is_used_by_clusters(
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<bool, RecordsError> {
-    if scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty() {
+    if !uses::exist(records)? {
         return Ok(false);
     }
     for digest in related(records, name, digest)? {
-        let key = uses::key(IMAGE_KEY, &[&keys::used_image(&UsedImage::Digest(digest))]);
-        if !scan_prefix(records, Table::Uses, &key, 1)?.is_empty() {
+        if uses::is_listed(records, &UsedImage::Digest(digest))? {
             return Ok(true);
         }
     }
@@ -99,12 +98,8 @@ fn related_by_tags(records: &dyn Records, name: &RepositoryName, digest: &Digest
 
 /// Whether a workload runs or names a fetched manifest, or one that it belongs to. Assumed if there are too many to tell.
 pub fn is_run_from_mirror(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
-    let is_used = |image: Option<UsedImage>| {
-        let prefix = uses::key(IMAGE_KEY, &[&image.as_ref().map(keys::used_image).unwrap_or_default()]);
-        Ok::<_, RecordsError>(!scan_prefix(records, Table::Uses, &prefix, 1)?.is_empty())
-    };
     let names = names_in_mirror(records, name)?;
-    if names.is_empty() || !is_used(None)? {
+    if names.is_empty() || !uses::exist(records)? {
         return Ok(false);
     }
     let (parts, is_draft) = (related(records, name, digest)?, settings::level(records)? >= DRAFT_LEVEL);
@@ -117,7 +112,7 @@ pub fn is_run_from_mirror(records: &dyn Records, name: &RepositoryName, digest: 
             .iter()
             .flat_map(|name| tags.iter().map(|tag| UsedImage::Tag { repository: name.clone(), tag: tag.clone() }));
         for image in std::iter::once(UsedImage::Digest(digest)).chain(named) {
-            if is_used(Some(image))? {
+            if uses::is_listed(records, &image)? {
                 return Ok(true);
             }
         }
@@ -145,10 +140,9 @@ impl UseCollector<'_> {
     fn add(&mut self, image: &UsedImage) -> Result<(), RecordsError> {
         let prefix = uses::key(IMAGE_KEY, &[&keys::used_image(image)]);
         let room = self.query.limit.saturating_sub(self.found.uses.len());
-        let uses = scan_prefix_decoded::<ImageUse>(self.records, Table::Uses, &prefix, room + 1)?;
+        let uses = scan_named(self.records, Table::Uses, &prefix, room + 1)?;
         self.found.more |= uses.len() > room;
-        for (key, image) in uses.into_iter().take(room) {
-            let cluster = String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
+        for (cluster, image) in uses.into_iter().take(room) {
             let reported = uses::cluster(self.records, &cluster)?.and_then(|record| record.reported);
             self.found.uses.push(FoundUse { cluster, reported, image });
         }
@@ -206,16 +200,16 @@ impl Query for GetImageUsage {
         } else {
             let mut all = manifests::digests(records, &self.repository, MAX_SCANNED_RECORDS)?;
             // Workloads go on running an image that was deleted, and it can still be restored for them.
-            all.extend(manifests::digests_in(records, Table::DeletedManifests, &self.repository, MAX_SCANNED_RECORDS)?);
+            all.extend(deleted::digests(records, &self.repository, MAX_SCANNED_RECORDS)?);
             (all, MAX_SCANNED_RECORDS)
         };
         collector.found.is_repository_unknown = !repositories::exists(records, &self.repository)?
-            && manifests::digests_in(records, Table::DeletedManifests, &self.repository, 1)?.is_empty();
+            && deleted::digests(records, &self.repository, 1)?.is_empty();
         collector.found.more = digests.len() >= most;
         collector.found.pulls_since.take_if(|_| digests.len() >= most);
         digests.iter().try_for_each(|digest| collector.add_manifest(digest))?;
         // While no cluster uses anything, the rest need not be examined.
-        if scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty() {
+        if !uses::exist(records)? {
             collector.found.more = false;
         } else if self.digest.is_some() {
             collector.add_attachments_of(BTreeSet::from_iter(digests))?;
@@ -229,18 +223,11 @@ impl Query for ListClusters {
     const NAME: &'static str = "list_clusters";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let found = scan_prefix_decoded::<ClusterRecord>(records, Table::Uses, &[uses::CLUSTER_KEY], usize::MAX)?;
-        let view = |(key, record): (Vec<u8>, ClusterRecord)| {
+        let view = |(cluster, record)| {
             let ClusterRecord { owner, reported, images, revision, .. } = record;
-            ClusterImageUsage {
-                cluster: String::from_utf8_lossy(&key[1..]).into_owned(),
-                owner,
-                reported,
-                images,
-                revision,
-            }
+            ClusterImageUsage { cluster, owner, reported, images, revision }
         };
-        Ok(found.into_iter().map(view).collect())
+        Ok(retention::usage::clusters(records)?.into_iter().map(view).collect())
     }
 }
 

@@ -9,7 +9,9 @@ use super::access::guard::ResolvedCaller;
 use super::retention::knowledge::Silences;
 use super::{Entry, retention, scans};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, exists, has_prefix, load, scan_prefix, scan_prefix_decoded,
+};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -63,6 +65,16 @@ pub fn list_prefix(cluster: &str) -> Vec<u8> {
 
 fn image_key(image: &UsedImage, cluster: &str) -> Vec<u8> {
     key(IMAGE_KEY, &[&keys::used_image(image), cluster.as_bytes()])
+}
+
+/// Whether any cluster uses anything.
+pub fn exist(records: &dyn Records) -> Result<bool, RecordsError> {
+    has_prefix(records, Table::Uses, &[IMAGE_KEY])
+}
+
+/// Whether any cluster uses an image.
+pub fn is_listed(records: &dyn Records, image: &UsedImage) -> Result<bool, RecordsError> {
+    has_prefix(records, Table::Uses, &key(IMAGE_KEY, &[&keys::used_image(image)]))
 }
 
 /// A cluster that has reported.

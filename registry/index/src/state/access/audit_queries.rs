@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::super::queries::MAX_SCANNED_RECORDS;
 use super::audit;
-use crate::db::records::{Records, RecordsError, Table, decode};
+use crate::db::records::{Records, RecordsError, Table, decode, try_scan};
 
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::{AuditEntry, AuditPage, ListAudit, ListLatestAudit};
@@ -23,13 +23,12 @@ struct AuditCollector<'q> {
     page: AuditPage,
     scanned: usize,
     bytes: usize,
-    error: Option<RecordsError>,
 }
 
 impl<'q> AuditCollector<'q> {
     fn new(limit: usize, repository: Option<&'q RepositoryName>, who: Option<&'q str>) -> Self {
         let page = AuditPage { items: Vec::new(), next: None };
-        Self { limit, repository, who, page, scanned: 0, bytes: 0, error: None }
+        Self { limit, repository, who, page, scanned: 0, bytes: 0 }
     }
 
     /// Adds a record if it is wanted. `next` is where the next page starts if this one has no room for the record.
@@ -38,23 +37,17 @@ impl<'q> AuditCollector<'q> {
         value: &Bytes,
         is_last: impl Fn(&AuditEntry) -> bool,
         next: impl Fn(u64) -> u64,
-    ) -> ControlFlow<()> {
-        let audited: AuditEntry = match decode(Table::Audit, value) {
-            Ok(audited) => audited,
-            Err(error) => {
-                self.error = Some(error);
-                return ControlFlow::Break(());
-            }
-        };
+    ) -> Result<ControlFlow<()>, RecordsError> {
+        let audited: AuditEntry = decode(Table::Audit, value)?;
         if is_last(&audited) {
-            return ControlFlow::Break(());
+            return Ok(ControlFlow::Break(()));
         }
         if self.page.items.len() == self.limit
             || self.scanned == MAX_SCANNED_RECORDS
             || self.bytes > MAX_SCANNED_AUDIT_BYTES
         {
             self.page.next = Some(next(audited.position));
-            return ControlFlow::Break(());
+            return Ok(ControlFlow::Break(()));
         }
         self.scanned += 1;
         self.bytes += value.len();
@@ -65,11 +58,7 @@ impl<'q> AuditCollector<'q> {
         if is_wanted {
             self.page.items.push(audited);
         }
-        ControlFlow::Continue(())
-    }
-
-    fn finish(self) -> Result<AuditPage, RecordsError> {
-        self.error.map_or(Ok(self.page), Err)
+        Ok(ControlFlow::Continue(()))
     }
 }
 
@@ -81,10 +70,10 @@ impl Query for ListAudit {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let from = self.after.saturating_add(1).to_be_bytes();
         let mut collector = AuditCollector::new(self.limit, self.repository.as_ref(), self.who.as_deref());
-        records.scan(Table::Audit, &from, &[], false, &mut |_, value| {
+        try_scan(records, Table::Audit, (&from, &[]), false, |_, value| {
             collector.visit(value, |_| false, |position| position - 1)
         })?;
-        collector.finish()
+        Ok(collector.page)
     }
 }
 
@@ -102,9 +91,9 @@ impl Query for ListLatestAudit {
         let end = before.as_ref().map_or(&[][..], |position| position);
         let mut collector = AuditCollector::new(self.limit, self.repository.as_ref(), self.who.as_deref());
         let is_older = |audited: &AuditEntry| self.since.is_some_and(|since| audited.time < since);
-        records.scan(Table::Audit, &[], end, true, &mut |_, value| {
+        try_scan(records, Table::Audit, (&[], end), true, |_, value| {
             collector.visit(value, is_older, |position| position + 1)
         })?;
-        collector.finish()
+        Ok(collector.page)
     }
 }

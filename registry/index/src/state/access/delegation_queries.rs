@@ -8,7 +8,7 @@ use super::accounts::Account;
 use super::delegation::{self, grants, verbs_of};
 use super::tokens::Token;
 use super::{authors, guard, policies};
-use crate::db::records::{Records, RecordsError, Table, decode, try_scan};
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, try_scan};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,
@@ -99,15 +99,12 @@ impl Query for ListAuthorless {
         for (name, record) in ListWebhooks.answer(records)? {
             add(ObjectKind::Webhook, &name, &grants(&record.webhook.repositories, verbs_of(ObjectKind::Webhook)))?;
         }
-        let mut has_room = Ok(true);
-        records.scan(Table::Accounts, &[], &[], false, &mut |key, value| {
-            has_room = decode::<Account>(Table::Accounts, value).and_then(|mut account| {
-                account.grants.extend(shared.clone().filter(|_| account.kind == AccountKind::Robot));
-                add(ObjectKind::Robot, &String::from_utf8_lossy(key), &account.grants)
-            });
-            if matches!(has_room, Ok(true)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        try_scan(records, Table::Accounts, (&[], &[]), false, |key, value| {
+            let mut account: Account = decode(Table::Accounts, value)?;
+            account.grants.extend(shared.clone().filter(|_| account.kind == AccountKind::Robot));
+            add(ObjectKind::Robot, &String::from_utf8_lossy(key), &account.grants).map(go_on_if)
         })?;
-        has_room.map(|_| found)
+        Ok(found)
     }
 }
 

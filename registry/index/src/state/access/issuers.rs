@@ -1,12 +1,10 @@
 //! The table of trusted issuers, each with the log position of its last change.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::super::Entry;
 use super::invalid;
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_keys, scan_named};
 use roadstead_protocol::access::issuer::{Issuer, is_issuer_name};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 
@@ -24,8 +22,7 @@ pub fn get(records: &dyn Records, name: &str) -> Result<Option<IssuerRecord>, Re
 }
 
 pub fn all(records: &dyn Records) -> Result<Vec<(String, IssuerRecord)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Issuers, &[], usize::MAX)?;
-    Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key).into_owned(), record)).collect())
+    scan_named(records, Table::Issuers, &[], usize::MAX)
 }
 
 pub fn put(
@@ -48,12 +45,8 @@ pub fn put(
     if before.as_ref().is_some_and(|before| before.issuer == *issuer) {
         return Ok(Ok(Outcome::Done));
     }
-    let mut others = 0;
-    transaction.scan(Table::Issuers, &[], &[], false, &mut |key, _| {
-        others += usize::from(key != name.as_bytes());
-        ControlFlow::Continue(())
-    })?;
-    if others >= MAX_ISSUERS {
+    let names = scan_keys(transaction, Table::Issuers, (&[], &[]), usize::MAX)?;
+    if names.iter().filter(|other| *other != name.as_bytes()).count() >= MAX_ISSUERS {
         return Ok(invalid(format!("there may be {MAX_ISSUERS} issuers")));
     }
     let record = IssuerRecord { issuer: issuer.clone(), version: entry.position };

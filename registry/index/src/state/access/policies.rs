@@ -9,7 +9,7 @@ use moka::sync::Cache;
 use super::super::settings;
 use super::content_hash::{ContentHash, HashCache};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
-use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_named};
 use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Verb};
@@ -19,8 +19,7 @@ use roadstead_protocol::feature_level::SCALE_LEVEL;
 static RULES_CACHE: HashCache<Rules> = HashCache::new();
 
 pub fn all(records: &dyn Records) -> Result<Vec<(String, Policy)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Policies, &[], usize::MAX)?;
-    Ok(found.into_iter().map(|(key, policy)| (String::from_utf8_lossy(&key).into_owned(), policy)).collect())
+    scan_named(records, Table::Policies, &[], usize::MAX)
 }
 
 pub fn get(records: &dyn Records, name: &str) -> Result<Option<Policy>, RecordsError> {

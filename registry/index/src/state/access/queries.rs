@@ -10,7 +10,7 @@ use super::accounts::{self, Account};
 use super::guard::ResolvedCaller;
 use super::tokens::Token;
 use super::{authors, guard, issuers, keys, load_counters, people, policies, quotas, tokens};
-use crate::db::records::{Records, RecordsError, Table, decode};
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if};
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::authorize::DecisionReason;
 use roadstead_protocol::access::caller::Caller;
@@ -449,11 +449,7 @@ impl Query for ReadableSources {
             if resolved.check(Verb::Pull, &name).is_ok() {
                 found.push(name);
             }
-            if found.len() < self.limit && scanned < MAX_SCANNED_RECORDS {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
+            go_on_if(found.len() < self.limit && scanned < MAX_SCANNED_RECORDS)
         })?;
         Ok(Ok(found))
     }

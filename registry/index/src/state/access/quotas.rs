@@ -6,8 +6,6 @@
 
 mod in_force;
 
-use std::ops::ControlFlow;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +14,7 @@ use super::super::{Entry, blobs, links, manifests};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, load, prefix_end, scan_prefix, scan_prefix_decoded,
+    Records, RecordsError, Table, Transaction, load, prefix_end, scan_keys, scan_named, scan_prefix,
 };
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -79,8 +77,7 @@ fn digest_count_key(id: u64, share: &str, digest: &Digest) -> Vec<u8> {
 
 /// All quotas, sorted by name.
 pub fn all(records: &dyn Records) -> Result<Vec<(String, QuotaRecord)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Quotas, &[], usize::MAX)?;
-    Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key).into_owned(), record)).collect())
+    scan_named(records, Table::Quotas, &[], usize::MAX)
 }
 
 /// The quotas that a record of a repository counts for now, each with its share: their count has passed the record's key.
@@ -100,10 +97,7 @@ fn counting<'n>(
 
 /// The usage of a quota's shares, sorted by name, at most `limit` of them.
 pub fn usage(records: &dyn Records, id: u64, limit: usize) -> Result<Vec<(String, Usage)>, RecordsError> {
-    let prefix = usage_key(SHARE_USAGE_KEY, id, "");
-    let found = scan_prefix_decoded(records, Table::Usage, &prefix, limit)?;
-    let share = |key: &[u8]| String::from_utf8_lossy(&key[prefix.len()..]).into_owned();
-    Ok(found.into_iter().map(|(key, usage)| (share(&key), usage)).collect())
+    scan_named(records, Table::Usage, &usage_key(SHARE_USAGE_KEY, id, ""), limit)
 }
 
 pub fn put(
@@ -307,17 +301,8 @@ pub fn count_step(
         Phase::Done => return Ok(()),
     };
     let common_prefix = record.quota.repositories.prefix().into_bytes();
-    let mut from = record.after.to_vec();
-    if from.is_empty() {
-        from.clone_from(&common_prefix);
-    } else {
-        from.push(0);
-    }
-    let mut seen = Vec::new();
-    transaction.scan(table, &from, &prefix_end(&common_prefix), false, &mut |key, _| {
-        seen.push(Bytes::copy_from_slice(key));
-        if seen.len() < QUOTA_STEP_RECORDS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
+    let from = if record.after.is_empty() { common_prefix.clone() } else { keys::successor(&record.after) };
+    let mut seen = scan_keys(transaction, table, (&from, &prefix_end(&common_prefix)), QUOTA_STEP_RECORDS)?;
     for key in &seen {
         let Some((repository, rest)) = keys::after_repository(key) else { continue };
         let Some(share) = record.quota.repositories.share_of(repository.as_str()) else { continue };
@@ -339,7 +324,7 @@ pub fn count_step(
         count_digest(transaction, &record, share, &digest, size.unwrap_or_default())?;
     }
     match seen.pop() {
-        Some(last) if seen.len() + 1 == QUOTA_STEP_RECORDS => record.after = last,
+        Some(last) if seen.len() + 1 == QUOTA_STEP_RECORDS => record.after = last.into(),
         _ => (record.phase, record.after) = (next, Bytes::new()),
     }
     if record.phase != Phase::Done {

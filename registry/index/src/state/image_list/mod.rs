@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use super::access::policies::{self, PoliciesInForce};
 use super::browse::MAX_PART_MANIFEST_BYTES;
 use super::image_summary::ManifestReader;
-use super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
+use super::queries::{MAX_SCANNED_RECORDS, no_digest, parse_key_text};
 use super::query::Query;
 use super::retention::usage::UsageReader;
 use super::{manifests, repositories, tags};
@@ -74,7 +74,7 @@ impl Matches {
                     return Ok(ControlFlow::Break(()));
                 }
                 let (digest, tag) =
-                    keys::after_digest(&key[all.len()..]).ok_or_else(|| ranks::no_digest(Table::TagsByDigest))?;
+                    keys::after_digest(&key[all.len()..]).ok_or_else(|| no_digest(Table::TagsByDigest))?;
                 if filter.matches(&String::from_utf8_lossy(tag)) {
                     let tag = parse_key_text(Table::TagsByDigest, tag)?;
                     if !is_attachment(&tag, &digest, DRAFT_LEVEL) {

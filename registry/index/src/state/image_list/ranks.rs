@@ -12,10 +12,10 @@ use strum::VariantArray;
 
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_prefix, try_scan,
+    Records, RecordsError, Table, Transaction, exists, load, scan_keys, scan_prefix, try_scan_prefix,
 };
 use crate::state::manifests::{self, ManifestRecord};
-use crate::state::queries::parse_key_text;
+use crate::state::queries::{no_digest, parse_key_text};
 use crate::state::queue::{self, Item};
 use crate::state::{Entry, tags};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -106,10 +106,6 @@ pub fn sorted_digest(key: &[u8]) -> Result<Digest, RecordsError> {
     digest.and_then(keys::digest_at).ok_or_else(|| no_digest(Table::ImageRanks))
 }
 
-pub fn no_digest(table: Table) -> RecordsError {
-    RecordsError::Damaged { table, reason: "not a digest".into() }
-}
-
 fn key(name: &RepositoryName, kind: u8, rest: &[u8]) -> Vec<u8> {
     [keys::repository(name).as_slice(), &[kind], rest].concat()
 }
@@ -139,11 +135,7 @@ pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), Records
 /// Treats some existing records as if they had just changed.
 pub fn step(transaction: &mut Transaction<'_>, now: Time, has_tags: bool, from: &[u8]) -> Result<(), RecordsError> {
     let table = if has_tags { Table::Manifests } else { Table::TagsByDigest };
-    let mut found = Vec::new();
-    transaction.scan(table, from, &[], false, &mut |key, _| {
-        found.push(key.to_vec());
-        go_on_if(found.len() < RECORDS_PER_STEP)
-    })?;
+    let found = scan_keys(transaction, table, (from, &[]), RECORDS_PER_STEP)?;
     follow(transaction, found.iter().map(|key| (table, key.as_slice())))?;
     match found.get(RECORDS_PER_STEP - 1) {
         Some(last) => queue::push(transaction, now, &Item::RankImages { has_tags, from: keys::successor(last).into() }),
@@ -269,7 +261,7 @@ fn recount(
 
 fn highest_version(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Tag>, RecordsError> {
     let (prefix, mut highest) = (key(name, VERSION_KIND, &keys::digest(digest)), None);
-    try_scan(records, Table::ImageRanks, (&prefix, &prefix_end(&prefix)), true, |_, tag| {
+    try_scan_prefix(records, Table::ImageRanks, &prefix, true, |_, tag| {
         highest = Some(parse_key_text(Table::ImageRanks, tag)?);
         Ok(ControlFlow::Break(()))
     })?;

@@ -1,13 +1,13 @@
 //! The definitions of mirrors, and the rule that clients cannot push into a mirror with an upstream.
 
-use std::ops::ControlFlow;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::{Entry, repositories, settings};
 use super::{Kind, pins, restrictions, usage};
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, exists, go_on_if, has_prefix, load, scan_prefix, scan_prefix_decoded,
+};
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{
@@ -153,7 +153,7 @@ fn pushed_repository(records: &dyn Records, name: &str) -> Result<Option<Reposit
     let (prefix, mut names) = (format!("{name}/"), Vec::new());
     repositories::visit_with_prefix(records, prefix.as_bytes(), &prefix, &mut |name| {
         names.push(name);
-        if names.len() < MAX_EXAMINED_REPOSITORIES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        go_on_if(names.len() < MAX_EXAMINED_REPOSITORIES)
     })?;
     let is_draft = settings::level(records)? >= DRAFT_LEVEL;
     for name in names {
@@ -190,7 +190,7 @@ pub fn delete(
 pub fn has_content(records: &dyn Records, name: &str) -> Result<bool, RecordsError> {
     Ok(!usage::is_empty(&usage::get(records, name)?)
         || (settings::level(records)? >= DRAFT_LEVEL
-            && !scan_prefix(records, Table::DeletedManifests, format!("{name}/").as_bytes(), 1)?.is_empty()))
+            && has_prefix(records, Table::DeletedManifests, format!("{name}/").as_bytes())?))
 }
 
 /// Removes the records of a deleted mirror that has no content. Below [`DRAFT_LEVEL`] that includes its restrictions,

@@ -2,13 +2,12 @@
 //! the upstream has deleted. A blob stays pinned until it is removed. All of it applies from [`DRAFT_LEVEL`] on.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::ops::ControlFlow;
 
 use super::super::queue::{self, Item};
 use super::super::{Entry, blobs, images, manifests};
 use super::{Kind, definitions, usage};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, Transaction, prefix_end, scan_keys};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -45,11 +44,8 @@ pub fn step(
     if definitions::get(transaction, mirror)?.is_none_or(|defined| defined.is_fetching()) {
         return Ok(());
     }
-    let (end, mut links) = (prefix_end(format!("{mirror}/").as_bytes()), Vec::new());
-    transaction.scan(Table::Links, from, &end, false, &mut |key, _| {
-        links.push(key.to_vec());
-        if links.len() < LINKS_PER_STEP { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
+    let end = prefix_end(format!("{mirror}/").as_bytes());
+    let links = scan_keys(transaction, Table::Links, (from, &end), LINKS_PER_STEP)?;
     for digest in links.iter().filter_map(|key| keys::digest_at(keys::after_repository(key)?.1)) {
         blobs::pin(transaction, &digest)?;
     }

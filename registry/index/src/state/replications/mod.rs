@@ -15,7 +15,7 @@ use super::queue::{self, Item};
 use super::retention::knowledge;
 use super::{Entry, mirrors, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named, scan_prefix};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -78,8 +78,7 @@ fn save(transaction: &mut Transaction<'_>, name: &str, record: &ReplicationRecor
 }
 
 fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Replications, &[RECORD_KIND], usize::MAX)?;
-    Ok(found.into_iter().map(|(key, record)| (String::from_utf8_lossy(&key[1..]).into_owned(), record)).collect())
+    scan_named(records, Table::Replications, &[RECORD_KIND], usize::MAX)
 }
 
 /// Pushing goes on beside a sync, and leaves to it what has failed. Until one is complete, no report names all that the target lacks.

@@ -15,7 +15,7 @@ use super::super::use_queries::MAX_RELATED_MANIFESTS;
 use super::super::{repositories, settings};
 use super::usage::{self, UsageReader};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, prefix_end};
+use crate::db::records::{Records, RecordsError, Table, decode, try_scan_prefix};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{
     Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
@@ -125,17 +125,15 @@ impl<'j> Evaluator<'j> {
 
     /// Reads all tags of the repository, if a rule counts them.
     pub fn ranking(&self, records: &dyn Records) -> Result<Ranking<'_>, RecordsError> {
-        let (mut ranking, prefix, mut result) = (Ranking::new(&self.rules), keys::repository(self.name), Ok(()));
+        let mut ranking = Ranking::new(&self.rules);
         if ranking.is_needed() {
-            records.scan(Table::Tags, &prefix, &prefix_end(&prefix), false, &mut |key, value| {
-                result = decode(Table::Tags, value).and_then(|record: TagRecord| {
-                    ranking.add(&self.push(parse_key_text(Table::Tags, &key[prefix.len()..])?, &record));
-                    Ok(())
-                });
-                if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            try_scan_prefix(records, Table::Tags, &keys::repository(self.name), false, |key, value| {
+                let record: TagRecord = decode(Table::Tags, value)?;
+                ranking.add(&self.push(parse_key_text(Table::Tags, key)?, &record));
+                Ok(ControlFlow::Continue(()))
             })?;
         }
-        result.map(|()| ranking)
+        Ok(ranking)
     }
 
     /// What the rules of one retention, or of all, do in the repository, but probably should not.

@@ -1,6 +1,6 @@
 //! Answers the queries about retention.
 
-use super::super::queries::{list_page, parse_key_text};
+use super::super::queries::{list_page, parse_key_digest, parse_key_text};
 use super::super::query::Query;
 use super::super::resources::Summary;
 use super::super::tags::TagRecord;
@@ -137,9 +137,8 @@ fn evaluate_page(
             }
         }
         ScanCursor::Untagged(last) => {
-            let damaged = || RecordsError::Damaged { table: Table::Manifests, reason: "not a digest".into() };
             let read = |key: &[u8], value: &[u8]| {
-                Ok((keys::digest_at(key).ok_or_else(damaged)?, decode(Table::Manifests, value)?))
+                Ok((parse_key_digest(Table::Manifests, key)?, decode(Table::Manifests, value)?))
             };
             let last = last.as_ref().map(keys::digest);
             let found = list_page(records, Table::Manifests, &prefix, last.as_deref(), SCAN_PAGE_RECORDS, read)?;

@@ -7,11 +7,13 @@ use super::super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
 use super::super::retention::RAN_KIND;
 use super::super::use_names::{meant_by, names_without_host};
 use super::super::use_queries::{self, MAX_RELATED_MANIFESTS};
-use super::super::uses::{self, CLUSTER_KEY, ClusterRecord, IMAGE_KEY};
+use super::super::uses::{self, CLUSTER_KEY, ClusterRecord, IMAGE_KEY, is_listed};
 use super::super::{Entry, manifests, mirrors, pulls, referrers, tags};
 use super::knowledge::{self, Silences};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix, scan_prefix_decoded};
+use crate::db::records::{
+    Records, RecordsError, Table, Transaction, exists, has_prefix, load, scan_named, scan_prefix,
+};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::retention::{FRESH_REPORT_MS, Usage};
 use roadstead_protocol::uses::UsedImage;
@@ -58,10 +60,6 @@ pub fn record_untagging(
         transaction.save(Table::Retention, &ran_key(digest), &entry.time);
     }
     Ok(())
-}
-
-fn is_listed(records: &dyn Records, image: &UsedImage) -> Result<bool, RecordsError> {
-    Ok(!scan_prefix(records, Table::Uses, &uses::key(IMAGE_KEY, &[&keys::used_image(image)]), 1)?.is_empty())
 }
 
 /// Whether a workload names a tag.
@@ -116,8 +114,7 @@ pub fn forget(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), 
 }
 
 pub fn clusters(records: &dyn Records) -> Result<Vec<(String, ClusterRecord)>, RecordsError> {
-    let found = scan_prefix_decoded(records, Table::Uses, &[CLUSTER_KEY], usize::MAX)?;
-    Ok(found.into_iter().map(|(key, cluster)| (String::from_utf8_lossy(&key[1..]).into_owned(), cluster)).collect())
+    scan_named(records, Table::Uses, &[CLUSTER_KEY], usize::MAX)
 }
 
 pub fn is_fresh(cluster: &ClusterRecord, now: Time) -> bool {
@@ -145,9 +142,7 @@ pub fn is_used_by(
 ) -> Result<bool, RecordsError> {
     let list = uses::list_prefix(cluster);
     for known in names_without_host(records, name, level)? {
-        if !scan_prefix(records, Table::Uses, &[&list, b"t".as_slice(), &keys::repository(&known)].concat(), 1)?
-            .is_empty()
-        {
+        if has_prefix(records, Table::Uses, &[&list, b"t".as_slice(), &keys::repository(&known)].concat())? {
             return Ok(true);
         }
     }
@@ -176,7 +171,7 @@ pub struct UsageReader {
 
 impl UsageReader {
     pub fn new(records: &dyn Records, now: Time, level: u32) -> Result<Self, RecordsError> {
-        let has_uses = !scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty();
+        let has_uses = uses::exist(records)?;
         let (restarted, silences) = (knowledge::restarted(records, level, now)?, Silences::load(records)?);
         // Any image may have been pulled just before the restart.
         let unreported = silences.unreported_run(restarted).unwrap_or_default();

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::manifests::ManifestRecord;
 use super::queue::{self, Item};
-use super::{Entry, objects, queries as lists};
+use super::{Entry, objects, queries as lists, uses};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan};
 pub use places::with_parents;
@@ -335,7 +335,7 @@ pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, from: &[u8]) 
             continue;
         };
         add_place(transaction, entry, (&name, &digest), manifest, true)?;
-        if places::has_uses(transaction)? && !places::describe(transaction, [(name, digest)])?[0].uses.is_empty() {
+        if uses::exist(transaction)? && !places::describe(transaction, [(name, digest)])?[0].uses.is_empty() {
             prioritize(transaction, entry, &[digest], Priority::Running)?;
         }
     }

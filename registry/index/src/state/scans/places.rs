@@ -6,7 +6,7 @@ use super::Kind;
 use super::running::{MAX_RELATED, Pullable};
 use crate::db::keys;
 use crate::db::prefixes::scan_prefixes;
-use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix};
+use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::queries::parse_key_text;
 use crate::state::query::Query;
 use crate::state::use_names::names_without_host;
@@ -21,10 +21,6 @@ use roadstead_types::repository_name::RepositoryName;
 /// The most tags and uses that a place names.
 const MAX_NAMED: usize = 100;
 
-pub(super) fn has_uses(records: &dyn Records) -> Result<bool, RecordsError> {
-    Ok(!scan_prefix(records, Table::Uses, &[IMAGE_KEY], 1)?.is_empty())
-}
-
 /// Adds to each platform in a repository what names it or an image index that lists it.
 pub(super) fn describe(
     records: &dyn Records,
@@ -33,7 +29,7 @@ pub(super) fn describe(
     let mut places: Vec<_> = platforms.into_iter().map(bare).collect();
     add_indexes(records, &mut places)?;
     add_tags(records, &mut places)?;
-    if has_uses(records)? {
+    if uses::exist(records)? {
         add_uses(records, &mut places)?;
     }
     for place in &mut places {

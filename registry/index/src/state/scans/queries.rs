@@ -4,7 +4,7 @@ use super::running::Pullable;
 use super::{Kind, ScanRecord, Summary, get, inventory, places, platforms};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, exists, go_on_if, prefix_end, try_scan};
-use crate::state::queries::{MAX_SCANNED_RECORDS, list_page, not_found};
+use crate::state::queries::{MAX_SCANNED_RECORDS, list_page, not_found, parse_key_digest};
 use crate::state::query::Query;
 use crate::state::{manifests, tags};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
@@ -21,10 +21,6 @@ use roadstead_types::repository_name::RepositoryName;
 /// The repositories of an image among which one with all its layers is looked for.
 const MAX_SOURCES: usize = 16;
 
-fn digest_at(key: &[u8]) -> Result<Digest, RecordsError> {
-    keys::digest_at(key).ok_or_else(|| RecordsError::Damaged { table: Table::Scans, reason: "not a digest".into() })
-}
-
 /// The digests in the keys of one kind.
 fn digests(
     records: &dyn Records,
@@ -32,7 +28,9 @@ fn digests(
     last: Option<&Digest>,
     limit: usize,
 ) -> Result<Page<Digest>, RecordsError> {
-    list_page(records, Table::Scans, &[kind as u8], last.map(keys::digest).as_deref(), limit, |key, _| digest_at(key))
+    list_page(records, Table::Scans, &[kind as u8], last.map(keys::digest).as_deref(), limit, |key, _| {
+        parse_key_digest(Table::Scans, key)
+    })
 }
 
 impl Query for GetScans {
@@ -91,7 +89,7 @@ impl Query for NextScans {
         let (mut found, mut scanned, prefix) = (Vec::new(), 0, [Kind::Queue as u8]);
         try_scan(records, Table::Scans, (&prefix, &prefix_end(&prefix)), false, |key, _| {
             // After the kind, the priority and the time.
-            let digest = digest_at(key.get(10..).unwrap_or_default())?;
+            let digest = parse_key_digest(Table::Scans, key.get(10..).unwrap_or_default())?;
             let pending = get(records, &digest)?.and_then(|record| record.pending);
             if pending.is_some_and(|it| it.not_before <= self.now && Lease::holder(it.lease, self.now).is_none()) {
                 found.extend(source(records, &digest)?.map(|name| (digest, name)));
