@@ -7,17 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::uploads::{self, UploadState};
-use super::{links, mirrors, settings};
+use super::{Entry, links, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, try_scan};
-use roadstead_protocol::command::{
-    CommitBlob, GcSettings, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply,
-};
+use roadstead_protocol::command::{CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::Segment;
-use roadstead_types::time::Time;
 
 /// The kind of key in [`Table::Counts`] that counts the links to a blob.
 pub const BLOB_LINKS_KIND: u8 = b'l';
@@ -44,15 +41,10 @@ fn save(transaction: &mut Transaction<'_>, digest: &Digest, blob: &Blob) -> Resu
 }
 
 /// Removes a blob whose last link was removed, and marks its objects for deletion. A later push creates new objects.
-pub fn remove(
-    transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
-    digest: &Digest,
-) -> Result<(), RecordsError> {
+pub fn remove(transaction: &mut Transaction<'_>, entry: &Entry<'_>, digest: &Digest) -> Result<(), RecordsError> {
     let Some(blob) = get(transaction, digest)? else { return Ok(()) };
     transaction.remove(Table::Blobs, &keys::digest(digest));
-    objects::condemn_as(transaction, now, policy, &blob.segments, blob.is_mirrored)?;
+    objects::condemn_as(transaction, entry, &blob.segments, blob.is_mirrored)?;
     settings::update_counts(transaction, |counts| {
         counts.blobs -= 1;
         counts.blob_bytes = counts.blob_bytes.saturating_sub(blob.size);
@@ -64,11 +56,14 @@ fn has_intact_blob(records: &dyn Records, name: &RepositoryName, digest: &Digest
     Ok(links::get(records, name, digest)?.is_some() && get(records, digest)?.is_some_and(|blob| !blob.damaged))
 }
 
-pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob) -> Result<Reply, RecordsError> {
-    let policy = settings::gc(transaction)?;
+pub fn commit(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    commit: &CommitBlob,
+) -> Result<Reply, RecordsError> {
     let mut segments = Vec::new();
     if let Some(finished) = &commit.upload {
-        match uploads::get_unexpired(transaction, now, &commit.repository, &finished.upload, finished.expires)? {
+        match uploads::get_unexpired(transaction, entry.time, &commit.repository, &finished.upload, finished.expires)? {
             Err(refusal) => return Ok(Err(refusal)),
             Ok(None) if finished.expected_offset == 0 => {}
             Ok(None) => return Ok(Err(Refusal::OffsetMismatch { offset: 0 })),
@@ -77,8 +72,8 @@ pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob)
                 UploadState::Finished(digest)
                     if *digest == commit.digest && has_intact_blob(transaction, &commit.repository, digest)? =>
                 {
-                    objects::condemn(transaction, now, &policy, commit.segment.as_slice())?;
-                    links::add_or_renew(transaction, now, &policy, &commit.repository, digest, commit.size)?;
+                    objects::condemn(transaction, entry, commit.segment.as_slice())?;
+                    links::add_or_renew(transaction, entry, &commit.repository, digest, commit.size)?;
                     return Ok(Ok(Outcome::Blob { known: true }));
                 }
                 UploadState::Finished(_) | UploadState::Cancelled => return Ok(Err(Refusal::UploadUnknown)),
@@ -102,27 +97,26 @@ pub fn commit(transaction: &mut Transaction<'_>, now: Time, commit: &CommitBlob)
         uploads::end(transaction, &commit.repository, finished, UploadState::Finished(commit.digest))?;
     }
     let blob = Blob { size: commit.size, segments, damaged: false, is_mirrored: false };
-    let known = store(transaction, now, &policy, &commit.digest, blob)?;
-    links::add_or_renew(transaction, now, &policy, &commit.repository, &commit.digest, commit.size)?;
+    let known = store(transaction, entry, &commit.digest, blob)?;
+    links::add_or_renew(transaction, entry, &commit.repository, &commit.digest, commit.size)?;
     Ok(Ok(Outcome::Blob { known }))
 }
 
 /// Stores verified bytes as a blob. If it exists already, they are condemned instead, and the result is `true`.
 pub fn store(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     digest: &Digest,
     mut new: Blob,
 ) -> Result<bool, RecordsError> {
     match get(transaction, digest)? {
         // Pushed bytes replace fetched ones: in a restored copy, the original may delete those at any time.
         Some(old) if !old.damaged && (new.is_mirrored || !old.is_mirrored) => {
-            objects::condemn_as(transaction, now, policy, &new.segments, new.is_mirrored)?;
+            objects::condemn_as(transaction, entry, &new.segments, new.is_mirrored)?;
             return Ok(true);
         }
         Some(old) => {
-            objects::condemn_as(transaction, now, policy, &old.segments, old.is_mirrored)?;
+            objects::condemn_as(transaction, entry, &old.segments, old.is_mirrored)?;
             new.is_mirrored &= old.is_mirrored;
         }
         None => settings::update_counts(transaction, |counts| {
@@ -143,16 +137,15 @@ pub fn pin(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), Rec
     Ok(())
 }
 
-pub fn mount(transaction: &mut Transaction<'_>, now: Time, mount: &MountBlob) -> Result<Reply, RecordsError> {
+pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &MountBlob) -> Result<Reply, RecordsError> {
     let Some(blob) = get(transaction, &mount.digest)? else { return Ok(Err(Refusal::MountSourceUnknown)) };
-    let policy = settings::gc(transaction)?;
     for from in std::iter::once(&mount.repository).chain(&mount.from) {
         if let Some(link) = links::get(transaction, from, &mount.digest)? {
             // Otherwise it would count for the source again.
             if !link.is_set_aside {
-                links::add_or_renew(transaction, now, &policy, from, &mount.digest, blob.size)?;
+                links::add_or_renew(transaction, entry, from, &mount.digest, blob.size)?;
             }
-            links::add_or_renew(transaction, now, &policy, &mount.repository, &mount.digest, blob.size)?;
+            links::add_or_renew(transaction, entry, &mount.repository, &mount.digest, blob.size)?;
             return Ok(Ok(Outcome::Mounted { from: from.clone() }));
         }
     }
@@ -197,7 +190,11 @@ pub fn with_objects(
 }
 
 /// Replaces the segments of a blob with one object that has the same bytes. The old objects stay readable for the reader pause.
-pub fn replace(transaction: &mut Transaction<'_>, now: Time, replace: &ReplaceSegments) -> Result<Reply, RecordsError> {
+pub fn replace(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    replace: &ReplaceSegments,
+) -> Result<Reply, RecordsError> {
     let Some(blob) = get(transaction, &replace.digest)? else {
         return Ok(Err(Refusal::BlobUnknown { digest: replace.digest }));
     };
@@ -207,8 +204,7 @@ pub fn replace(transaction: &mut Transaction<'_>, now: Time, replace: &ReplaceSe
     if let Err(refusal) = objects::check_new(transaction, &replace.new)? {
         return Ok(Err(refusal));
     }
-    let policy = settings::gc(transaction)?;
-    objects::condemn_as(transaction, now, &policy, &blob.segments, blob.is_mirrored)?;
+    objects::condemn_as(transaction, entry, &blob.segments, blob.is_mirrored)?;
     save(transaction, &replace.digest, &Blob { segments: vec![replace.new.clone()], ..blob })?;
     Ok(Ok(Outcome::Done))
 }

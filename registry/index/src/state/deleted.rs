@@ -145,7 +145,7 @@ pub fn forget(
     let Some(deleted) = get(transaction, name, digest)? else { return Ok(false) };
     take(transaction, name, digest, &deleted)?;
     for blob in &deleted.manifest.blobs {
-        links::release(transaction, entry.time, entry.gc, name, blob)?;
+        links::release(transaction, entry, name, blob)?;
     }
     manifests::release_bytes(transaction, entry, digest)?;
     if !exists(transaction, Table::Manifests, &keys::in_repository(name, digest))? {
@@ -249,7 +249,7 @@ pub fn restore(
         }
         // Only now, so that no blob is without a reference in between.
         for blob in &deleted.manifest.blobs {
-            links::release(transaction, entry.time, entry.gc, name, blob)?;
+            links::release(transaction, entry, name, blob)?;
         }
     }
     for digest in digests {

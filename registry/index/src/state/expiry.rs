@@ -33,8 +33,8 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
         done += 1;
         queue::remove(transaction, time, &item);
         match &item {
-            Item::Upload(id) => uploads::expire(transaction, entry.time, entry.gc, id)?,
-            Item::Link(name) => links::expire(transaction, entry.time, entry.gc, time, name)?,
+            Item::Upload(id) => uploads::expire(transaction, entry, id)?,
+            Item::Link(name) => links::expire(transaction, entry, time, name)?,
             Item::Untagged { repository, digest } => {
                 manifests::expire_untagged_item(transaction, entry, repository, digest)?;
             }
@@ -43,7 +43,7 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             }
             Item::Deleted { repository, digest } => deleted::expire(transaction, entry, time, repository, digest)?,
             Item::History { repository, tag } => {
-                tag_history::expire(transaction, entry.time, entry.gc, repository, tag)?;
+                tag_history::expire(transaction, entry, repository, tag)?;
             }
             Item::CountQuota { name, id } => quotas::count_step(transaction, entry, name, *id)?,
             Item::ForgetQuota { id } => quotas::delete_usage_step(transaction, entry, *id)?,

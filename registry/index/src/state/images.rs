@@ -129,7 +129,7 @@ pub fn mount_except(
         for blob in &manifest.blobs {
             if links::get(transaction, from, blob)?.is_some() {
                 let size = blobs::get(transaction, blob)?.map_or(0, |blob| blob.size);
-                links::add_or_renew(transaction, entry.time, entry.gc, repository, blob, size)?;
+                links::add_or_renew(transaction, entry, repository, blob, size)?;
             }
         }
         manifests::mount(transaction, entry, repository, from, &next, manifest)?;
@@ -255,7 +255,7 @@ fn delete_repository(
         if is_full(transaction) {
             break;
         }
-        links::abandon(transaction, entry.time, entry.gc, name, &digest)?;
+        links::abandon(transaction, entry, name, &digest)?;
     }
     changed.more = repositories::exists(transaction, name)?;
     Ok(())

@@ -12,7 +12,7 @@ use super::queue::{self, Item};
 use super::{Entry, blobs, mirrors, repositories, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan_prefix};
-use roadstead_protocol::command::{BlobLink, GcSettings, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{BlobLink, Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -54,19 +54,18 @@ fn item(name: &RepositoryName, digest: &Digest) -> Item {
 /// Links an existing blob to the repository, or restarts the grace period of its link.
 pub fn add_or_renew(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
     size: u64,
 ) -> Result<(), RecordsError> {
     if let Some(mut link) = get(transaction, name, digest)? {
-        take_back(transaction, now, name, digest, &mut link)?;
-        restart_grace(transaction, now, policy, name, digest, link);
+        take_back(transaction, entry.time, name, digest, &mut link)?;
+        restart_grace(transaction, entry, name, digest, link);
         return Ok(());
     }
     blobs::pin(transaction, digest)?;
-    add(transaction, now, policy, name, digest, size)
+    add(transaction, entry, name, digest, size)
 }
 
 /// Links a blob that a mirror has got by a fill, or records the fill that has repaired it.
@@ -79,7 +78,7 @@ pub fn add_fetched(
     fill: u64,
 ) -> Result<(), RecordsError> {
     if get(transaction, name, digest)?.is_none() {
-        add(transaction, entry.time, entry.gc, name, digest, size)?;
+        add(transaction, entry, name, digest, size)?;
     }
     let mut link = get(transaction, name, digest)?.unwrap_or_default();
     take_back(transaction, entry.time, name, digest, &mut link)?;
@@ -95,8 +94,7 @@ pub fn add_fetched(
 
 fn add(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
     size: u64,
@@ -104,7 +102,7 @@ fn add(
     transaction.put(Table::LinksByDigest, &keys::by_digest(digest, name), bytes::Bytes::new());
     quotas::add_digest_usage(transaction, Phase::Links, name, digest, size)?;
     settings::add_to_counter(transaction, &keys::count(blobs::BLOB_LINKS_KIND, &keys::digest(digest)), 1)?;
-    repositories::update_counters(transaction, now, name, |repository| {
+    repositories::update_counters(transaction, entry.time, name, |repository| {
         repository.links += 1;
         repository.bytes += size;
     })?;
@@ -114,15 +112,14 @@ fn add(
         transaction.remove(Table::Counts, &wanted);
         save(transaction, name, digest, &Link { references, ..Link::default() });
     } else {
-        restart_grace(transaction, now, policy, name, digest, Link::default());
+        restart_grace(transaction, entry, name, digest, Link::default());
     }
     Ok(())
 }
 
 fn restart_grace(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
     mut link: Link,
@@ -133,8 +130,8 @@ fn restart_grace(
     if let Some(due) = link.due {
         queue::remove(transaction, due, &item(name, digest));
     }
-    let due = now.after(policy.grace);
-    link.unreferenced_since = Some(now);
+    let due = entry.time.after(entry.gc.grace);
+    link.unreferenced_since = Some(entry.time);
     link.due = Some(due);
     queue::push(transaction, due, &item(name, digest));
     save(transaction, name, digest, &link);
@@ -213,8 +210,7 @@ pub fn hold(
 /// Releases the hold of a deleted manifest. With the last one, the grace period begins.
 pub fn release(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -222,7 +218,7 @@ pub fn release(
         return Ok(());
     }
     if let Some(link) = get(transaction, name, digest)?.filter(|link| link.due.is_none()) {
-        restart_grace(transaction, now, policy, name, digest, link);
+        restart_grace(transaction, entry, name, digest, link);
     }
     Ok(())
 }
@@ -242,18 +238,17 @@ pub fn counted(records: &dyn Records, name: &RepositoryName, limit: usize) -> Re
 /// Sets the unreferenced link of a deleted repository aside. It still has its grace period, unless that is 0 now.
 pub fn abandon(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(mut link) = get(transaction, name, digest)?.filter(|link| link.references == 0) else { return Ok(()) };
     if !link.is_set_aside {
-        set_aside(transaction, now, name, digest, &mut link)?;
+        set_aside(transaction, entry.time, name, digest, &mut link)?;
         save(transaction, name, digest, &link);
     }
-    if policy.grace == 0 && link.due.is_some_and(|due| due > now) {
-        restart_grace(transaction, now, policy, name, digest, link);
+    if entry.gc.grace == 0 && link.due.is_some_and(|due| due > entry.time) {
+        restart_grace(transaction, entry, name, digest, link);
     }
     Ok(())
 }
@@ -286,8 +281,7 @@ pub fn reference(
 /// Removes the reference of a manifest to a blob. Without references, the grace period begins.
 pub fn unreference(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -301,7 +295,7 @@ pub fn unreference(
     };
     link.references = link.references.saturating_sub(1);
     if link.references == 0 {
-        restart_grace(transaction, now, policy, name, digest, link);
+        restart_grace(transaction, entry, name, digest, link);
     } else {
         save(transaction, name, digest, &link);
     }
@@ -311,8 +305,7 @@ pub fn unreference(
 /// Removes a link, and with the last one the blob.
 pub fn remove(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
@@ -335,13 +328,13 @@ pub fn remove(
             counts.deleted_bytes = counts.deleted_bytes.saturating_sub(size);
         })?;
     } else {
-        repositories::update_counters(transaction, now, name, |repository| {
+        repositories::update_counters(transaction, entry.time, name, |repository| {
             repository.links -= 1;
             repository.bytes = repository.bytes.saturating_sub(size);
         })?;
     }
     if settings::add_to_counter(transaction, &keys::count(blobs::BLOB_LINKS_KIND, &keys::digest(digest)), -1)? == 0 {
-        blobs::remove(transaction, now, policy, digest)?;
+        blobs::remove(transaction, entry, digest)?;
     }
     Ok(())
 }
@@ -358,34 +351,31 @@ pub fn references(records: &dyn Records, name: &RepositoryName, digest: &Digest)
 /// Removes a link although manifests reference it. They lack the blob from then on.
 pub fn remove_referenced(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(link) = get(transaction, name, digest)? else { return Ok(()) };
     let unlinked = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
     settings::add_to_counter(transaction, &unlinked, link.references.cast_signed())?;
-    remove(transaction, now, policy, name, digest)
+    remove(transaction, entry, name, digest)
 }
 
-pub fn renew(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> Result<Reply, RecordsError> {
+pub fn renew(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Reply, RecordsError> {
     let Some(link) = get(transaction, &name.repository, &name.digest)? else {
         return Ok(Err(Refusal::BlobUnknown { digest: name.digest }));
     };
-    let policy = settings::gc(transaction)?;
-    restart_grace(transaction, now, &policy, &name.repository, &name.digest, link);
+    restart_grace(transaction, entry, &name.repository, &name.digest, link);
     Ok(Ok(Outcome::Done))
 }
 
 /// Deletes a blob from one repository on a client's request, without a grace period. Other repositories keep it.
-pub fn delete(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Reply, RecordsError> {
     match get(transaction, &name.repository, &name.digest)? {
         None => Ok(Err(Refusal::BlobUnknown { digest: name.digest })),
         Some(link) if link.references > 0 => Ok(Err(Refusal::BlobInUse { digest: name.digest })),
         Some(_) => {
-            let policy = settings::gc(transaction)?;
-            remove(transaction, now, &policy, &name.repository, &name.digest)?;
+            remove(transaction, entry, &name.repository, &name.digest)?;
             Ok(Ok(Outcome::Done))
         }
     }
@@ -395,8 +385,7 @@ pub fn delete(transaction: &mut Transaction<'_>, now: Time, name: &BlobLink) -> 
 /// manifest holds is set aside.
 pub fn expire(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     due: Time,
     name: &BlobLink,
 ) -> Result<(), RecordsError> {
@@ -404,10 +393,10 @@ pub fn expire(
         Some(mut link) if link.references == 0 && link.due == Some(due) => {
             let BlobLink { repository, digest } = name;
             if !exists(transaction, Table::Counts, &holds_key(repository, digest))? {
-                return remove(transaction, now, policy, repository, digest);
+                return remove(transaction, entry, repository, digest);
             }
             link.due = None;
-            set_aside(transaction, now, repository, digest, &mut link)?;
+            set_aside(transaction, entry.time, repository, digest, &mut link)?;
             save(transaction, repository, digest, &link);
             Ok(())
         }

@@ -284,7 +284,7 @@ pub fn remove(
         deleted::put(transaction, entry, name, digest, &record)?;
     } else {
         for blob in &record.blobs {
-            links::unreference(transaction, entry.time, entry.gc, name, blob)?;
+            links::unreference(transaction, entry, name, blob)?;
         }
     }
     for child in &record.children {

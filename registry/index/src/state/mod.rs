@@ -82,6 +82,13 @@ pub struct Entry<'a> {
     decisions: &'a [GateDecision],
 }
 
+impl<'a> Entry<'a> {
+    /// Without a caller, a cause or decisions.
+    const fn new(position: u64, time: Time, gc: &'a GcSettings, level: u32) -> Self {
+        Self { position, time, who: None, caller: None, gc, level, cause: None, decisions: &[] }
+    }
+}
+
 /// Applies one entry at log position `position`.
 ///
 /// # Errors
@@ -101,16 +108,7 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
 
     let gc = settings::gc(transaction)?;
     let level = settings::level(transaction)?;
-    let entry = Entry {
-        position,
-        time: clock.time,
-        who: proposal.who.as_deref(),
-        caller: None,
-        gc: &gc,
-        level,
-        cause: None,
-        decisions: &[],
-    };
+    let entry = Entry { who: proposal.who.as_deref(), ..Entry::new(position, clock.time, &gc, level) };
     let mut reply = dispatch(transaction, &entry, &proposal.command)?;
     if let Some(refusal) = transaction.take_refusal() {
         reply = reply.and(Err(refusal));
@@ -139,10 +137,7 @@ fn trial<T>(
     let (time, gc, level) = (time(records)?, settings::gc(records)?, level(records)?);
     let mut transaction = Transaction::new(records);
     transaction.begin_entry(position);
-    change(
-        &mut transaction,
-        &Entry { position, time, who: None, caller: None, gc: &gc, level, cause: None, decisions: &[] },
-    )
+    change(&mut transaction, &Entry::new(position, time, &gc, level))
 }
 
 /// The cluster that a state belongs to; `None` before the bootstrap.
@@ -196,11 +191,11 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, entry, bootstrap),
         Command::SetGcSettings(gc) => settings::set_gc_settings(transaction, now, gc),
         Command::RecordUpload(record) => uploads::record(transaction, now, record),
-        Command::CancelUpload(cancel) => uploads::cancel(transaction, now, cancel),
-        Command::CommitBlob(commit) => blobs::commit(transaction, now, commit),
-        Command::MountBlob(mount) => blobs::mount(transaction, now, mount),
-        Command::RenewLink(name) => links::renew(transaction, now, name),
-        Command::DeleteBlob(name) => links::delete(transaction, now, name),
+        Command::CancelUpload(cancel) => uploads::cancel(transaction, entry, cancel),
+        Command::CommitBlob(commit) => blobs::commit(transaction, entry, commit),
+        Command::MountBlob(mount) => blobs::mount(transaction, entry, mount),
+        Command::RenewLink(name) => links::renew(transaction, entry, name),
+        Command::DeleteBlob(name) => links::delete(transaction, entry, name),
         Command::PutManifest(put) => manifests::put(transaction, entry, put),
         Command::DeleteTag(delete) => tags::delete(transaction, entry, delete),
         Command::DeleteManifest(delete) => manifests::delete(transaction, entry, delete),
@@ -208,7 +203,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::CloseDay(close) => objects::close_day(transaction, close),
         Command::ForgetObjects(forget) => objects::forget(transaction, forget),
         Command::MarkDamaged(mark) => blobs::mark_damaged(transaction, mark),
-        Command::ReplaceSegments(replace) => blobs::replace(transaction, now, replace),
+        Command::ReplaceSegments(replace) => blobs::replace(transaction, entry, replace),
         Command::PinBackup(pin) => backups::pin(transaction, entry, pin),
         Command::ForgetBackup(forget) => backups::remove(transaction, forget),
         Command::RaiseLevel(raise) => settings::raise_level(transaction, entry, raise),

@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::backups::ObjectHolds;
-use super::{queue, settings};
+use super::{Entry, queue, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{CloseDay, ForgetObjects, GcSettings, Outcome, Refusal, Reply, UploadId};
+use roadstead_protocol::command::{CloseDay, ForgetObjects, Outcome, Refusal, Reply, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -131,24 +131,18 @@ pub fn due(
 }
 
 /// Marks the objects of these segments for deletion. Their keys are never reused.
-pub fn condemn(
-    transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
-    segments: &[Segment],
-) -> Result<(), RecordsError> {
-    condemn_as(transaction, now, policy, segments, false)
+pub fn condemn(transaction: &mut Transaction<'_>, entry: &Entry<'_>, segments: &[Segment]) -> Result<(), RecordsError> {
+    condemn_as(transaction, entry, segments, false)
 }
 
 /// Like [`condemn`]. With `is_mirrored`, backups and the archive do not delay the deletion.
 pub fn condemn_as(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     segments: &[Segment],
     is_mirrored: bool,
 ) -> Result<(), RecordsError> {
-    let due = now.after(policy.reader_pause);
+    let due = entry.time.after(entry.gc.reader_pause);
     for key in keys(segments) {
         let known: Option<Object> = load(transaction, Table::Objects, key.0.as_bytes())?;
         if matches!(known, Some(Object::Condemned { .. })) {
@@ -156,7 +150,7 @@ pub fn condemn_as(
         }
         let position = transaction.position();
         let born = known.map_or(position, |known| known.born());
-        let condemned = Object::Condemned { since: now, due, position, born, is_mirrored };
+        let condemned = Object::Condemned { since: entry.time, due, position, born, is_mirrored };
         transaction.save(Table::Objects, key.0.as_bytes(), &condemned);
         queue::condemn(transaction, due, key);
         settings::update_counts(transaction, |counts| counts.condemned += 1)?;

@@ -12,7 +12,6 @@ use crate::db::records::{
     Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, prefix_end, scan_prefix, try_scan_prefix,
 };
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
-use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::query::{Lookup, TagChange};
 use roadstead_types::digest::Digest;
@@ -80,8 +79,7 @@ pub fn append(
 /// another check.
 pub fn expire(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     name: &RepositoryName,
     tag: &Tag,
 ) -> Result<(), RecordsError> {
@@ -91,11 +89,11 @@ pub fn expire(
     let prefix = keys::history(name, tag);
     let counter = keys::count(TAG_HISTORY_KIND, &prefix);
     let mut next_due = None;
-    let limit = usize::try_from(policy.history_count).unwrap_or(usize::MAX).saturating_add(2);
+    let limit = usize::try_from(entry.gc.history_count).unwrap_or(usize::MAX).saturating_add(2);
     for (key, value) in scan_prefix(transaction, Table::History, &prefix, limit)? {
         let old: Change = decode(Table::History, &value)?;
-        let due = old.time.after(policy.history_age);
-        if due <= now {
+        let due = old.time.after(entry.gc.history_age);
+        if due <= entry.time {
             transaction.remove(Table::History, &key);
             settings::add_to_counter(transaction, &counter, -1)?;
         } else {

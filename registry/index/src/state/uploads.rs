@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::queue::{self, Item};
-use super::settings;
+use super::{Entry, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::command::{
-    CancelUpload, FinishedUpload, GcSettings, HashState, Outcome, RecordUpload, Refusal, Reply, UploadId,
+    CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, Reply, UploadId,
 };
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 use roadstead_types::digest::Digest;
@@ -196,23 +196,26 @@ pub fn end(
     }
 }
 
-pub fn cancel(transaction: &mut Transaction<'_>, now: Time, cancel: &CancelUpload) -> Result<Reply, RecordsError> {
-    let row = match get_unexpired(transaction, now, &cancel.repository, &cancel.upload, cancel.expires)? {
+pub fn cancel(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    cancel: &CancelUpload,
+) -> Result<Reply, RecordsError> {
+    let row = match get_unexpired(transaction, entry.time, &cancel.repository, &cancel.upload, cancel.expires)? {
         Err(refusal) => return Ok(Err(refusal)),
         Ok(row) => row,
     };
-    let policy = settings::gc(transaction)?;
     let (offset, segments) = match row {
         Some(upload) if upload.state != UploadState::Open => return Ok(Err(Refusal::UploadUnknown)),
         Some(upload) if upload.recorded > 0 => {
             let mut canceled = Upload { hash: None, state: UploadState::Cancelled, ..upload };
-            release_segments(transaction, now, &policy, &cancel.upload, &mut canceled)?;
+            release_segments(transaction, entry, &cancel.upload, &mut canceled)?;
             return Ok(Ok(Outcome::Done));
         }
         Some(upload) => (upload.offset, upload.segments),
         None => (0, Vec::new()),
     };
-    objects::condemn(transaction, now, &policy, &segments)?;
+    objects::condemn(transaction, entry, &segments)?;
     let finished = FinishedUpload { upload: cancel.upload.clone(), expected_offset: offset, expires: cancel.expires };
     end(transaction, &cancel.repository, &finished, UploadState::Cancelled)?;
     Ok(Ok(Outcome::Done))
@@ -220,18 +223,13 @@ pub fn cancel(transaction: &mut Transaction<'_>, now: Time, cancel: &CancelUploa
 
 /// Condemns the objects of an upload that has expired or was canceled, a bounded number in each step, and removes its record when it
 /// expires.
-pub fn expire(
-    transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
-    id: &UploadId,
-) -> Result<(), RecordsError> {
+pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, id: &UploadId) -> Result<(), RecordsError> {
     let Some(mut upload) = get(transaction, id)? else { return Ok(()) };
     if settings::level(transaction)? >= SCALE_LEVEL {
-        let has_expired = upload.expires <= now;
+        let has_expired = upload.expires <= entry.time;
         if upload.recorded > 0 && (has_expired || upload.state == UploadState::Cancelled) {
             upload.state = UploadState::Cancelled;
-            release_segments(transaction, now, policy, id, &mut upload)?;
+            release_segments(transaction, entry, id, &mut upload)?;
             if upload.recorded > 0 {
                 return Ok(());
             }
@@ -241,7 +239,7 @@ pub fn expire(
             return Ok(());
         }
     }
-    objects::condemn(transaction, now, policy, &upload.segments)?;
+    objects::condemn(transaction, entry, &upload.segments)?;
     transaction.remove(Table::Uploads, id.0.as_bytes());
     settings::update_counts(transaction, |counts| counts.uploads -= 1)
 }
@@ -249,20 +247,19 @@ pub fn expire(
 /// Condemns the objects of the first segments. If there are more, the queue continues with them.
 fn release_segments(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     id: &UploadId,
     upload: &mut Upload,
 ) -> Result<(), RecordsError> {
     let found = recorded(transaction, id, SEGMENTS_PER_STEP)?;
     upload.recorded = if found.len() < SEGMENTS_PER_STEP { 0 } else { upload.recorded - found.len() };
-    objects::condemn(transaction, now, policy, &std::mem::take(&mut upload.segments))?;
+    objects::condemn(transaction, entry, &std::mem::take(&mut upload.segments))?;
     for (key, segment) in found {
         transaction.remove(Table::UploadSegments, &key);
-        objects::condemn(transaction, now, policy, &[segment])?;
+        objects::condemn(transaction, entry, &[segment])?;
     }
     if upload.recorded > 0 {
-        queue::push(transaction, now, &Item::Upload(id.clone()));
+        queue::push(transaction, entry.time, &Item::Upload(id.clone()));
     }
     save(transaction, id, upload);
     Ok(())

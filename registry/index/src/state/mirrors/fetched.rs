@@ -265,7 +265,7 @@ pub fn forget(
         transaction.remove(Table::Mirrors, &size_key(name, blob));
         pins::unmark(transaction, name, blob)?;
         if was_copy && links::get(transaction, name, blob)?.is_some_and(|link| link.fill.is_some()) {
-            links::remove(transaction, entry.time, entry.gc, name, blob)?;
+            links::remove(transaction, entry, name, blob)?;
         }
     }
     manifest.children.iter().chain([digest]).try_for_each(|part| pins::unmark(transaction, name, part))?;

@@ -15,7 +15,7 @@ use super::super::{Entry, blobs, links, queries};
 use super::{definitions, eviction, fetched, mirror_of, restrictions, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_prefix};
-use roadstead_protocol::command::{GcSettings, HashState, Outcome, Refusal, Reply, UploadId};
+use roadstead_protocol::command::{HashState, Outcome, Refusal, Reply, UploadId};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::mirror::{
     CacheFill, CacheFillLease, CacheFillState, ClaimFill, FinishFill, GetCacheFill, RecordFill,
@@ -214,13 +214,12 @@ fn take(transaction: &mut Transaction<'_>, key: &[u8], fill: &CacheFillRecord) -
 
 pub(super) fn discard(
     transaction: &mut Transaction<'_>,
-    now: Time,
-    policy: &GcSettings,
+    entry: &Entry<'_>,
     key: &[u8],
     fill: &CacheFillRecord,
 ) -> Result<(), RecordsError> {
     let segments = take(transaction, key, fill)?;
-    objects::condemn_as(transaction, now, policy, &segments, true)
+    objects::condemn_as(transaction, entry, &segments, true)
 }
 
 pub fn finish(
@@ -238,7 +237,7 @@ pub fn finish(
     let mut segments = take(transaction, &key, &fill)?;
     segments.push(segment.clone());
     let blob = blobs::Blob { size: fill.size, segments, damaged: false, is_mirrored: true };
-    let known = blobs::store(transaction, entry.time, entry.gc, &lease.digest, blob)?;
+    let known = blobs::store(transaction, entry, &lease.digest, blob)?;
     links::add_fetched(transaction, entry, &lease.repository, &lease.digest, fill.size, fill.id)?;
     if entry.level >= DRAFT_LEVEL && definitions::fetching(transaction, &lease.repository)?.is_err() {
         blobs::pin(transaction, &lease.digest)?;
@@ -254,7 +253,7 @@ pub fn release(
 ) -> Result<Reply, RecordsError> {
     let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
     if is_discarded || fill.offset() == 0 {
-        discard(transaction, entry.time, entry.gc, &key, &fill)?;
+        discard(transaction, entry, &key, &fill)?;
     } else {
         transaction.save(Table::Fills, &key, &CacheFillRecord { holder: 0, until: entry.time, ..fill });
     }
@@ -266,7 +265,7 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, key: &[u8]) 
     let Some(fill) = load::<CacheFillRecord>(transaction, Table::Fills, key)? else { return Ok(()) };
     let due = fill.until.after(ABANDONED_FILL_MS);
     if due <= entry.time {
-        return discard(transaction, entry.time, entry.gc, key, &fill);
+        return discard(transaction, entry, key, &fill);
     }
     transaction.save(Table::Fills, key, &CacheFillRecord { due, ..fill });
     queue::push(transaction, due, &Item::CacheFill { key: key.to_vec().into() });

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use super::super::{blobs, links, queries, scans, settings};
+use super::super::{Entry, blobs, links, queries, scans, settings};
 use super::fills::{self, CacheFillRecord, FILL_KEY};
 use super::{Kind, definitions};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
@@ -73,8 +73,9 @@ pub fn unpinned_blobs(records: &dyn Records) -> Result<Vec<(Digest, Vec<ObjectKe
 /// Removes these blobs, and all fills.
 pub fn remove_lost(transaction: &mut Transaction<'_>, lost: &BTreeSet<Digest>) -> Result<(), RecordsError> {
     let (now, policy) = (settings::clock(transaction)?.time, settings::gc(transaction)?);
+    let entry = Entry::new(transaction.position(), now, &policy, settings::level(transaction)?);
     for (key, fill) in scan_prefix_decoded::<CacheFillRecord>(transaction, Table::Fills, &[FILL_KEY], usize::MAX)? {
-        fills::discard(transaction, now, &policy, &key, &fill)?;
+        fills::discard(transaction, &entry, &key, &fill)?;
     }
     for digest in lost {
         let mut repositories = Vec::new();
@@ -83,7 +84,7 @@ pub fn remove_lost(transaction: &mut Transaction<'_>, lost: &BTreeSet<Digest>) -
             ControlFlow::Continue(())
         })?;
         for name in repositories {
-            links::remove_referenced(transaction, now, &policy, &name, digest)?;
+            links::remove_referenced(transaction, &entry, &name, digest)?;
         }
     }
     Ok(())

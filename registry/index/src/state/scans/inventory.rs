@@ -26,7 +26,7 @@ pub(super) fn record(records: &dyn Records) -> Result<InventoryRecord, RecordsEr
 }
 
 fn condemn(transaction: &mut Transaction<'_>, entry: &Entry<'_>, parts: &mut Vec<Segment>) -> Result<(), RecordsError> {
-    objects::condemn_as(transaction, entry.time, entry.gc, &std::mem::take(parts), true)
+    objects::condemn_as(transaction, entry, &std::mem::take(parts), true)
 }
 
 pub(super) fn change(

@@ -204,7 +204,7 @@ fn save(
     }
     let [old, new] = [before, after].map(|record| record.and_then(|record| record.read.as_ref()));
     if let Some(old) = old.filter(|old| Some(*old) != new) {
-        objects::condemn(transaction, entry.time, entry.gc, &[StoredSbom::from(old.clone()).sbom])?;
+        objects::condemn(transaction, entry, &[StoredSbom::from(old.clone()).sbom])?;
     }
     let [old, new] = [before, after].map(|record| record.map(ScanRecord::state));
     if old != new {
