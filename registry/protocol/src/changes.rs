@@ -12,6 +12,7 @@ use crate::access::caller::Caller;
 use crate::access::pattern::Pattern;
 use crate::command::Condition;
 use crate::gate::SecurityEvent;
+use crate::is_zero;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -123,11 +124,6 @@ pub struct Changed {
     /// What gates in the mode `Warn` would refuse. The registry process adds these to the reply.
     #[serde(skip)]
     pub warnings: Vec<String>,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 /// The most skipped changes that a reply names. Replies are stored for some minutes.

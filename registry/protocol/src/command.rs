@@ -21,6 +21,7 @@ use super::uses::{ForgetImageUsage, RecordPulls, ReportImageUsage};
 use super::worker::WorkerCommand;
 use crate::gate::{Evaluated, GateCommand};
 use crate::image_list::DeleteSelected;
+use crate::is_zero;
 use crate::replication::ReplicationCommand;
 use crate::scan::ScanCommand;
 use roadstead_types::digest::{Algorithm, Digest};
@@ -133,11 +134,6 @@ pub struct GcSettings {
     /// need feature level [`super::feature_level::CHANGES_LEVEL`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub undo: u64,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 impl Default for GcSettings {

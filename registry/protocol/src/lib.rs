@@ -24,3 +24,8 @@ pub mod uses;
 pub mod version;
 pub mod webhook;
 pub mod worker;
+
+/// For `skip_serializing_if`.
+pub fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
+}

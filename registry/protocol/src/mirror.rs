@@ -7,12 +7,12 @@
 mod commands;
 mod queries;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::pattern::{Pattern, PatternVariables, matches_glob};
+use crate::access::pattern::{Pattern, matches_glob};
 pub use commands::{
     CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
 };
@@ -207,8 +207,7 @@ pub fn split_mirror(repository: &RepositoryName) -> Option<(&str, &str)> {
 }
 
 fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
-    let variables = PatternVariables { user: None, groups: &BTreeSet::new() };
-    patterns.is_empty() || patterns.iter().any(|pattern| pattern.matches(repository, variables))
+    patterns.is_empty() || crate::retention::matches_any(patterns, repository)
 }
 
 impl Mirror {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{GcSettings, HashState, StoredSnapshot, UploadId};
 use super::mirror::FetchedState;
+use crate::is_zero;
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::reference::{Reference, Tag};
@@ -330,9 +331,4 @@ pub struct Counts {
     pub deleted_manifests: u64,
     #[serde(default, skip_serializing_if = "is_zero")]
     pub deleted_bytes: u64,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::is_zero;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -82,11 +83,6 @@ pub struct ImageUse {
 /// The most workloads that the list names for an image, and the longest name.
 pub const MAX_NAMED_WORKLOADS: usize = 8;
 pub const MAX_WORKLOAD_NAME_BYTES: usize = 400;
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
 
 /// Lists the clusters that report what they use, sorted by name. Linearizable.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -323,6 +323,27 @@ impl<'a> Transaction<'a> {
         self.put(table, key, encode(record));
     }
 
+    /// Saves a record, or removes it for `None`.
+    pub fn save_or_remove<T: Serialize>(&mut self, table: Table, key: &[u8], record: Option<&T>) {
+        self.change(table, key, record.map(encode));
+    }
+
+    /// Adds `delta` to a counter and returns the new value. At zero, the record is removed.
+    pub fn add_to_counter(&mut self, table: Table, key: &[u8], delta: i64) -> Result<u64, RecordsError> {
+        let after = load::<u64>(self, table, key)?.unwrap_or_default().saturating_add_signed(delta);
+        self.save_or_remove(table, key, (after > 0).then_some(&after));
+        Ok(after)
+    }
+
+    /// Removes the first records whose keys begin with `prefix`, at most `limit`. Returns their number.
+    pub fn remove_prefix(&mut self, table: Table, prefix: &[u8], limit: usize) -> Result<usize, RecordsError> {
+        let found = scan_prefix(self, table, prefix, limit)?;
+        for (key, _) in &found {
+            self.remove(table, key);
+        }
+        Ok(found.len())
+    }
+
     /// Removes a record, and writes nothing if there is none.
     pub fn remove_existing(&mut self, table: Table, key: &[u8]) -> Result<(), RecordsError> {
         if exists(self, table, key)? {

@@ -46,9 +46,7 @@ impl Visible {
     }
 
     fn of(records: &dyn Records, caller: Option<&Caller>) -> Result<Result<Self, Denial>, RecordsError> {
-        let Some(caller) = caller else { return Ok(Ok(Self { caller: None, prefix: String::new() })) };
-        Ok(guard::resolve_caller(records, caller)?
-            .map(|resolved| Self { caller: Some(resolved), prefix: String::new() }))
+        Ok(guard::resolve_optional(records, caller)?.map(|caller| Self { caller, prefix: String::new() }))
     }
 
     fn prefixes(&self) -> VisiblePrefixes {
@@ -157,21 +155,19 @@ impl Query for ListRepositoryDetails {
         };
         if let Some(after) = sorted_after(records, self.order, self.last.as_deref())? {
             let mut items = Vec::new();
-            let next = sorted_page(self.limit, &mut |part| {
-                visible.by_last_push(records, after.as_ref(), &mut |cursor| {
-                    let name: RepositoryName =
-                        queries::parse_key_text(Table::RepositoriesByPush, cursor.name.as_bytes())?;
-                    part.visit(&cursor, || {
-                        if !is_wanted(&name) || !visible.has(&name) {
-                            return Ok(false);
-                        }
-                        let record = repositories::get(records, &name)?;
-                        items.extend(record.map(|record| details(name, &record)).transpose()?);
-                        Ok(true)
-                    })
+            let mut part = SortedPage { limit: self.limit, ..SortedPage::default() };
+            visible.by_last_push(records, after.as_ref(), &mut |cursor| {
+                let name: RepositoryName = queries::parse_key_text(Table::RepositoriesByPush, cursor.name.as_bytes())?;
+                part.visit(&cursor, || {
+                    if !is_wanted(&name) || !visible.has(&name) {
+                        return Ok(false);
+                    }
+                    let record = repositories::get(records, &name)?;
+                    items.extend(record.map(|record| details(name, &record)).transpose()?);
+                    Ok(true)
                 })
             })?;
-            return Ok(Ok(Part { items, next }));
+            return Ok(Ok(Part { items, next: part.into_next() }));
         }
         let (mut items, mut is_full) = (Vec::new(), false);
         let examined = visible.repositories(records, self.last.as_deref(), &mut |name, record| {
@@ -206,6 +202,7 @@ fn sorted_after(
 }
 
 /// Counts what one page of a list sorted by the last push has examined and found.
+#[derive(Default)]
 struct SortedPage {
     limit: usize,
     found: usize,
@@ -216,6 +213,11 @@ struct SortedPage {
 }
 
 impl SortedPage {
+    /// Where the next part starts.
+    fn into_next(self) -> Option<String> {
+        self.last.filter(|_| self.has_more)
+    }
+
     /// Visits a cursor. `add` adds it if it belongs to the list.
     fn visit(&mut self, cursor: &PushCursor, add: impl FnOnce() -> Result<bool, RecordsError>) -> Visited {
         if self.found == self.limit || self.examined == MAX_SCANNED_RECORDS {
@@ -227,16 +229,6 @@ impl SortedPage {
         self.last = Some(cursor.to_string());
         Ok(ControlFlow::Continue(()))
     }
-}
-
-/// Runs a scan, and returns where the next part starts.
-fn sorted_page(
-    limit: usize,
-    scan: &mut dyn FnMut(&mut SortedPage) -> Result<(), RecordsError>,
-) -> Result<Option<String>, RecordsError> {
-    let mut part = SortedPage { limit, found: 0, examined: 0, last: None, has_more: false };
-    scan(&mut part)?;
-    Ok(part.last.filter(|_| part.has_more))
 }
 
 /// Whether a tag was made by a client for the attachments of an image, see [`super::images::attached_tags`].
@@ -261,23 +253,22 @@ impl Query for ListTagDetails {
         let is_wanted = |tag: &str| !is_of_attachment(tag) && tag.to_ascii_lowercase().contains(&contains);
         if let Some(after) = sorted_after(records, self.order, self.last.as_deref())? {
             let (mut items, mut reader) = (Vec::new(), ManifestReader::new(records, name));
-            let next = sorted_page(self.limit, &mut |part| {
-                latest::visit_tags(records, name, after.as_ref(), &mut |cursor| {
-                    if reader.bytes > MAX_PART_MANIFEST_BYTES {
-                        part.limit = part.found;
+            let mut part = SortedPage { limit: self.limit, ..SortedPage::default() };
+            latest::visit_tags(records, name, after.as_ref(), &mut |cursor| {
+                if reader.bytes > MAX_PART_MANIFEST_BYTES {
+                    part.limit = part.found;
+                }
+                part.visit(&cursor, || {
+                    if !is_wanted(cursor.tag()) {
+                        return Ok(false);
                     }
-                    part.visit(&cursor, || {
-                        if !is_wanted(cursor.tag()) {
-                            return Ok(false);
-                        }
-                        let key = [keys::repository(name).as_slice(), cursor.tag().as_bytes()].concat();
-                        let Some(value) = records.get(Table::Tags, &key)? else { return Ok(false) };
-                        items.extend(tag_details(&mut reader, cursor.tag(), &value)?);
-                        Ok(true)
-                    })
+                    let key = [keys::repository(name).as_slice(), cursor.tag().as_bytes()].concat();
+                    let Some(value) = records.get(Table::Tags, &key)? else { return Ok(false) };
+                    items.extend(tag_details(&mut reader, cursor.tag(), &value)?);
+                    Ok(true)
                 })
             })?;
-            return Ok(Lookup::Here(Part { items, next }));
+            return Ok(Lookup::Here(Part { items, next: part.into_next() }));
         }
         let prefix = keys::repository(name);
         let after = self.last.as_ref().map_or_else(Vec::new, |last| keys::successor(last.as_bytes()));

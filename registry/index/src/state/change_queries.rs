@@ -11,13 +11,13 @@ use super::{deleted, queries, tag_history};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded, try_scan};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::access::pattern::PatternVariables;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::{
     DeletedManifest, Event, EventChange, EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent,
     ListDeleted, ListEvents, ListTagsAt, TagsAt,
 };
 use roadstead_protocol::query::{Lookup, Page};
+use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
 
 /// Where the table of events begins and which epoch it is in.
@@ -28,8 +28,7 @@ struct EventLog {
 
 impl EventLog {
     fn open(records: &dyn Records) -> Result<Self, RecordsError> {
-        let epoch = settings::cluster(records)?.map_or(0, |cluster| cluster.epoch);
-        Ok(Self { epoch, clock: settings::clock(records)? })
+        Ok(Self { epoch: settings::epoch(records)?, clock: settings::clock(records)? })
     }
 
     /// The number of an entry's first event that is still stored.
@@ -78,10 +77,8 @@ impl EventFilter<'_> {
         {
             return *is_wanted;
         }
-        let no_names = PatternVariables { user: None, groups: &std::collections::BTreeSet::new() };
         let patterns = &self.query.repositories;
-        let is_wanted = (patterns.is_empty()
-            || patterns.iter().any(|pattern| pattern.matches(repository.as_str(), no_names)))
+        let is_wanted = (patterns.is_empty() || matches_any(patterns, repository.as_str()))
             && self.caller.as_ref().is_none_or(|caller| caller.check(Verb::Pull, repository).is_ok());
         self.last = Some((repository.clone(), is_wanted));
         is_wanted
@@ -187,12 +184,9 @@ impl Query for ListEvents {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let caller = match &self.caller {
-            None => None,
-            Some(caller) => match guard::resolve_caller(records, caller)? {
-                Ok(resolved) => Some(resolved),
-                Err(denial) => return Ok(Err(denial)),
-            },
+        let caller = match guard::resolve_optional(records, self.caller.as_ref())? {
+            Ok(caller) => caller,
+            Err(denial) => return Ok(Err(denial)),
         };
         let log = EventLog::open(records)?;
         let mut filter = EventFilter { query: self, caller, last: None };

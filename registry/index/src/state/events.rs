@@ -78,7 +78,7 @@ fn key(position: u64, repository: &RepositoryName, change: &Change) -> Vec<u8> {
     key
 }
 
-fn add(
+pub fn add(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     repository: &RepositoryName,
@@ -118,18 +118,6 @@ pub fn add_tag(
         None => Change::TagDeleted { tag },
     };
     add(transaction, entry, repository, change, before.copied());
-}
-
-pub fn add_manifest(
-    transaction: &mut Transaction<'_>,
-    entry: &Entry<'_>,
-    repository: &RepositoryName,
-    digest: &Digest,
-    pushed: bool,
-) {
-    let digest = *digest;
-    let change = if pushed { Change::ManifestPushed { digest } } else { Change::ManifestDeleted { digest } };
-    add(transaction, entry, repository, change, None);
 }
 
 pub fn add_security(

@@ -81,9 +81,7 @@ pub fn restarted(
 pub fn remove(transaction: &mut Transaction<'_>, name: &str) -> Result<(), RecordsError> {
     transaction.remove(table(name), &key(name));
     transaction.remove_existing(table(name), &attempts_key(name))?;
-    for (key, _) in scan_prefix(transaction, table(name), &failures_prefix(name), usize::MAX)? {
-        transaction.remove(table(name), &key);
-    }
+    transaction.remove_prefix(table(name), &failures_prefix(name), usize::MAX)?;
     Ok(())
 }
 

@@ -106,7 +106,7 @@ fn add(
         repository.links += 1;
         repository.bytes += size;
     })?;
-    let wanted = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
+    let wanted = unlinked_key(name, digest);
     let references = load(transaction, Table::Counts, &wanted)?.unwrap_or_default();
     if references > 0 {
         transaction.remove(Table::Counts, &wanted);
@@ -181,6 +181,10 @@ fn take_back(
     settings::update_counts(transaction, |counts| counts.deleted_bytes = counts.deleted_bytes.saturating_sub(size))
 }
 
+fn unlinked_key(name: &RepositoryName, digest: &Digest) -> Vec<u8> {
+    keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest))
+}
+
 fn holds_key(name: &RepositoryName, digest: &Digest) -> Vec<u8> {
     keys::count(HOLDS_KIND, &keys::in_repository(name, digest))
 }
@@ -194,8 +198,7 @@ pub fn hold(
 ) -> Result<bool, RecordsError> {
     settings::add_to_counter(transaction, &holds_key(name, digest), 1)?;
     let Some(mut link) = get(transaction, name, digest)? else {
-        let wanted = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
-        settings::add_to_counter(transaction, &wanted, -1)?;
+        settings::add_to_counter(transaction, &unlinked_key(name, digest), -1)?;
         return Ok(false);
     };
     link.references = link.references.saturating_sub(1);
@@ -261,11 +264,7 @@ pub fn reference(
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(mut link) = get(transaction, name, digest)? else {
-        settings::add_to_counter(
-            transaction,
-            &keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest)),
-            1,
-        )?;
+        settings::add_to_counter(transaction, &unlinked_key(name, digest), 1)?;
         return Ok(());
     };
     take_back(transaction, now, name, digest, &mut link)?;
@@ -286,11 +285,7 @@ pub fn unreference(
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(mut link) = get(transaction, name, digest)? else {
-        settings::add_to_counter(
-            transaction,
-            &keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest)),
-            -1,
-        )?;
+        settings::add_to_counter(transaction, &unlinked_key(name, digest), -1)?;
         return Ok(());
     };
     link.references = link.references.saturating_sub(1);
@@ -344,8 +339,7 @@ pub fn references(records: &dyn Records, name: &RepositoryName, digest: &Digest)
     if let Some(link) = get(records, name, digest)? {
         return Ok(link.references);
     }
-    let unlinked = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
-    Ok(load(records, Table::Counts, &unlinked)?.unwrap_or_default())
+    Ok(load(records, Table::Counts, &unlinked_key(name, digest))?.unwrap_or_default())
 }
 
 /// Removes a link although manifests reference it. They lack the blob from then on.
@@ -356,8 +350,7 @@ pub fn remove_referenced(
     digest: &Digest,
 ) -> Result<(), RecordsError> {
     let Some(link) = get(transaction, name, digest)? else { return Ok(()) };
-    let unlinked = keys::count(UNLINKED_REFERENCES_KIND, &keys::in_repository(name, digest));
-    settings::add_to_counter(transaction, &unlinked, link.references.cast_signed())?;
+    settings::add_to_counter(transaction, &unlinked_key(name, digest), link.references.cast_signed())?;
     remove(transaction, entry, name, digest)
 }
 

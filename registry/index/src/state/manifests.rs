@@ -194,7 +194,7 @@ pub fn insert(
         repository.bytes += record.size;
     })?;
     settings::update_counts(transaction, |counts| counts.manifests += 1)?;
-    events::add_manifest(transaction, entry, name, digest, true);
+    events::add(transaction, entry, name, events::Change::ManifestPushed { digest: *digest }, None);
     scans::add_manifest(transaction, entry, (name, digest), record)
 }
 
@@ -309,7 +309,7 @@ pub fn remove(
         let item = Item::Referrers { repository: name.clone(), subject: *digest, after: None };
         queue::push(transaction, referrers_due, &item);
     }
-    events::add_manifest(transaction, entry, name, digest, false);
+    events::add(transaction, entry, name, events::Change::ManifestDeleted { digest: *digest }, None);
     if is_fetched {
         mirrors::fetched::forget(transaction, entry, name, digest, &record)?;
     }

@@ -57,7 +57,7 @@ mod webhooks;
 
 use crate::db::records::{Records, RecordsError, Transaction};
 use dedup::RequestStatus;
-pub use settings::{FIRST_EPOCH, draft, level};
+pub use settings::{FIRST_EPOCH, cluster, draft, level};
 
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
@@ -140,11 +140,6 @@ fn trial<T>(
     change(&mut transaction, &Entry::new(position, time, &gc, level))
 }
 
-/// The cluster that a state belongs to; `None` before the bootstrap.
-pub fn cluster(records: &dyn Records) -> Result<Option<Cluster>, RecordsError> {
-    settings::cluster(records)
-}
-
 /// The index time of the last applied entry.
 pub fn time(records: &dyn Records) -> Result<Time, RecordsError> {
     Ok(settings::clock(records)?.time)
@@ -162,7 +157,7 @@ pub fn begin_restored_epoch(
     settings::begin_epoch(transaction, cluster);
     replications::record_restore(transaction)?;
     if cluster.claim.is_some() {
-        return backups::remove_all(transaction);
+        return backups::remove_missing(transaction, &[]);
     }
     backups::remove_missing(transaction, found_backups)?;
     // The cluster's own backups come last, so that they win over a copy's backup of the same name.
@@ -215,7 +210,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
             }
         }
         Command::MoveTags(moves) => tag_moves::apply(transaction, entry, moves),
-        Command::MountManifest(mount) => images::mount(transaction, entry, mount),
+        Command::MountManifest(mount) => images::mount(transaction, entry, mount, &|_| false),
         Command::Promote(promote) => promotion::apply(transaction, entry, promote),
         Command::DeleteImages(delete) => images::delete(transaction, entry, delete),
         Command::DeleteSelected(delete) => image_list::deletion::apply(transaction, entry, delete),

@@ -8,6 +8,7 @@ use super::{latest, retention, settings, statistics};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load, try_scan};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
+use roadstead_protocol::is_zero;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -27,11 +28,6 @@ pub struct Repository {
     /// The last day whose first size is in [`statistics`]. It spares the other changes of that day a lookup.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub size_day: u64,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 pub fn exists(records: &dyn Records, name: &RepositoryName) -> Result<bool, RecordsError> {

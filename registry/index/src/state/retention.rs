@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::content_hash::{ContentHash, HashCache};
 use super::access::guard::bounds;
-use super::access::invalid;
+use super::access::{delegation, invalid};
 use super::queries::parse_key_text;
 use super::resources::Summary;
 use super::{Entry, replications, repositories};
@@ -85,7 +85,8 @@ pub fn of_repository(records: &dyn Records, repository: &RepositoryName) -> Resu
     for (name, retention) in all(records)?.iter() {
         if matches_any(&retention.repositories, repository.as_str()) {
             let mut retention = retention.clone();
-            if !bounds::reaches(records, ObjectKind::Retention, name, repository.as_str())? {
+            let verbs = delegation::verbs_of(ObjectKind::Retention);
+            if !bounds::have(records, ObjectKind::Retention, name, verbs, repository.as_str())? {
                 (retention.mode, retention.readers) = (Mode::Report, Vec::new());
             }
             found.insert(name.clone(), retention);

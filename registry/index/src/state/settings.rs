@@ -12,6 +12,7 @@ use roadstead_protocol::command::{Bootstrap, GcSettings, Outcome, RaiseLevel, Re
 use roadstead_protocol::feature_level::{
     self, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
+use roadstead_protocol::is_zero;
 use roadstead_protocol::query::{Cluster, Counts};
 use roadstead_types::time::Time;
 
@@ -58,13 +59,14 @@ pub struct ClockRecord {
     pub events_counted_since: u64,
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
-    *number == N::default()
-}
-
+/// The cluster that a state belongs to; `None` before the bootstrap.
 pub fn cluster(records: &dyn Records) -> Result<Option<Cluster>, RecordsError> {
     load(records, Table::Settings, CLUSTER_KEY)
+}
+
+/// 0 before the bootstrap.
+pub fn epoch(records: &dyn Records) -> Result<u64, RecordsError> {
+    Ok(cluster(records)?.map_or(0, |cluster| cluster.epoch))
 }
 
 pub fn is_bootstrapped(records: &dyn Records) -> Result<bool, RecordsError> {
@@ -107,14 +109,7 @@ pub fn update_counts(transaction: &mut Transaction<'_>, change: impl FnOnce(&mut
 
 /// Adds `delta` to a counter in [`Table::Counts`] and returns the new value. At zero, the record is removed.
 pub fn add_to_counter(transaction: &mut Transaction<'_>, key: &[u8], delta: i64) -> Result<u64, RecordsError> {
-    let before: u64 = load(transaction, Table::Counts, key)?.unwrap_or_default();
-    let after = before.saturating_add_signed(delta);
-    if after == 0 {
-        transaction.remove(Table::Counts, key);
-    } else {
-        transaction.save(Table::Counts, key, &after);
-    }
-    Ok(after)
+    transaction.add_to_counter(Table::Counts, key, delta)
 }
 
 pub fn bootstrap(

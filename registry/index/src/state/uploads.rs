@@ -14,6 +14,7 @@ use roadstead_protocol::command::{
     CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, Reply, UploadId,
 };
 use roadstead_protocol::feature_level::SCALE_LEVEL;
+use roadstead_protocol::is_zero;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::Segment;
@@ -35,11 +36,6 @@ pub struct Upload {
     pub hash: Option<HashState>,
     pub expires: Time,
     pub state: UploadState,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &usize) -> bool {
-    *number == 0
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -222,10 +222,6 @@ pub fn forget(
     cluster.images = cluster.images.saturating_sub(listed.len() as u64);
     cluster.revision = entry.position;
     let more = cluster.images > 0;
-    if more {
-        transaction.save(Table::Uses, &cluster_key(name), &cluster);
-    } else {
-        transaction.remove(Table::Uses, &cluster_key(name));
-    }
+    transaction.save_or_remove(Table::Uses, &cluster_key(name), more.then_some(&cluster));
     Ok(Ok(Outcome::Changed(Changed { position: entry.position, more, ..Changed::default() })))
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::groups::Groups;
 use super::pattern::Pattern;
 use super::policy::{Grant, Verb};
+use crate::retention::matches_any;
 use roadstead_config::AnonymousAccess;
 use roadstead_types::time::Time;
 
@@ -91,10 +92,7 @@ pub struct TokenLimits {
 
 impl TokenLimits {
     pub fn allows_listing(&self, repository: &str) -> bool {
-        let no_names = super::pattern::PatternVariables { user: None, groups: &BTreeSet::new() };
-        self.catalog
-            || self.allows(Verb::Pull, repository)
-            || self.listed.iter().any(|pattern| pattern.matches(repository, no_names))
+        self.catalog || self.allows(Verb::Pull, repository) || matches_any(&self.listed, repository)
     }
 
     pub fn allows(&self, verb: Verb, repository: &str) -> bool {

@@ -193,7 +193,7 @@ impl Pattern {
 }
 
 /// Compares two patterns part by part. `results[i][j]` is that of the parts from `i` and `j` on.
-fn compare(first: &[Part], second: &[Part], result: impl Fn(usize, usize, &[Vec<bool>]) -> bool) -> bool {
+fn compare<T>(first: &[T], second: &[T], result: impl Fn(usize, usize, &[Vec<bool>]) -> bool) -> bool {
     let mut results = vec![vec![false; second.len() + 1]; first.len() + 1];
     for i in (0..=first.len()).rev() {
         for j in (0..=second.len()).rev() {
@@ -245,19 +245,13 @@ fn text(part: &Part) -> &str {
 /// Whether there can be a text that both match.
 fn overlaps_component(first: &str, second: &str) -> bool {
     let (first, second) = (first.as_bytes(), second.as_bytes());
-    let mut results = vec![vec![false; second.len() + 1]; first.len() + 1];
-    for i in (0..=first.len()).rev() {
-        for j in (0..=second.len()).rev() {
-            results[i][j] = match (first.get(i), second.get(j)) {
-                (None, None) => true,
-                (Some(b'*'), other) => results[i + 1][j] || (other.is_some() && results[i][j + 1]),
-                (other, Some(b'*')) => results[i][j + 1] || (other.is_some() && results[i + 1][j]),
-                (Some(one), Some(other)) => one == other && results[i + 1][j + 1],
-                (None, Some(_)) | (Some(_), None) => false,
-            };
-        }
-    }
-    results[0][0]
+    compare(first, second, |i, j, rest| match (first.get(i), second.get(j)) {
+        (None, None) => true,
+        (Some(b'*'), other) => rest[i + 1][j] || (other.is_some() && rest[i][j + 1]),
+        (other, Some(b'*')) => rest[i][j + 1] || (other.is_some() && rest[i + 1][j]),
+        (Some(one), Some(other)) => one == other && rest[i + 1][j + 1],
+        (None, Some(_)) | (Some(_), None) => false,
+    })
 }
 
 impl Rules {

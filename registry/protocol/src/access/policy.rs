@@ -7,7 +7,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::VariantArray;
 
-use super::pattern::{Pattern, PatternVariables, matches_glob};
+use super::pattern::{Pattern, matches_glob};
+use crate::retention::matches_any;
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::document::{Definition, Kind};
 
@@ -261,13 +262,8 @@ pub struct WriteOnce {
 }
 
 impl WriteOnce {
-    pub fn protects(&self, repository: &str, tag: &str) -> bool {
-        self.tags.iter().any(|pattern| matches_glob(pattern, tag)) && self.applies_to(repository)
-    }
-
     pub fn applies_to(&self, repository: &str) -> bool {
-        let no_names = PatternVariables { user: None, groups: &BTreeSet::new() };
-        self.repositories.iter().any(|pattern| pattern.matches(repository, no_names))
+        matches_any(&self.repositories, repository)
     }
 }
 

@@ -98,10 +98,7 @@ fn replace(
     }
     access.administrators = administrators;
     save_counters(transaction, &access);
-    match after {
-        Some(account) => transaction.save(Table::Accounts, name.as_bytes(), account),
-        None => transaction.remove(Table::Accounts, name.as_bytes()),
-    }
+    transaction.save_or_remove(Table::Accounts, name.as_bytes(), after);
     Ok(Ok(()))
 }
 

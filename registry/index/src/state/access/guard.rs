@@ -124,6 +124,14 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
     Ok(Ok(resolved))
 }
 
+/// Like [`resolve_caller`]. `None` is an administrator on the host.
+pub fn resolve_optional(
+    records: &dyn Records,
+    caller: Option<&Caller>,
+) -> Result<Result<Option<ResolvedCaller>, Denial>, RecordsError> {
+    Ok(caller.map(|caller| resolve_caller(records, caller)).transpose()?.transpose())
+}
+
 /// Looks up a person without an account, who has authenticated with a token.
 fn resolve_external_user(
     records: &dyn Records,
@@ -280,14 +288,4 @@ impl ResolvedCaller {
             self.check_administrator()
         }
     }
-}
-
-/// Authorizes a query of a repository.
-pub fn authorize_query(
-    records: &dyn Records,
-    caller: &Caller,
-    verb: Verb,
-    repository: &RepositoryName,
-) -> Result<Result<(), Denial>, RecordsError> {
-    Ok(resolve_caller(records, caller)?.and_then(|resolved| resolved.check(verb, repository)))
 }

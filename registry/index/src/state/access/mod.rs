@@ -32,6 +32,7 @@ use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SCALE_LEVEL;
+use roadstead_protocol::is_zero;
 use roadstead_types::time::Time;
 
 const ACCESS_KEY: &[u8] = b"access";
@@ -59,11 +60,6 @@ pub struct AccessCounters {
     /// The hash of the token that creates the first administrator, and when it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<(Bytes, Time)>,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
 }
 
 pub fn load_counters(records: &dyn Records) -> Result<AccessCounters, RecordsError> {
@@ -123,7 +119,7 @@ pub fn change(
         }
         AccessChange::PutSession(put) => sessions::put(transaction, entry, put),
         AccessChange::RenewSession { id, step } => sessions::renew(transaction, entry, id, *step),
-        AccessChange::DeleteSession { id } => sessions::delete(transaction, id),
+        AccessChange::DeleteSession { id } => sessions::end(transaction, id).map(|()| Ok(Outcome::Done)),
         AccessChange::SuspendExternalUser { subject } => people::suspend(transaction, subject),
         AccessChange::PutMirror { name, mirror, managed_by } => {
             mirrors::definitions::put(transaction, entry, name, mirror, managed_by)

@@ -10,6 +10,7 @@ use super::accounts::{self, Account};
 use super::guard::ResolvedCaller;
 use super::tokens::Token;
 use super::{authors, guard, issuers, keys, load_counters, people, policies, quotas, tokens};
+use crate::db::keys::successor;
 use crate::db::records::{Records, RecordsError, Table, decode, go_on_if};
 use crate::state::query::{ManifestCache, Query, RepositoryQuery};
 use roadstead_protocol::access::authorize::DecisionReason;
@@ -83,23 +84,15 @@ impl Query for GetToken {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(token) = tokens::get(records, &self.id)? else { return Ok(None) };
-        if has_own_record(&token.account) {
-            let person = people::get(records, &token.account)?;
-            return Ok(person.map(|person| TokenCredentials {
-                kind: AccountKind::User,
-                is_disabled: false,
-                ends: token.expires.into_iter().chain([person.ends()]).min(),
-                account: token.account,
-                hash: token.hash,
-                limits: token.limits,
-                last_used: token.last_used,
-            }));
-        }
-        let Some(account) = accounts::get(records, &token.account)? else { return Ok(None) };
-        Ok(Some(TokenCredentials {
-            kind: account.kind,
-            is_disabled: account.is_disabled,
-            ends: token.expires.into_iter().chain(account.expires).min(),
+        let owner = if has_own_record(&token.account) {
+            people::get(records, &token.account)?.map(|person| (AccountKind::User, false, Some(person.ends())))
+        } else {
+            accounts::get(records, &token.account)?.map(|account| (account.kind, account.is_disabled, account.expires))
+        };
+        Ok(owner.map(|(kind, is_disabled, ends)| TokenCredentials {
+            kind,
+            is_disabled,
+            ends: token.expires.into_iter().chain(ends).min(),
             account: token.account,
             hash: token.hash,
             limits: token.limits,
@@ -319,7 +312,7 @@ impl<Q: RepositoryQuery> Query for AuthorizedQuery<Q> {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let (verb, repository) = self.query.required_permission();
-        match guard::authorize_query(records, &self.caller, verb, repository)? {
+        match guard::resolve_caller(records, &self.caller)?.and_then(|resolved| resolved.check(verb, repository)) {
             Ok(()) => self.query.answer(records).map(Ok),
             Err(denial) => Ok(Err(denial)),
         }
@@ -404,10 +397,7 @@ impl Query for VisibleRepositories {
             Ok(resolved) => resolved,
             Err(denial) => return Ok(Err(denial)),
         };
-        let mut after = self.last.clone().unwrap_or_default().into_bytes();
-        if self.last.is_some() {
-            after.push(0);
-        }
+        let after = self.last.as_ref().map_or_else(Vec::new, |last| successor(last.as_bytes()));
         let (mut page, mut visited) = (VisiblePage { items: Vec::new(), more: false, examined: None }, 0);
         for prefix in resolved.visible_prefixes().iter() {
             let from = after.as_slice().max(prefix.as_bytes());

@@ -13,9 +13,7 @@ use super::super::queue::{self, Item};
 use super::super::{Entry, blobs, links, manifests};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use crate::db::keys;
-use crate::db::records::{
-    Records, RecordsError, Table, Transaction, load, prefix_end, scan_keys, scan_named, scan_prefix,
-};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end, scan_keys, scan_named};
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_types::digest::Digest;
@@ -257,9 +255,7 @@ fn count_digest(
     size: u64,
 ) -> Result<Option<Usage>, RecordsError> {
     let key = digest_count_key(record.id, share, digest);
-    let references: u64 = load(transaction, Table::Usage, &key)?.unwrap_or_default();
-    transaction.save(Table::Usage, &key, &(references + 1));
-    if references > 0 {
+    if transaction.add_to_counter(Table::Usage, &key, 1)? > 1 {
         return Ok(None);
     }
     change(transaction, record, share, |usage| usage.bytes += size).map(Some)
@@ -274,11 +270,7 @@ fn change(
     let key = usage_key(SHARE_USAGE_KEY, record.id, share);
     let mut usage: Usage = load(transaction, Table::Usage, &key)?.unwrap_or_default();
     change(&mut usage);
-    if usage == Usage::default() {
-        transaction.remove(Table::Usage, &key);
-    } else {
-        transaction.save(Table::Usage, &key, &usage);
-    }
+    transaction.save_or_remove(Table::Usage, &key, (usage != Usage::default()).then_some(&usage));
     Ok(usage)
 }
 
@@ -337,11 +329,8 @@ pub fn count_step(
 /// Deletes some of the usage records of a deleted quota.
 pub fn delete_usage_step(transaction: &mut Transaction<'_>, entry: &Entry<'_>, id: u64) -> Result<(), RecordsError> {
     for kind in [DIGEST_COUNT_KEY, SHARE_USAGE_KEY] {
-        let found = scan_prefix(transaction, Table::Usage, &usage_key(kind, id, ""), QUOTA_STEP_RECORDS)?;
-        for (key, _) in &found {
-            transaction.remove(Table::Usage, key);
-        }
-        if found.len() == QUOTA_STEP_RECORDS {
+        let removed = transaction.remove_prefix(Table::Usage, &usage_key(kind, id, ""), QUOTA_STEP_RECORDS)?;
+        if removed == QUOTA_STEP_RECORDS {
             queue::push(transaction, entry.time, &Item::ForgetQuota { id });
             return Ok(());
         }

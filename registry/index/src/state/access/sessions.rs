@@ -139,18 +139,13 @@ pub fn renew(
     Ok(Ok(Outcome::Done))
 }
 
-/// Ends a session. Ending it twice is no error.
-pub fn delete(transaction: &mut Transaction<'_>, id: &str) -> Result<Reply, RecordsError> {
-    end(transaction, id)?;
-    Ok(Ok(Outcome::Done))
-}
-
 /// Ends all sessions of a person.
 pub fn end_all(transaction: &mut Transaction<'_>, subject: &str, now: Time) -> Result<(), RecordsError> {
     of_person(transaction, subject, now)?.iter().try_for_each(|session| end(transaction, &session.id))
 }
 
-fn end(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsError> {
+/// Ends a session. Ending it twice is no error.
+pub fn end(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsError> {
     if let Some(session) = load::<Session>(transaction, Table::Sessions, id.as_bytes())? {
         queue::remove(transaction, session.last_end(), &Item::Session { id: id.to_owned() });
         transaction.remove(Table::Sessions, id.as_bytes());

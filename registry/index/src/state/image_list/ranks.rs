@@ -216,11 +216,7 @@ fn update(
     if before == after {
         return Ok(false);
     }
-    let own_key = key(name, RANK_KIND, &keys::digest(digest));
-    match &after {
-        Some(rank) => transaction.save(Table::ImageRanks, &own_key, rank),
-        None => transaction.remove(Table::ImageRanks, &own_key),
-    }
+    transaction.save_or_remove(Table::ImageRanks, &key(name, RANK_KIND, &keys::digest(digest)), after.as_ref());
     let both = [before.as_ref(), after.as_ref()];
     for &order in ImageOrder::VARIANTS {
         let [old, new] =

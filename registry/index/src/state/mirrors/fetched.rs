@@ -170,7 +170,7 @@ pub fn track(
         usage.manifests += 1;
         usage.bytes += size;
     })?;
-    Ok(usage::count(transaction, &Kind::Repository.key(name.as_str().as_bytes()), 1)? == 1)
+    Ok(transaction.add_to_counter(Table::Mirrors, &Kind::Repository.key(name.as_str().as_bytes()), 1)? == 1)
 }
 
 /// The record of a tag, unless another check was recorded since the upstream was asked.
@@ -273,7 +273,7 @@ pub fn forget(
     if entry.level >= DRAFT_LEVEL {
         transaction.remove(Table::Mirrors, &attachments_key(name, digest));
     }
-    usage::count(transaction, &Kind::Repository.key(name.as_str().as_bytes()), -1)?;
+    transaction.add_to_counter(Table::Mirrors, &Kind::Repository.key(name.as_str().as_bytes()), -1)?;
     usage::update(transaction, mirror_of(name), |usage| {
         usage.manifests = usage.manifests.saturating_sub(1);
         usage.bytes = usage.bytes.saturating_sub(manifest.size);

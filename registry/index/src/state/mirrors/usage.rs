@@ -28,17 +28,6 @@ pub fn update(
     Ok(())
 }
 
-/// Adds `delta` to a counter and returns the new value. At zero, the record is removed.
-pub(super) fn count(transaction: &mut Transaction<'_>, key: &[u8], delta: i64) -> Result<u64, RecordsError> {
-    let after = load::<u64>(transaction, Table::Mirrors, key)?.unwrap_or_default().saturating_add_signed(delta);
-    if after == 0 {
-        transaction.remove(Table::Mirrors, key);
-    } else {
-        transaction.save(Table::Mirrors, key, &after);
-    }
-    Ok(after)
-}
-
 fn links_key(repository: &RepositoryName, digest: &Digest) -> Vec<u8> {
     Kind::BlobLinks.key(&[mirror_of(repository).as_bytes(), &[0], &keys::digest(digest)].concat())
 }
@@ -50,7 +39,7 @@ pub fn add_link(
     digest: &Digest,
     size: u64,
 ) -> Result<(), RecordsError> {
-    if count(transaction, &links_key(repository, digest), 1)? > 1 {
+    if transaction.add_to_counter(Table::Mirrors, &links_key(repository, digest), 1)? > 1 {
         return Ok(());
     }
     update(transaction, mirror_of(repository), |usage| usage.bytes += size)
@@ -62,7 +51,7 @@ pub fn remove_link(
     digest: &Digest,
     size: u64,
 ) -> Result<(), RecordsError> {
-    if count(transaction, &links_key(repository, digest), -1)? > 0 {
+    if transaction.add_to_counter(Table::Mirrors, &links_key(repository, digest), -1)? > 0 {
         return Ok(());
     }
     update(transaction, mirror_of(repository), |usage| usage.bytes = usage.bytes.saturating_sub(size))

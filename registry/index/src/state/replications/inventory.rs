@@ -34,7 +34,7 @@ fn read<T>(
     scope: &InventoryScope,
     answer: impl FnOnce(Reader<'_>) -> Result<T, RecordsError>,
 ) -> Result<AuthorizedAnswer<T>, RecordsError> {
-    match scope.caller.as_ref().map(|caller| guard::resolve_caller(records, caller)).transpose()?.transpose() {
+    match guard::resolve_optional(records, scope.caller.as_ref())? {
         Ok(caller) => answer(Reader { records, scope, caller }).map(Ok),
         Err(denial) => Ok(Err(denial)),
     }

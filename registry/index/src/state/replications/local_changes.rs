@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{DELETION_KIND, Scope, follows_events, item_key, scope_of};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load, scan_prefix};
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 use crate::state::access::policies;
 use crate::state::tags::{self, Copied, TagRecord};
 use crate::state::{Entry, tag_history, undo};
@@ -109,9 +109,7 @@ pub fn add_manifest(
 ) -> Result<(), RecordsError> {
     let Some(Scope { created, .. }) = Scope::of_entry(transaction, entry, name)? else { return Ok(()) };
     let attached = item_key(created, DELETION_KIND, name, &digest.to_string().replace(':', "-"));
-    for (key, _) in scan_prefix(transaction, Table::Replications, &attached, MAX_TAG_MOVES)? {
-        transaction.remove(Table::Replications, &key);
-    }
+    transaction.remove_prefix(Table::Replications, &attached, MAX_TAG_MOVES)?;
     transaction.remove_existing(Table::Replications, &item_key(created, DELETION_KIND, name, digest))
 }
 

@@ -15,7 +15,7 @@ use super::queue::{self, Item};
 use super::retention::knowledge;
 use super::{Entry, mirrors, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named, scan_prefix};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
@@ -86,10 +86,6 @@ fn awaits_sync(record: &ReplicationRecord) -> bool {
     record.synced.is_none() || record.failed_syncs > 0 || record.requests.contains_key(&Task::Sync)
 }
 
-fn epoch(records: &dyn Records) -> Result<u64, RecordsError> {
-    Ok(settings::cluster(records)?.map_or(0, |cluster| cluster.epoch))
-}
-
 fn scopes(records: &dyn Records) -> Result<Vec<Scope>, RecordsError> {
     Ok(load(records, Table::Settings, SCOPES_KEY)?.unwrap_or_default())
 }
@@ -113,7 +109,7 @@ pub fn follows_events(records: &dyn Records, name: &RepositoryName) -> Result<bo
 
 /// Lower levels do not store when they were restored. For them, the time of raising the level counts.
 pub fn record_restore(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
-    if settings::level(transaction)? < DRAFT_LEVEL || epoch(transaction)? == settings::FIRST_EPOCH {
+    if settings::level(transaction)? < DRAFT_LEVEL || settings::epoch(transaction)? == settings::FIRST_EPOCH {
         return Ok(());
     }
     let time = settings::clock(transaction)?.time;
@@ -132,7 +128,8 @@ pub fn change(
 ) -> Result<Reply, RecordsError> {
     match (change, get(transaction, name)?) {
         (ReplicationChange::Put(new), Some(before))
-            if before.replication == **new && (before.epoch == epoch(transaction)? || before.finished.is_some()) => {}
+            if before.replication == **new
+                && (before.epoch == settings::epoch(transaction)? || before.finished.is_some()) => {}
         (ReplicationChange::Delete, Some(record)) => {
             detach(transaction, entry, name, record.created)?;
             for task in [Task::Sync, Task::Diff, Task::Finish] {
@@ -199,7 +196,8 @@ fn put(
         }
     }
     // The lease and the reports were for the earlier definition.
-    let mut record = ReplicationRecord::new(replication.clone(), entry.position, entry.time, epoch(transaction)?);
+    let mut record =
+        ReplicationRecord::new(replication.clone(), entry.position, entry.time, settings::epoch(transaction)?);
     record.restored = load(transaction, Table::Settings, RESTORED_KEY)?;
     if let Some(ReplicationRecord { created, misses, mut following, replication: earlier, .. }) = before {
         // Without its checkpoint, a follower would not notice that its source has gone back.
@@ -262,11 +260,7 @@ fn detach(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str, crea
 
 /// Removes some deletions and misses, and queues the next step.
 pub fn forget(transaction: &mut Transaction<'_>, now: Time, created: u64) -> Result<(), RecordsError> {
-    let found = scan_prefix(transaction, Table::Replications, &items(created, &[]), FORGOTTEN_PER_STEP)?;
-    for (key, _) in &found {
-        transaction.remove(Table::Replications, key);
-    }
-    if found.len() == FORGOTTEN_PER_STEP {
+    if transaction.remove_prefix(Table::Replications, &items(created, &[]), FORGOTTEN_PER_STEP)? == FORGOTTEN_PER_STEP {
         queue::push(transaction, now, &Item::ForgetReplication { created });
     }
     Ok(())

@@ -27,12 +27,8 @@ struct Knowledge {
     has_gap: bool,
 }
 
-fn epoch(records: &dyn Records) -> Result<u64, RecordsError> {
-    Ok(settings::cluster(records)?.map_or(0, |cluster| cluster.epoch))
-}
-
 fn current(records: &dyn Records) -> Result<Option<Knowledge>, RecordsError> {
-    let (known, epoch) = (load::<Knowledge>(records, Table::Settings, KNOWLEDGE_KEY)?, epoch(records)?);
+    let (known, epoch) = (load::<Knowledge>(records, Table::Settings, KNOWLEDGE_KEY)?, settings::epoch(records)?);
     Ok(known.filter(|known| known.epoch == epoch))
 }
 
@@ -55,7 +51,7 @@ pub fn restarted(records: &dyn Records, level: u32, now: Time) -> Result<Time, R
 
 /// Called when the feature level is put in force. Pulls were recorded before, but not when workloads stopped.
 pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), RecordsError> {
-    let epoch = epoch(transaction)?;
+    let epoch = settings::epoch(transaction)?;
     let is_complete = epoch <= 1 && usage::clusters(transaction)?.is_empty();
     let since = pulls::since(transaction)?.filter(|_| is_complete).unwrap_or(now);
     transaction.save(Table::Settings, KNOWLEDGE_KEY, &Knowledge { epoch, since, has_gap: false });
@@ -64,7 +60,7 @@ pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), Records
 
 pub fn resume(transaction: &mut Transaction<'_>, now: Time) -> Result<Reply, RecordsError> {
     if current(transaction)?.is_none() {
-        let known = Knowledge { epoch: epoch(transaction)?, since: now, has_gap: false };
+        let known = Knowledge { epoch: settings::epoch(transaction)?, since: now, has_gap: false };
         transaction.save(Table::Settings, KNOWLEDGE_KEY, &known);
     }
     Ok(Ok(Outcome::Done))

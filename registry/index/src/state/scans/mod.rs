@@ -198,10 +198,7 @@ fn save(
     let [old, new] = [before, after].map(|record| record.map(|record| record.keys(digest)).unwrap_or_default());
     old.iter().filter(|key| !new.contains(key)).for_each(|key| transaction.remove(Table::Scans, key));
     new.iter().filter(|key| !old.contains(key)).for_each(|key| transaction.put(Table::Scans, key, Bytes::new()));
-    match after {
-        Some(record) => transaction.save(Table::Scans, &Kind::Record.key(digest), record),
-        None => transaction.remove(Table::Scans, &Kind::Record.key(digest)),
-    }
+    transaction.save_or_remove(Table::Scans, &Kind::Record.key(digest), after);
     let [old, new] = [before, after].map(|record| record.and_then(|record| record.read.as_ref()));
     if let Some(old) = old.filter(|old| Some(*old) != new) {
         objects::condemn(transaction, entry, &[StoredSbom::from(old.clone()).sbom])?;

@@ -28,8 +28,7 @@ pub(super) struct Pullable(Option<ResolvedCaller>);
 
 impl Pullable {
     pub fn of(records: &dyn Records, caller: Option<&Caller>) -> Result<AuthorizedAnswer<Self>, RecordsError> {
-        let resolved = caller.map(|caller| guard::resolve_caller(records, caller)).transpose()?;
-        Ok(resolved.transpose().map(Self))
+        Ok(guard::resolve_optional(records, caller)?.map(Self))
     }
 
     pub fn is_everything(&self) -> bool {

@@ -34,7 +34,7 @@ impl ResolvedScope {
             one.chars().zip(other.chars()).map_while(|(one, other)| (one == other).then_some(one)).collect()
         };
         let prefix = patterns.iter().flat_map(|pattern| pattern.prefixes(no_names)).reduce(common).unwrap_or_default();
-        let caller = caller.as_ref().map(|caller| guard::resolve_caller(records, caller)).transpose()?.transpose();
+        let caller = guard::resolve_optional(records, caller.as_ref())?;
         Ok(caller.map(|caller| Self { caller, patterns: patterns.iter().cloned().collect(), prefix }))
     }
 

@@ -35,10 +35,6 @@ impl Bound {
         repository_admins.into_iter().map(load).collect()
     }
 
-    pub fn of(records: &dyn Records, kind: ObjectKind, name: &str) -> Result<Vec<Self>, RecordsError> {
-        Self::all(records, authors::repository_admins_of(records, kind, name)?)
-    }
-
     /// `Some(true)` if the repository administrator has a permission, `Some(false)` if a rule denies it, and `None` if nothing allows it.
     fn ruling(&self, verb: Verb, repository: &str) -> Option<bool> {
         if let Some(reach) = &self.author.last_reach {
@@ -53,11 +49,6 @@ impl Bound {
     }
 }
 
-/// Whether a retention policy may act in a repository.
-pub fn reaches(records: &dyn Records, kind: ObjectKind, name: &str, repository: &str) -> Result<bool, RecordsError> {
-    have(records, kind, name, super::super::delegation::verbs_of(kind), repository)
-}
-
 /// Whether all repository administrators behind an object have some verbs in a repository.
 pub fn have(
     records: &dyn Records,
@@ -67,7 +58,7 @@ pub fn have(
     repository: &str,
 ) -> Result<bool, RecordsError> {
     let has_all = |bound: &Bound| verbs.iter().all(|verb| bound.ruling(verb, repository) == Some(true));
-    Ok(Bound::of(records, kind, name)?.iter().all(has_all))
+    Ok(Bound::all(records, authors::repository_admins_of(records, kind, name)?)?.iter().all(has_all))
 }
 
 impl ResolvedCaller {
