@@ -6,7 +6,7 @@ pub mod fields;
 use askama::Template;
 use axum::extract::Path;
 use axum::routing::get;
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 
@@ -129,16 +129,16 @@ pub fn routes<R: ResourcePages>() -> Router {
         .route(&path("/delete"), named("delete").post(delete::<R>))
 }
 
-async fn list<R: ResourcePages>(Extension(context): PageExtension) -> PageResult {
+async fn list<R: ResourcePages>(context: PageExtension) -> PageResult {
     R::list_page(&context, context.call(R::list()).await?.0)
 }
 
-async fn show<R: ResourcePages>(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn show<R: ResourcePages>(context: PageExtension, Path(name): Path<String>) -> PageResult {
     R::object_page(&context, context.call(R::get(&name)).await?).await
 }
 
 /// Saves, tries, or switches the view. A refusal is shown beside what the reader has typed.
-async fn save<R: ResourcePages>(Extension(context): PageExtension, Form(values): Form<Fields>) -> PageResult {
+async fn save<R: ResourcePages>(context: PageExtension, Form(values): Form<Fields>) -> PageResult {
     let request = R::list();
     context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
     let form = DocumentForm::of(values);
@@ -167,8 +167,8 @@ async fn take_step<R: ResourcePages>(context: &PageContext, mut form: DocumentFo
             DocumentForm { text, is_form: false, ..form }.unsaved_page::<R>(context, "", "")
         }
         "switch" => {
-            let values = editor::values_of::<R>(&form.read()?)
-                .ok_or_else(|| invalid_field(Frame::new(context).language.texts().only_yaml))?;
+            let values =
+                editor::values_of::<R>(&form.read()?).ok_or_else(|| invalid_field(context.texts().only_yaml))?;
             DocumentForm { values, is_form: true, ..form }.unsaved_page::<R>(context, "", "")
         }
         _ => match context.call(R::get(&form.name)).await {
@@ -178,7 +178,7 @@ async fn take_step<R: ResourcePages>(context: &PageContext, mut form: DocumentFo
     }
 }
 
-async fn delete<R: ResourcePages>(Extension(context): PageExtension, Form(values): Form<Fields>) -> PageResult {
+async fn delete<R: ResourcePages>(context: PageExtension, Form(values): Form<Fields>) -> PageResult {
     let form = DocumentForm::of(values);
     if let Some(page) = R::ask_before_deletion(&context, &form).await? {
         return page;
@@ -242,7 +242,7 @@ struct ConnectionTests<'c> {
 
 /// The HTML of a trial that has sent requests.
 pub fn connection_tests(context: &PageContext, tests: &[ConnectionTest]) -> Result<String, PageError> {
-    render(&ConnectionTests { t: Frame::new(context).language.texts(), tests })
+    render(&ConnectionTests { t: context.texts(), tests })
 }
 
 fn yaml(document: &impl Serialize) -> Result<String, PageError> {

@@ -3,10 +3,10 @@
 use std::sync::LazyLock;
 
 use http::HeaderMap;
-use http::header::{ACCEPT_LANGUAGE, HeaderValue, REFERER};
+use http::header::{HeaderValue, REFERER};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
+use super::cookies::{NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
 use super::forms::own_path;
 use super::texts::{Language, fill};
 use super::{PageContext, PageError, assets};
@@ -16,7 +16,6 @@ use roadstead_api::StoredKinds;
 use roadstead_api::stored::KindList;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -151,10 +150,7 @@ impl Frame {
     }
 
     pub fn new(context: &PageContext) -> Self {
-        let (headers, uri) = (&*context.headers, &context.page.uri);
-        let accepted = headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let chosen = cookie(headers, LANGUAGE_COOKIE).and_then(Language::from_tag);
-        let language = chosen.unwrap_or_else(|| Language::negotiate(accepted));
+        let (headers, uri, language) = (&*context.headers, &context.page.uri, context.language());
         // A page that a form returned has no address of its own, so its links lead back to the form.
         let address = if context.page.method.is_safe() {
             uri.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string)
@@ -285,11 +281,6 @@ pub fn query<const N: usize>(parameters: [(&str, &str); N]) -> String {
 /// A digest as people compare it.
 pub fn short(digest: &str) -> String {
     digest.chars().take("sha256:".len() + 12).collect()
-}
-
-/// The same for a parsed one.
-pub fn short_digest(digest: &Digest) -> String {
-    short(&digest.to_string())
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The guides of the manual that are about the web UI. They are in the binary, so they match its version and need no other host.
 
 use askama::Template;
-use axum::Extension;
 use axum::extract::Path;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
@@ -127,7 +126,7 @@ struct HelpPage {
     guide: &'static Guide,
 }
 
-pub async fn show(Extension(context): PageExtension, Path(path): Path<String>) -> PageResult {
+pub async fn show(context: PageExtension, Path(path): Path<String>) -> PageResult {
     let (guide, frame) = (GUIDES.iter().find(|guide| guide.path == path).ok_or_else(not_found)?, Frame::new(&context));
     page(&HelpPage { t: frame.language.texts(), guide, frame })
 }

@@ -6,7 +6,7 @@ use askama::Template;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Redirect};
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use http::header::{HeaderValue, SET_COOKIE};
 use serde::Deserialize;
 
@@ -14,7 +14,7 @@ use super::cookies::{self, PENDING_LOGIN_COOKIE, cookie, set_cookie};
 use super::forms::{go_to, own_path};
 use super::frame::Frame;
 use super::texts::{Texts, fill};
-use super::{PageContext, PageError, PageExtension, PageResult, page};
+use super::{PageContext, PageExtension, PageResult, page};
 use crate::api_error::ApiError;
 use crate::login::authenticate::session::NewSession;
 use crate::login::authenticate::{AuthError, Credentials};
@@ -68,20 +68,20 @@ pub struct Next {
     next: String,
 }
 
-async fn show(Extension(context): PageExtension, Query(Next { next }): Query<Next>) -> PageResult {
+async fn show(context: PageExtension, Query(Next { next }): Query<Next>) -> PageResult {
     login_page(&context, next, None).await
 }
 
-async fn login_page(context: &PageContext, next: String, error: Option<fn(&Texts) -> &'static str>) -> PageResult {
+async fn login_page(context: &PageContext, next: String, error: Option<&'static str>) -> PageResult {
     let app = &context.request.app;
     let frame = Frame::new(context);
     let t = frame.language.texts();
     let names = app.auth.page_login(&app.index).providers().await.map_err(ApiError::from)?;
     let provider = |name: String| (with_next(&format!("/-/login/{name}"), &next), fill(t.log_in_with, &name));
-    let first = app.index.query(GetFirstAdministratorStatus).await.map_err(ApiError::from)?;
+    let first = app.index.query(GetFirstAdministratorStatus).await?;
     page(&LoginPage {
         providers: names.into_iter().map(provider).collect(),
-        error: error.map(|text| text(t)),
+        error,
         is_private: context.page.origin.is_private(),
         is_new: first.administrators == 0,
         next,
@@ -98,14 +98,14 @@ struct LoginForm {
     next: String,
 }
 
-async fn log_in(Extension(context): PageExtension, Form(form): Form<LoginForm>) -> PageResult {
+async fn log_in(context: PageExtension, Form(form): Form<LoginForm>) -> PageResult {
     let LoginForm { name, password, next } = form;
     if !context.page.origin.is_private() {
         return login_page(&context, next, None).await;
     }
     match check_password(&context, name.trim(), password).await {
         Ok(caller) => start(&context, session_of(caller, &context), &next).await,
-        Err(AuthError::Wrong) => login_page(&context, next, Some(|t| t.wrong_password)).await,
+        Err(AuthError::Wrong) => login_page(&context, next, Some(context.texts().wrong_password)).await,
         Err(error) => Err(ApiError::from(error).into()),
     }
 }
@@ -157,7 +157,7 @@ async fn start(context: &PageContext, session: NewSession, next: &str) -> PageRe
     go_to(next, cookies::set_session(Some(&secret), context.page.origin.is_https()))
 }
 
-async fn log_out(Extension(context): PageExtension) -> PageResult {
+async fn log_out(context: PageExtension) -> PageResult {
     if let Some(id) = &context.request.caller.session {
         let app = &context.request.app;
         app.auth.end_session(&app.index, id).await.map_err(ApiError::from)?;
@@ -170,11 +170,7 @@ fn callback(context: &PageContext) -> String {
 }
 
 /// Redirects to the OIDC provider.
-async fn begin(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Query(Next { next }): Query<Next>,
-) -> PageResult {
+async fn begin(context: PageExtension, Path(name): Path<String>, Query(Next { next }): Query<Next>) -> PageResult {
     let app = &context.request.app;
     let next = own_path(&next).to_owned();
     let (address, pending) =
@@ -186,7 +182,7 @@ async fn begin(
 }
 
 /// The provider has sent the browser back.
-async fn complete(Extension(context): PageExtension) -> PageResult {
+async fn complete(context: PageExtension) -> PageResult {
     let app = &context.request.app;
     let pending = cookie(&context.headers, PENDING_LOGIN_COOKIE).and_then(PendingLogin::parse);
     let lost = || ApiError::from(crate::login::page_login::PageLoginError::State);
@@ -201,11 +197,10 @@ async fn complete(Extension(context): PageExtension) -> PageResult {
 }
 
 /// Creates the first administrator, who is logged in then.
-async fn take_first(Extension(context): PageExtension, Form(form): Form<FirstAdminBody>) -> PageResult {
+async fn take_first(context: PageExtension, Form(form): Form<FirstAdminBody>) -> PageResult {
     let take = FirstAdminBody { token: form.token.trim().to_owned(), name: form.name.trim().to_owned(), ..form };
     let (name, password) = (take.name.clone(), take.password.clone());
     context.send(CreateFirstAdmin {}, take).await?;
-    let caller =
-        check_password(&context, &name, password).await.map_err(|error| PageError::from(ApiError::from(error)))?;
+    let caller = check_password(&context, &name, password).await.map_err(ApiError::from)?;
     start(&context, session_of(caller, &context), "/").await
 }

@@ -16,6 +16,7 @@ pub(crate) mod questions;
 pub(crate) mod texts;
 
 use std::io::Write;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use askama::Template;
@@ -27,8 +28,8 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{
-    ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, ORIGIN,
-    SET_COOKIE, VARY,
+    ACCEPT, ACCEPT_ENCODING, ACCEPT_LANGUAGE, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderName,
+    HeaderValue, ORIGIN, SET_COOKIE, VARY,
 };
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
@@ -41,12 +42,13 @@ use crate::origin::Origin;
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
 pub use cookies::session as session_cookie;
-use cookies::{NOTICE_COOKIE, cookie, set_cookie};
+use cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::managed_area::RepositoryAdmin;
 use roadstead_protocol::access::messages::GetRepositoryAdmin;
 use roadstead_protocol::command::Refusal;
+use texts::{Language, Texts};
 
 /// The rows of a page.
 pub const PAGE_ROWS: usize = 100;
@@ -106,6 +108,16 @@ impl PageContext {
         ApiContext::of(&self.request)
     }
 
+    pub(crate) fn language(&self) -> Language {
+        let accepted = self.headers.get(ACCEPT_LANGUAGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let chosen = cookie(&self.headers, LANGUAGE_COOKIE).and_then(Language::from_tag);
+        chosen.unwrap_or_else(|| Language::negotiate(accepted))
+    }
+
+    pub(crate) fn texts(&self) -> &'static Texts {
+        self.language().texts()
+    }
+
     /// The query of the page, for a part of it that has no handler of its own.
     pub(crate) fn parameters<T: DeserializeOwned>(&self) -> Result<T, PageError> {
         Ok(Query::try_from_uri(&self.page.uri).map_err(|error| forms::invalid_field(error.body_text()))?.0)
@@ -133,6 +145,12 @@ impl From<ApiError> for PageError {
     }
 }
 
+impl From<IndexError> for PageError {
+    fn from(error: IndexError) -> Self {
+        ApiError::from(error).into()
+    }
+}
+
 impl IntoResponse for PageError {
     fn into_response(self) -> axum::response::Response {
         (self.0.status, Extension(self)).into_response()
@@ -140,7 +158,12 @@ impl IntoResponse for PageError {
 }
 
 pub(crate) fn not_found() -> PageError {
-    PageError::from(ApiError::from(ActionError::Route))
+    ApiError::from(ActionError::Route).into()
+}
+
+/// Parses a part of the address of a page. If it is invalid, there is no such page.
+pub(crate) fn parse_address<T: FromStr>(text: &str) -> Result<T, PageError> {
+    text.parse().map_err(|_| not_found())
 }
 
 /// Below its feature level, a list is empty.
@@ -291,7 +314,7 @@ fn compress(content: &[u8]) -> std::io::Result<Bytes> {
 #[template(path = "error.html")]
 struct ErrorPage {
     pub(crate) frame: Frame,
-    pub(crate) t: &'static texts::Texts,
+    pub(crate) t: &'static Texts,
     pub(crate) heading: &'static str,
     pub(crate) message: String,
     /// Where the reader can log in.

@@ -44,12 +44,12 @@ impl Question {
     /// The write-once tags that a change would move or delete.
     pub async fn of_change(context: &PageContext, change: &PlannedChange) -> Result<Self, PageError> {
         let preview = context.api().preview(change).await?;
-        Ok(Self::of_preview(Frame::new(context).language.texts(), &preview))
+        Ok(Self::of_preview(context.texts(), &preview))
     }
 
     /// What a policy would no longer forbid. `None` deletes it.
     pub fn of_policy(context: &PageContext, name: &str, before: &Policy, after: Option<&Policy>) -> Self {
-        let t = Frame::new(context).language.texts();
+        let t = context.texts();
         let lifted = lifted(before, after);
         let line = |protection: &Protection<'_>| {
             let (text, what) = match protection {

@@ -6,7 +6,7 @@ mod people;
 use askama::Template;
 use axum::extract::{Path, Query};
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -130,12 +130,12 @@ async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }:
     })
 }
 
-async fn users(Extension(context): PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
+async fn users(context: PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
     list(&context, AccountKind::User, parameters).await
 }
 
 async fn end_session(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
@@ -143,7 +143,7 @@ async fn end_session(
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
-async fn robots(Extension(context): PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
+async fn robots(context: PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
     list(&context, AccountKind::Robot, parameters).await
 }
 
@@ -197,7 +197,7 @@ async fn details(context: &PageContext, kind: AccountKind, name: String) -> Page
     })
 }
 
-async fn user(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn user(context: PageExtension, Path(name): Path<String>) -> PageResult {
     match details(&context, AccountKind::User, name.clone()).await {
         // Members of a group can be robots.
         Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => {
@@ -207,7 +207,7 @@ async fn user(Extension(context): PageExtension, Path(name): Path<String>) -> Pa
     }
 }
 
-async fn robot(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn robot(context: PageExtension, Path(name): Path<String>) -> PageResult {
     details(&context, AccountKind::Robot, name).await
 }
 
@@ -260,7 +260,7 @@ impl AccountForm {
     }
 }
 
-async fn create_user(Extension(context): PageExtension, Form(form): Form<AccountForm>) -> PageResult {
+async fn create_user(context: PageExtension, Form(form): Form<AccountForm>) -> PageResult {
     let kind = AccountKind::User;
     let name = form.name.trim().to_owned();
     let change = form.change(kind)?;
@@ -278,27 +278,15 @@ async fn change(context: &PageContext, kind: AccountKind, name: String, form: Ac
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
-async fn change_user(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Form(form): Form<AccountForm>,
-) -> PageResult {
+async fn change_user(context: PageExtension, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
     change(&context, AccountKind::User, name, form).await
 }
 
-async fn change_robot(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Form(form): Form<AccountForm>,
-) -> PageResult {
+async fn change_robot(context: PageExtension, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
     change(&context, AccountKind::Robot, name, form).await
 }
 
-async fn set_password(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Form(new): Form<NewPassword>,
-) -> PageResult {
+async fn set_password(context: PageExtension, Path(name): Path<String>, Form(new): Form<NewPassword>) -> PageResult {
     context.send(SetPassword { name: name.clone() }, new).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
@@ -313,15 +301,15 @@ async fn delete(context: &PageContext, kind: AccountKind, name: String) -> PageR
 pub async fn objects_left_by(context: &PageContext, subject: String) -> Result<Vec<String>, PageError> {
     let objects = context.call(ListAuthored { subject }).await?.objects;
     let names: Vec<_> = objects.iter().map(ToString::to_string).collect();
-    let text = Frame::new(context).language.texts().objects_go_on;
+    let text = context.texts().objects_go_on;
     Ok((!names.is_empty()).then(|| fill(text, &names.join(", "))).into_iter().collect())
 }
 
-async fn delete_user(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn delete_user(context: PageExtension, Path(name): Path<String>) -> PageResult {
     delete(&context, AccountKind::User, name).await
 }
 
-async fn delete_robot(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn delete_robot(context: PageExtension, Path(name): Path<String>) -> PageResult {
     delete(&context, AccountKind::Robot, name).await
 }
 
@@ -336,7 +324,7 @@ async fn delete_token(context: &PageContext, kind: AccountKind, name: String, id
 }
 
 async fn delete_user_token(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
@@ -344,7 +332,7 @@ async fn delete_user_token(
 }
 
 async fn delete_robot_token(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(name): Path<String>,
     Form(IdForm { id }): Form<IdForm>,
 ) -> PageResult {
@@ -352,7 +340,7 @@ async fn delete_robot_token(
 }
 
 async fn create_robot_token(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(name): Path<String>,
     Form(form): Form<TokenForm>,
 ) -> PageResult {
@@ -369,7 +357,7 @@ struct GroupsPage {
     groups: Vec<Group>,
 }
 
-async fn groups(Extension(context): PageExtension) -> PageResult {
+async fn groups(context: PageExtension) -> PageResult {
     let groups = context.call(ListGroups {}).await?.groups;
     let frame = Frame::new(&context);
     page(&GroupsPage { t: frame.language.texts(), groups, frame })
@@ -384,7 +372,7 @@ struct GroupForm {
     remove: String,
 }
 
-async fn change_group(Extension(context): PageExtension, Form(form): Form<GroupForm>) -> PageResult {
+async fn change_group(context: PageExtension, Form(form): Form<GroupForm>) -> PageResult {
     let names =
         |text: &str| text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
     let name = form.group.trim().to_owned();

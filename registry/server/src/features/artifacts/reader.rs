@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::api::{ApiContext, ApiResult};
 use crate::api_error::{ApiError, Code, internal_error};
 use crate::fair_semaphore::{FairPermit, FairSemaphore, client_network};
-use crate::web::frame::short_digest;
+use crate::web::frame::short;
 use roadstead_protocol::query::{GetBlob, GetManifest};
 use roadstead_store::blob_reader;
 use roadstead_types::digest::Digest;
@@ -157,7 +157,7 @@ impl<'r> Reader<'r> {
     ) -> ApiResult<Option<T>> {
         self.bytes_left = self.bytes_left.saturating_sub(bytes.as_ref().map_or(0, Vec::len) as u64);
         let parsed = self.compute(move || bytes.and_then(parse)).await?;
-        Ok(self.checked(&short_digest(&digest), parsed))
+        Ok(self.checked(&short(&digest.to_string()), parsed))
     }
 
     /// Works on another thread. That goes on when the client leaves, so it holds the permit too.

@@ -64,12 +64,7 @@ fn indented(text: String) -> String {
 }
 
 /// The HTML of the open tab. `None` for the overview.
-pub async fn tab(
-    context: &PageContext,
-    t: &'static Texts,
-    image: ImageName,
-    wanted: &TabQuery,
-) -> Result<Option<String>, PageError> {
+pub async fn tab(context: &PageContext, image: ImageName, wanted: &TabQuery) -> Result<Option<String>, PageError> {
     let platform = given(&wanted.platform).map(str::to_owned);
     let tab = match wanted.tab.as_str() {
         "values" => Tab::Values(context.call(GetContents { image }).await?),
@@ -81,7 +76,7 @@ pub async fn tab(
         "manifest" => Tab::Manifest(indented(context.call(GetRawManifest { image }).await?.text)),
         _ => return Ok(None),
     };
-    render(&TabPart { t, wanted, tab }).map(Some)
+    render(&TabPart { t: context.texts(), wanted, tab }).map(Some)
 }
 
 /// The contents, and the HTML of the README. The overview is also shown without them.

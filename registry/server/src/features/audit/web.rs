@@ -1,9 +1,9 @@
 //! The audit log.
 
 use askama::Template;
+use axum::Router;
 use axum::extract::Query;
 use axum::routing::get;
-use axum::{Extension, Router};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -53,7 +53,7 @@ struct AuditPage {
     next: Option<String>,
 }
 
-async fn list(Extension(context): PageExtension, Query(parameters): Query<AuditParameters>) -> PageResult {
+async fn list(context: PageExtension, Query(parameters): Query<AuditParameters>) -> PageResult {
     let AuditParameters { repository, who, since, until, before } = &parameters;
     let order = AuditOrder::NewestFirst {
         before: *before,

@@ -7,7 +7,6 @@ mod repository;
 mod team;
 
 use askama::Template;
-use axum::Extension;
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::response::{IntoResponse, Redirect};
@@ -20,7 +19,7 @@ use crate::features::artifacts::web::TabQuery;
 use crate::features::scans::web::{is_advisory, search_address};
 use crate::web::frame::{Frame, address, query as query_of};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, page, parse_address};
 use roadstead_api::browse::{ListQuery, SearchHitBody, SummaryBody};
 use roadstead_api::parameters::Limit;
 use roadstead_api::uses::{ImageUsage, ImageUseBody};
@@ -133,12 +132,12 @@ pub fn use_lines(t: &Texts, uses: &ImageUsage) -> Vec<String> {
 
 /// The page of a repository or of an image, as its name says.
 pub async fn image(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(text): Path<String>,
     Query(query): Query<ListParameters>,
     Query(tab): Query<TabQuery>,
 ) -> PageResult {
-    let name: ImageName = text.trim_end_matches('/').parse().map_err(|_| not_found())?;
+    let name: ImageName = parse_address(text.trim_end_matches('/'))?;
     if name.reference().is_none() {
         return repository::show(&context, &name, &query).await;
     }
@@ -169,7 +168,7 @@ fn images_of(hit: &SearchHitBody) -> Vec<String> {
     tagged.chain(digests.iter().map(|digest| format!("{repository}@{digest}"))).collect()
 }
 
-pub async fn search(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
+pub async fn search(context: PageExtension, Query(query): Query<ListParameters>) -> PageResult {
     let found = context.api().search(query.list()).await?;
     let images = found.items.iter().flat_map(images_of).filter_map(|text| text.parse::<ImageName>().ok());
     let (mut frame, text) = (Frame::new(&context), query.q.trim());

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::{Path, Query};
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use crate::display_size::display_size;
@@ -11,7 +11,7 @@ use crate::features::scans::web::findings_table;
 use crate::web::forms::{Fields, given, go_to, typed_image};
 use crate::web::frame::{Frame, query, short};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageError, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::comparison::{CompareImages, ComparedLayer, Comparison, LayerChange};
 use roadstead_api::scans::FindingBody;
 use roadstead_protocol::retention::version_key;
@@ -74,7 +74,7 @@ fn findings(frame: &Frame, found: Option<&Comparison>) -> Result<Vec<(&'static s
     Ok(parts)
 }
 
-async fn compare(Extension(context): PageExtension, Query(images): Query<Images>) -> PageResult {
+async fn compare(context: PageExtension, Query(images): Query<Images>) -> PageResult {
     let [from, to] = [&images.from, &images.to].map(|text| typed_image(&context, text).to_owned());
     let frame = match to.parse::<ImageName>() {
         Ok(image) => Frame::in_repository(&context, &image.repository).await?,
@@ -92,15 +92,11 @@ async fn compare(Extension(context): PageExtension, Query(images): Query<Images>
 }
 
 /// Compares the last selected row of a table with the first, which is the newer one. Images are named by their highest versions.
-async fn compare_rows(
-    Extension(context): PageExtension,
-    Path(repository): Path<String>,
-    Form(form): Form<Fields>,
-) -> PageResult {
+async fn compare_rows(context: PageExtension, Path(repository): Path<String>, Form(form): Form<Fields>) -> PageResult {
     let (mut digests, mut names) = (form.all("digest"), [String::new(), String::new()]);
     for (name, digest) in names.iter_mut().zip([digests.next(), digests.last()].into_iter().flatten()) {
         *name = format!("{repository}@{digest}");
-        let tags = context.api().image(&name.parse().map_err(|_| not_found())?, None).await?.tags;
+        let tags = context.api().image(&parse_address(name)?, None).await?.tags;
         if let Some(tag) = tags.iter().max_by_key(|tag| version_key(tag)) {
             *name = format!("{repository}:{tag}");
         }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use axum::Extension;
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
@@ -11,9 +10,9 @@ use futures::stream::{self, StreamExt};
 use serde::Deserialize;
 
 use crate::api_error::ApiError;
-use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short, short_digest};
+use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page, parse_address};
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::GetImage;
@@ -70,10 +69,10 @@ struct ImageLink {
     address: String,
 }
 
-pub async fn list(Extension(context): PageExtension, Query(query): Query<ChangeParameters>) -> PageResult {
-    let before = query.before.as_deref().map(str::parse).transpose().map_err(|_| not_found())?;
+pub async fn list(context: PageExtension, Query(query): Query<ChangeParameters>) -> PageResult {
+    let before = query.before.as_deref().map(parse_address).transpose()?;
     let name = query.repository.as_deref().filter(|name| !name.is_empty());
-    let repositories = name.map(str::parse).transpose().map_err(|_| not_found())?.into_iter().collect();
+    let repositories = name.map(parse_address).transpose()?.into_iter().collect();
     let events = EventQuery {
         with_security: query.security,
         ..EventQuery::new(EventOrder::Before(before), repositories, PAGE_ROWS)
@@ -161,7 +160,7 @@ fn change_row(
     event: EventBody,
     can_undo: bool,
 ) -> Option<ChangeRow> {
-    let t = Frame::new(context).language.texts();
+    let t = context.texts();
     let EventBody { position, time, kind, repository, tag, digest, before, who, cause, security, .. } = event;
     let change = match (kind.as_str(), &before) {
         _ if security.is_some() => kind.as_str(),
@@ -236,7 +235,6 @@ struct HistoryPage {
 struct HistoryRow {
     time: Moment,
     digest: Option<String>,
-    short: String,
     /// Another tag of the image.
     known_as: Option<String>,
     who: String,
@@ -245,11 +243,11 @@ struct HistoryRow {
     can_return: bool,
 }
 
-pub async fn history(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
-    let name: ImageName = text.parse().map_err(|_| not_found())?;
+pub async fn history(context: PageExtension, Path(text): Path<String>) -> PageResult {
+    let name: ImageName = parse_address(&text)?;
     let ImageName { repository, tag: Some(tag), digest: None } = name else { return Err(not_found()) };
     let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: PAGE_ROWS };
-    let changes = context.request.query(query).await.map_err(ApiError::from)?.into_option().ok_or_else(not_found)?;
+    let changes = context.request.query(query).await?.into_option().ok_or_else(not_found)?;
     let rights = context.api().rights(&repository).await?;
     let hides_names = context.request.caller.subject.is_none();
     let frame = Frame::in_repository(&context, &repository).await?;
@@ -258,7 +256,6 @@ pub async fn history(Extension(context): PageExtension, Path(text): Path<String>
     let needed = if current.is_some() { Verb::Overwrite } else { Verb::Push };
     let rows = changes.into_iter().enumerate().map(|(number, change)| HistoryRow {
         time: rfc3339(change.time).into(),
-        short: change.digest.as_ref().map(short_digest).unwrap_or_default(),
         digest: change.digest.map(|digest| digest.to_string()),
         cause: cause_text(t, change.cause, change.who.as_deref()),
         who: person(&context, t, change.who.filter(|_| !hides_names)),

@@ -4,22 +4,22 @@ pub(crate) mod deleted;
 mod releases;
 
 use askama::Template;
+use axum::Form;
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::{get, post};
-use axum::{Extension, Form};
 use http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::api::{ApiResult, Handler};
-use crate::api_error::{ActionError, ApiError, Code};
+use crate::api_error::{ApiError, Code};
 use crate::display_size::display_freed;
 use crate::features::browse::web::use_lines;
 use crate::web::forms::{given, go_to, typed_image};
 use crate::web::frame::{Done, Frame, address, repository_address};
 use crate::web::questions::Question;
 use crate::web::texts::Texts;
-use crate::web::{PageError, PageExtension, PageResult, page};
+use crate::web::{PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves, Undo, UndoBody};
 use roadstead_api::preview::{PlannedChange, PreviewChange, first_names};
 use roadstead_types::image_name::ImageName;
@@ -32,10 +32,6 @@ pub fn routes() -> Router {
         .route("/-/undo", post(undo))
         .route("/-/deleted/{*repository}", get(deleted::list))
         .merge(releases::routes())
-}
-
-fn image(text: &str) -> Result<ImageName, PageError> {
-    text.parse().map_err(|_| PageError::from(ApiError::from(ActionError::Route)))
 }
 
 /// What a change did, and the position with which it can be undone if it was one.
@@ -78,8 +74,8 @@ struct DeletePage {
 }
 
 /// Asks before something is deleted, and says what goes, who uses it and what protects it.
-pub async fn confirm_deletion(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
-    let name = image(&text)?;
+pub async fn confirm_deletion(context: PageExtension, Path(text): Path<String>) -> PageResult {
+    let name: ImageName = parse_address(&text)?;
     let frame = Frame::new(&context);
     let t = frame.language.texts();
     let uses = match context.api().uses(&name).await {
@@ -123,8 +119,8 @@ pub struct DeleteForm {
     confirmed: String,
 }
 
-pub async fn delete(Extension(context): PageExtension, Form(form): Form<DeleteForm>) -> PageResult {
-    let name = image(&form.image)?;
+pub async fn delete(context: PageExtension, Form(form): Form<DeleteForm>) -> PageResult {
+    let name: ImageName = parse_address(&form.image)?;
     let moves = vec![TagMoveBody { tag: name.to_string(), ..TagMoveBody::default() }];
     let is_tag = form.what == "tag";
     let change = if is_tag { PlannedChange::Moves(moves.clone()) } else { PlannedChange::Delete(name.to_string()) };
@@ -153,7 +149,7 @@ pub struct MoveForm {
     confirmed: String,
 }
 
-pub async fn move_tag(Extension(context): PageExtension, Form(form): Form<MoveForm>) -> PageResult {
+pub async fn move_tag(context: PageExtension, Form(form): Form<MoveForm>) -> PageResult {
     let name = typed_image(&context, &form.tag);
     let (to, expect) = (Some(form.to.clone()), form.expect.clone());
     let moves = vec![TagMoveBody { tag: name.to_owned(), to, expect, ..TagMoveBody::default() }];
@@ -182,7 +178,7 @@ pub struct UndoForm {
     confirmed: String,
 }
 
-pub async fn undo(Extension(context): PageExtension, Form(form): Form<UndoForm>) -> PageResult {
+pub async fn undo(context: PageExtension, Form(form): Form<UndoForm>) -> PageResult {
     let body = UndoBody { position: form.position, repository: given(&form.repository).map(str::to_owned) };
     let position = form.position.to_string();
     let fields = [

@@ -3,12 +3,12 @@
 use askama::Template;
 use axum::extract::Path;
 use axum::routing::get;
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 
 use crate::web::forms::{given, go_to};
 use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Texts, fill};
-use crate::web::{PageContext, PageExtension, PageResult, markdown, not_found, page};
+use crate::web::{PageContext, PageExtension, PageResult, markdown, page, parse_address};
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
 use roadstead_protocol::notes::Deprecation;
 use roadstead_types::image_name::ImageName;
@@ -61,19 +61,15 @@ struct NotesPage {
     notes: NotesBody,
 }
 
-async fn form(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
-    let repository: RepositoryName = text.parse().map_err(|_| not_found())?;
+async fn form(context: PageExtension, Path(text): Path<String>) -> PageResult {
+    let repository: RepositoryName = parse_address(&text)?;
     let frame = Frame::in_repository(&context, &repository).await?;
     let notes = context.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
     page(&NotesPage { t: frame.language.texts(), name: text, notes, frame })
 }
 
-async fn save(
-    Extension(context): PageExtension,
-    Path(text): Path<String>,
-    Form(mut change): Form<NoteChange>,
-) -> PageResult {
-    let repository = text.parse().map_err(|_| not_found())?;
+async fn save(context: PageExtension, Path(text): Path<String>, Form(mut change): Form<NoteChange>) -> PageResult {
+    let repository = parse_address(&text)?;
     change.tags = change.tags.as_deref().and_then(given).map(str::to_owned);
     context.send(ChangeNotes { repository }, change).await?;
     go_to(&format!("/-/notes/{text}"), Done::Saved.cookie(&text, None))

@@ -1,8 +1,8 @@
 //! The first page of the administration. On a new registry, it is the checklist of the setup.
 
 use askama::Template;
+use axum::Router;
 use axum::routing::get;
-use axum::{Extension, Router};
 
 use crate::web::documents::fields::title;
 use crate::web::frame::Frame;
@@ -57,7 +57,7 @@ struct OverviewPage {
     sections: Vec<(&'static str, Vec<Line>)>,
 }
 
-async fn show(Extension(context): PageExtension) -> PageResult {
+async fn show(context: PageExtension) -> PageResult {
     let (mut findings, frame) = (context.call(GetOverview {}).await?.findings, Frame::new(&context));
     let line = |title, finding: Option<&Finding>| Line {
         title: frame.language.choose(title),

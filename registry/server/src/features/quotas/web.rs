@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use crate::display_size::display_size;
@@ -60,7 +60,7 @@ pub fn rows_of(mut quota: NamedQuota) -> Vec<QuotaRow> {
     quota.shares.iter().enumerate().map(row).collect()
 }
 
-async fn quotas(Extension(context): PageExtension) -> PageResult {
+async fn quotas(context: PageExtension) -> PageResult {
     let quotas = context.call(Quotas::list()).await?.0;
     let frame = Frame::new(&context);
     page(&QuotasPage { t: frame.language.texts(), rows: quotas.into_iter().flat_map(rows_of).collect(), frame })
@@ -93,7 +93,7 @@ fn count(text: &str) -> Result<u64, PageError> {
     text.parse().map_err(|_| invalid_field(format!("{text:?} is not a whole number; write only digits")))
 }
 
-async fn save_quota(Extension(context): PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
+async fn save_quota(context: PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
     let body = QuotaBody {
         repositories: form.repositories.trim().to_owned(),
         bytes: given(&form.gigabytes).map(gigabytes).transpose()?,
@@ -104,7 +104,7 @@ async fn save_quota(Extension(context): PageExtension, Form(form): Form<QuotaFor
     go_to("/-/quotas", Done::Saved.cookie(&name, None))
 }
 
-async fn delete_quota(Extension(context): PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
+async fn delete_quota(context: PageExtension, Form(form): Form<QuotaForm>) -> PageResult {
     context.call(Quotas::delete(&form.name)).await?;
     go_to("/-/quotas", Done::Gone.cookie(&form.name, None))
 }

@@ -1,9 +1,9 @@
 //! The pages of retention policies: their rules, their report, a trial of changed rules, and the deletion limit.
 
 use askama::Template;
-use axum::extract::{Path, Query};
+use axum::extract::Path;
 use axum::routing::post;
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use crate::display_size::display_freed;
@@ -47,18 +47,17 @@ impl ResourcePages for Retentions {
         let days = days.map_err(|_| invalid_field("days: write them as a number"))?;
         let since = days.map(|days| context.request.app.index.time().before(u64::from(days) * DAY_MS));
         let report = context.send(TryRetention { name: form.name.clone(), since, last: None }, form.read()?).await?;
-        render_report(&Frame::new(context), report, true)
+        render_report(context.texts(), report, true)
     }
 
     async fn object_page(context: &PageContext, named: NamedRetention) -> PageResult {
-        let parameters = Query::try_from_uri(&context.page.uri).map_err(|error| invalid_field(error.body_text()))?;
-        let ReportParameters { last } = parameters.0;
+        let ReportParameters { last } = context.parameters()?;
         let report = context.call(ReportRetention { name: named.name.clone(), last }).await?;
         let frame = Frame::new(context);
         page(&RetentionPage {
             t: frame.language.texts(),
             editor: editor::of_spec::<Self>(&frame, &named.name, &named.definition)?,
-            report: render_report(&frame, report, false)?,
+            report: render_report(context.texts(), report, false)?,
             name: named.name,
             author: named.authored.text(),
             warnings: [named.paused, named.warnings].concat(),
@@ -103,15 +102,14 @@ struct ReportRow {
     item: ReportItem,
 }
 
-fn render_report(frame: &Frame, report: RetentionReport, is_trial: bool) -> Result<String, PageError> {
+fn render_report(t: &'static Texts, report: RetentionReport, is_trial: bool) -> Result<String, PageError> {
     let row = |item: ReportItem| ReportRow {
         address: item.image.parse().as_ref().map(address).unwrap_or_default(),
         expires: item.decision.expires.clone().map(Moment::from),
         used_later: item.used_later.clone().map(Moment::from),
         item,
     };
-    let (t, (going, staying)) =
-        (frame.language.texts(), report.items.into_iter().map(row).partition(|row| row.expires.is_some()));
+    let (going, staying) = report.items.into_iter().map(row).partition(|row| row.expires.is_some());
     render(&Report {
         parts: [(t.to_delete, going), (t.kept, staying)],
         freed: report.freed.map(|freed| (display_freed(freed.due), display_freed(freed.if_unused))),
@@ -134,11 +132,7 @@ struct ConfirmForm {
     repository: String,
 }
 
-async fn confirm(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Form(form): Form<ConfirmForm>,
-) -> PageResult {
+async fn confirm(context: PageExtension, Path(name): Path<String>, Form(form): Form<ConfirmForm>) -> PageResult {
     let repository = Some(form.repository.parse().map_err(|_| invalid_field("this is not a repository"))?);
     context.call(ConfirmRetention { name: name.clone(), only: OnlyRepository(repository) }).await?;
     go_to(&format!("/-/retentions/{name}"), Done::Saved.cookie(&name, None))

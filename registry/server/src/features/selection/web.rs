@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::Path;
 use axum::routing::post;
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use http::StatusCode;
 
 use crate::display_size::display_size;
@@ -11,7 +11,7 @@ use crate::features::images::web::changes;
 use crate::web::forms::{Fields, go_to};
 use crate::web::frame::{Done, Frame, query, repository_address};
 use crate::web::texts::Texts;
-use crate::web::{PageExtension, PageResult, not_found, page};
+use crate::web::{PageExtension, PageResult, page, parse_address};
 use roadstead_api::parameters::Only;
 use roadstead_api::selection::{DeleteSelection, PreviewSelection, Selection, SelectionPreview, Spared};
 use roadstead_protocol::image_list::{ImageFilter, SpareReason};
@@ -57,8 +57,8 @@ fn selection(form: &Fields) -> Selection {
 }
 
 /// Deletes only what the reader has seen in a preview.
-async fn delete(Extension(context): PageExtension, Path(name): Path<String>, Form(form): Form<Fields>) -> PageResult {
-    let (repository, selection): (RepositoryName, _) = (name.parse().map_err(|_| not_found())?, selection(&form));
+async fn delete(context: PageExtension, Path(name): Path<String>, Form(form): Form<Fields>) -> PageResult {
+    let (repository, selection): (RepositoryName, _) = (parse_address(&name)?, selection(&form));
     let mut frame = Frame::in_repository(&context, &repository).await?;
     let (t, untagged, has_changed) = (frame.language.texts(), selection.untagged, selection.expect.is_some());
     let back = repository_address(&repository)

@@ -1,9 +1,9 @@
 //! The page "Usage" of a repository, a team or the registry: pulls and size by day, and own and shared bytes.
 
 use askama::Template;
+use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use axum::{Extension, Router};
 use serde::Deserialize;
 
 use super::api::date;
@@ -12,7 +12,7 @@ use crate::display_size::display_size;
 use crate::web::forms::given;
 use crate::web::frame::{Frame, query};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, page, parse_address};
 use roadstead_api::parameters::Limit;
 use roadstead_api::statistics::{
     GetSpace, GetStatistics, ListTagPulls, SpaceBody, StatisticsBody, StatisticsOrder, TagPulls,
@@ -76,13 +76,9 @@ fn grouped(number: u64) -> String {
     if number < 1000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1000), number % 1000) }
 }
 
-async fn show(
-    Extension(context): PageExtension,
-    path: Option<Path<String>>,
-    Query(wanted): Query<UsageParameters>,
-) -> PageResult {
+async fn show(context: PageExtension, path: Option<Path<String>>, Query(wanted): Query<UsageParameters>) -> PageResult {
     let text = path.as_ref().map_or("**", |path| path.trim_end_matches('/'));
-    let pattern: Pattern = text.parse().map_err(|_| not_found())?;
+    let pattern: Pattern = parse_address(text)?;
     let (length, order) =
         (wanted.days.parse().unwrap_or(STATISTICS_DAYS), wanted.sort.parse::<StatisticsOrder>().unwrap_or_default());
     let (days, limit, tag) = (Some(length), Limit(PAGE_ROWS), given(&wanted.tag).filter(|tag| !tag.contains('*')));

@@ -7,7 +7,6 @@ use super::{EventHandler, StoredFeature};
 use crate::cli::times::now;
 use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{DocumentForm, ResourcePages};
-use crate::web::frame::Frame;
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageError, PageResult, not_found, render};
 use roadstead_api::endpoint::Endpoint;
@@ -67,7 +66,7 @@ impl<K: StoredFeature> ResourcePages for Stored<K> {
     }
 
     async fn details(context: &PageContext, named: &Named<K>) -> Result<String, PageError> {
-        let (t, more) = (Frame::new(context).language.texts(), K::details(context, named).await?);
+        let (t, more) = (context.texts(), K::details(context, named).await?);
         render(&Details { t, summary: named.summary(now()), author: named.authored.text(), more })
     }
 

@@ -1,9 +1,9 @@
 //! The pages of webhooks: their definition, how far they have come, and their failures.
 
 use askama::Template;
+use axum::Router;
 use axum::extract::Path;
 use axum::routing::post;
-use axum::{Extension, Router};
 
 use crate::web::documents::fields::{Field, Preset, title};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
@@ -70,7 +70,7 @@ struct WebhookPage {
     failures: Vec<FailureBody>,
 }
 
-async fn resend(Extension(context): PageExtension, Path(name): Path<String>) -> PageResult {
+async fn resend(context: PageExtension, Path(name): Path<String>) -> PageResult {
     context.call(ResendWebhook { name: name.clone(), id: None }).await?;
     go_to(&format!("/-/webhooks/{name}"), Done::Saved.cookie(&name, None))
 }

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -105,11 +105,10 @@ struct Reader {
 }
 
 async fn reader(context: &PageContext) -> Result<Reader, PageError> {
-    let unknown = || PageError::from(ApiError::from(denied(Denial::Unauthenticated)));
+    let unknown = || denied(Denial::Unauthenticated);
     let index = &context.request.app.index;
     let id = context.request.caller.session.clone().ok_or_else(unknown)?;
-    let session =
-        index.query(GetSession { id, at: index.time() }).await.map_err(ApiError::from)?.ok_or_else(unknown)?;
+    let session = index.query(GetSession { id, at: index.time() }).await?.ok_or_else(unknown)?;
     let identity = &session.identity;
     let account = match (&identity.proof, &identity.issuer_version) {
         (Some(proof), _) => Some(proof.account.clone()),
@@ -127,16 +126,16 @@ impl Reader {
     }
 }
 
-async fn show(Extension(context): PageExtension) -> PageResult {
+async fn show(context: PageExtension) -> PageResult {
     let reader = reader(&context).await?;
     let index = &context.request.app.index;
     let tokens = match reader.account.clone() {
-        Some(account) => index.query(ListTokens { account }).await.map_err(ApiError::from)?,
+        Some(account) => index.query(ListTokens { account }).await?,
         None => None,
     };
     let subject = reader.session.identity.subject.clone();
     let list = ListSessions { subject: subject.clone(), at: index.time() };
-    let sessions = index.query(list).await.map_err(ApiError::from)?;
+    let sessions = index.query(list).await?;
     let row = |session: SessionView| SessionRow {
         is_this: session.id == reader.session.id,
         ..SessionRow::from(SessionBody::from(session))
@@ -158,7 +157,7 @@ async fn show(Extension(context): PageExtension) -> PageResult {
 /// The reader, who has typed the password again.
 async fn confirm(context: &PageContext, reader: &Reader, password: String) -> Result<RequestContext, PageError> {
     let account = reader.account.as_deref().unwrap_or_default();
-    let t = Frame::new(context).language.texts();
+    let t = context.texts();
     let caller = login::check_password(context, account, password).await.map_err(|error| match error {
         crate::login::authenticate::AuthError::Wrong => {
             ApiError::new(StatusCode::FORBIDDEN, Code::Denied, t.wrong_password)
@@ -252,16 +251,16 @@ pub fn show_token(
     })
 }
 
-async fn create_token(Extension(context): PageExtension, Form(form): Form<TokenForm>) -> PageResult {
+async fn create_token(context: PageExtension, Form(form): Form<TokenForm>) -> PageResult {
     let reader = reader(&context).await?;
-    let Some(name) = reader.account.clone() else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
+    let Some(name) = reader.account.clone() else { return Err(denied(Denial::Denied).into()) };
     let now = context.request.app.index.time();
     let new = form.new_token(now)?;
     let request = CreateToken { kind: AccountKind::User, name };
     let issued = if reader.has_password {
         ApiContext::of(&confirm(&context, &reader, form.password).await?).call(request, new.clone()).await?
     } else if reader.is_login_old(now) {
-        let text = Frame::new(&context).language.texts().log_in_again;
+        let text = context.texts().log_in_again;
         return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
     } else {
         // The recent login stands for the password.
@@ -275,9 +274,9 @@ struct IdForm {
     id: String,
 }
 
-async fn delete_token(Extension(context): PageExtension, Form(form): Form<IdForm>) -> PageResult {
+async fn delete_token(context: PageExtension, Form(form): Form<IdForm>) -> PageResult {
     let reader = reader(&context).await?;
-    let Some(name) = reader.account else { return Err(ApiError::from(denied(Denial::Denied)).into()) };
+    let Some(name) = reader.account else { return Err(denied(Denial::Denied).into()) };
     // Needs no password: revoking a token grants nothing.
     DeleteToken { kind: AccountKind::User, name, id: form.id.clone() }.handle(context.api(), ()).await?;
     go_to("/-/account", Done::Gone.cookie(&form.id, None))
@@ -289,20 +288,20 @@ struct PasswordForm {
     new: String,
 }
 
-async fn change_password(Extension(context): PageExtension, Form(form): Form<PasswordForm>) -> PageResult {
+async fn change_password(context: PageExtension, Form(form): Form<PasswordForm>) -> PageResult {
     let reader = reader(&context).await?;
     let confirmed = confirm(&context, &reader, form.password).await?;
     let name = reader.account.unwrap_or_default();
     ApiContext::of(&confirmed).call(SetPassword { name }, NewPassword { password: form.new }).await?;
     // All sessions have ended with the old password.
-    go_to(&login::address("/-/account"), Done::Saved.cookie(Frame::new(&context).language.texts().new_password, None))
+    go_to(&login::address("/-/account"), Done::Saved.cookie(context.texts().new_password, None))
 }
 
-async fn end_session(Extension(context): PageExtension, Form(form): Form<IdForm>) -> PageResult {
+async fn end_session(context: PageExtension, Form(form): Form<IdForm>) -> PageResult {
     let reader = reader(&context).await?;
     let app = &context.request.app;
     let list = ListSessions { subject: reader.session.identity.subject, at: app.index.time() };
-    let own = app.index.query(list).await.map_err(ApiError::from)?;
+    let own = app.index.query(list).await?;
     if own.iter().any(|session| session.id == form.id) {
         app.auth.end_session(&app.index, &form.id).await.map_err(ApiError::from)?;
     }

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::Query;
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use super::own_account::SessionRow;
@@ -50,7 +50,7 @@ struct ExternalUserParameters {
     id: String,
 }
 
-async fn list(Extension(context): PageExtension, Query(parameters): Query<ExternalUserParameters>) -> PageResult {
+async fn list(context: PageExtension, Query(parameters): Query<ExternalUserParameters>) -> PageResult {
     let found = context.call(ListExternalUsers { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
     let row = |person: ExternalUserBody| ExternalUserRow {
         groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
@@ -73,13 +73,13 @@ async fn list(Extension(context): PageExtension, Query(parameters): Query<Extern
     })
 }
 
-async fn delete(Extension(context): PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
+async fn delete(context: PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
     let left = super::objects_left_by(&context, form.subject.clone()).await?;
     context.call(DeleteExternalUser { subject: form.subject.clone() }).await?;
     go_to("/-/people", Done::Gone.cookie_with(&form.subject, &left))
 }
 
-async fn end_session(Extension(context): PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
+async fn end_session(context: PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {
     context.call(DeleteSession { id: form.id }).await?;
     go_to(&format!("/-/people{}", query([("subject", &form.subject)])), None)
 }

@@ -199,7 +199,7 @@ pub async fn show(context: &PageContext, name: &ImageName, wanted: &TabQuery) ->
     let (t, may_push) = (frame.language.texts(), api.rights(&name.repository).await?.has(Verb::Push));
     // The tag may move meanwhile.
     let pinned = ImageName { tag: None, digest: image.summary.digest.parse().ok(), ..name.clone() };
-    let mut tab = artifacts::tab(context, t, pinned.clone(), wanted).await?;
+    let mut tab = artifacts::tab(context, pinned.clone(), wanted).await?;
     let is_attachment = image.subject.is_some() && kind_of(&image) == Kind::Artifact;
     let gates =
         if tab.is_some() || is_attachment { GateResults::default() } else { GateResults::of(context, &pinned).await };

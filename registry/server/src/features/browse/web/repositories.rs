@@ -1,17 +1,15 @@
 //! The start page and the page of a team: repositories, grouped by the first part of their names.
 
 use askama::Template;
-use axum::Extension;
 use axum::extract::{Path, Query};
 
 use super::team::{Panel, panels};
 use super::{ListParameters, kind_name};
-use crate::api_error::ApiError;
 use crate::display_size::display_size;
 use crate::features::browse::image_kind::Kind;
 use crate::web::frame::{Frame, Moment, repository_address};
 use crate::web::texts::Texts;
-use crate::web::{PageContext, PageExtension, PageResult, markdown, not_found, page};
+use crate::web::{PageContext, PageExtension, PageResult, markdown, page, parse_address};
 use roadstead_api::browse::{ListQuery, RepositoryBody};
 use roadstead_api::parameters::Limit;
 use roadstead_config::AnonymousAccess;
@@ -71,17 +69,13 @@ fn row(t: &Texts, repository: RepositoryBody) -> Row {
     }
 }
 
-pub async fn start(Extension(context): PageExtension, Query(query): Query<ListParameters>) -> PageResult {
+pub async fn start(context: PageExtension, Query(query): Query<ListParameters>) -> PageResult {
     show(&context, None, &query).await
 }
 
 /// Also reaches a team that has the name of a repository, or no repositories yet.
-pub async fn team(
-    Extension(context): PageExtension,
-    Path(name): Path<String>,
-    Query(query): Query<ListParameters>,
-) -> PageResult {
-    show(&context, Some(&name.trim_end_matches('/').parse().map_err(|_| not_found())?), &query).await
+pub async fn team(context: PageExtension, Path(name): Path<String>, Query(query): Query<ListParameters>) -> PageResult {
+    show(&context, Some(&parse_address(name.trim_end_matches('/'))?), &query).await
 }
 
 /// Whether the reader can see a repository below a path.
@@ -94,7 +88,7 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
     let (api, frame) = (context.api(), team.map_or_else(|| Frame::new(context), |team| Frame::in_team(context, team)));
     let (t, mut is_mirrored) = (frame.language.texts(), None);
     if team.is_none() && query.q.is_empty() {
-        let defined = api.index.query_allow_stale(GetMirrors { known: 0 }).await.map_err(ApiError::from)?.answer;
+        let defined = api.index.query_allow_stale(GetMirrors { known: 0 }).await?.answer;
         is_mirrored = defined.is_some_and(|defined| !defined.mirrors.is_empty()).then_some(!query.mirrors.is_empty());
     }
     let found = api.repositories(query.list(), RepositoryScope { is_mirrored, ..api.described(team) }).await?;
@@ -119,7 +113,7 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
         needs_login: frame.person.is_none() && api.everyone < AnonymousAccess::Push,
         needs_setup: groups.is_empty()
             && frame.person.is_none()
-            && api.index.query(GetFirstAdministratorStatus).await.map_err(ApiError::from)?.administrators == 0,
+            && api.index.query(GetFirstAdministratorStatus).await?.administrators == 0,
         is_empty: groups.is_empty() && query.q.is_empty() && query.last.is_none(),
         next: query.next(found.next),
         by_name: query.order() == ListOrder::Name,

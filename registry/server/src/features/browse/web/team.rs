@@ -35,7 +35,7 @@ pub async fn panels(context: &PageContext, t: &'static Texts, team: &RepositoryN
     }
     let overlaps = |pattern: &String| pattern.parse::<Pattern>().is_ok_and(|pattern| pattern.overlaps(&all));
 
-    let granted = access_rows(context, t, &all).await?.into_iter().map(|row| {
+    let granted = access_rows(context, &all).await?.into_iter().map(|row| {
         let place = Some(row.repositories.as_str()).filter(|place| *place != all.as_str());
         let text: Vec<_> =
             [Some(row.may.as_str()), place, row.is_disabled.then_some(t.disabled)].into_iter().flatten().collect();

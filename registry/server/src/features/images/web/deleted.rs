@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use axum::Extension;
 use axum::extract::{Path, Query};
 use serde::Deserialize;
 
 use crate::features::events::web::person;
 use crate::web::frame::{Frame, Moment, query, repository_address, short};
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::history::{DeletedManifestBody, ListDeleted};
 use roadstead_api::parameters::Limit;
@@ -109,11 +108,11 @@ pub struct DeletedParameters {
 }
 
 pub async fn list(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(text): Path<String>,
     Query(DeletedParameters { before }): Query<DeletedParameters>,
 ) -> PageResult {
-    let name: RepositoryName = text.parse().map_err(|_| not_found())?;
+    let name: RepositoryName = parse_address(&text)?;
     let manifests = manifests(&context, &name, MAX_READ_RECORDS).await?;
     let all = deletions(tags(&context, &name).await?, manifests);
     let frame = Frame::in_repository(&context, &name).await?;

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use super::notice;
@@ -12,7 +12,7 @@ use crate::web::forms::{go_to, invalid_field, time_field, typed_image};
 use crate::web::frame::{Done, Frame, query, repository_address, short};
 use crate::web::questions::Question;
 use crate::web::texts::Texts;
-use crate::web::{PAGE_ROWS, PageExtension, PageResult, not_found, page};
+use crate::web::{PAGE_ROWS, PageExtension, PageResult, page, parse_address};
 use roadstead_api::history::{ListTagsAt, PastTag};
 use roadstead_api::images::{MoveTags, TagMoveBody, TagMoves};
 use roadstead_api::parameters::Limit;
@@ -31,7 +31,7 @@ struct PromotePage {
     t: &'static Texts,
 }
 
-async fn promote_form(Extension(context): PageExtension) -> PageResult {
+async fn promote_form(context: PageExtension) -> PageResult {
     let frame = Frame::new(&context);
     page(&PromotePage { t: frame.language.texts(), frame })
 }
@@ -47,7 +47,7 @@ struct PromoteForm {
     confirmed: String,
 }
 
-async fn promote(Extension(context): PageExtension, Form(form): Form<PromoteForm>) -> PageResult {
+async fn promote(context: PageExtension, Form(form): Form<PromoteForm>) -> PageResult {
     let mut moves = Vec::new();
     for line in form.moves.lines().filter(|line| !line.trim().is_empty()) {
         let [from, to] = line.split_whitespace().collect::<Vec<_>>()[..] else {
@@ -89,11 +89,11 @@ struct PastParameters {
 }
 
 async fn past(
-    Extension(context): PageExtension,
+    context: PageExtension,
     Path(text): Path<String>,
     Query(parameters): Query<PastParameters>,
 ) -> PageResult {
-    let name: RepositoryName = text.parse().map_err(|_| not_found())?;
+    let name: RepositoryName = parse_address(&text)?;
     let PastParameters { at, last } = parameters;
     let moment =
         Moment::Time(time_field(&at)?.map_or_else(|| context.request.app.index.time(), |minute| *minute.end()));

@@ -6,7 +6,7 @@ use strum::VariantArray;
 use askama::Template;
 use axum::extract::{Path, Query};
 use axum::routing::{get, post};
-use axum::{Extension, Form, Router};
+use axum::{Form, Router};
 use serde::Deserialize;
 
 use crate::api::changed_meanwhile;
@@ -135,20 +135,21 @@ impl AccessPage {
     }
 }
 
+fn pattern(text: &str) -> Result<Pattern, PageError> {
+    text.parse::<Pattern>().map_err(|error| invalid_field(error.to_string()))
+}
+
 async fn policies(context: &PageContext) -> Result<Vec<NamedPolicy>, PageError> {
     Ok(context.call(Policies::list()).await?.0)
 }
 
-async fn show(Extension(context): PageExtension, Path(text): Path<String>) -> PageResult {
+async fn show(context: PageExtension, Path(text): Path<String>) -> PageResult {
     access_page(&context, &text, String::new(), None).await
 }
 
 /// Who has access to the repositories of a pattern.
-pub async fn access_rows(
-    context: &PageContext,
-    t: &'static Texts,
-    pattern: &Pattern,
-) -> Result<Vec<AccessRow>, PageError> {
+pub async fn access_rows(context: &PageContext, pattern: &Pattern) -> Result<Vec<AccessRow>, PageError> {
+    let t = context.texts();
     let robots = accounts(context, AccountKind::Robot).await?;
     let users = if context.repository_admin.is_administrator {
         accounts(context, AccountKind::User).await?
@@ -218,12 +219,7 @@ async fn access_page(context: &PageContext, text: &str, subject: String, decisio
     let frame = Frame::for_pattern(context, text).await?;
     let t = frame.language.texts();
     let repository = text.parse::<RepositoryName>().ok();
-    let rows = if text.is_empty() {
-        Vec::new()
-    } else {
-        let invalid = |error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string());
-        access_rows(context, t, &text.parse().map_err(invalid)?).await?
-    };
+    let rows = if text.is_empty() { Vec::new() } else { access_rows(context, &pattern(text)?).await? };
     page(&AccessPage {
         title: if text.is_empty() { t.ask.to_owned() } else { fill(t.access_to, text) },
         subject,
@@ -250,11 +246,10 @@ struct AccessQuery {
 }
 
 /// Answers "may X do Y?".
-async fn ask(Extension(context): PageExtension, Query(question): Query<AccessQuery>) -> PageResult {
+async fn ask(context: PageExtension, Query(question): Query<AccessQuery>) -> PageResult {
     let AccessQuery { subject, verb, repository, groups } = question;
     let Some(verb) = verb else { return access_page(&context, "", subject, None).await };
     let subject = complete(&context, &subject).await?;
-    let frame = Frame::new(&context);
     // People paste the image that was refused.
     let image = typed_image(&context, &repository);
     let repository = image.parse::<ImageName>().map_err(|error| invalid_field(error.to_string()))?.repository;
@@ -263,9 +258,8 @@ async fn ask(Extension(context): PageExtension, Query(question): Query<AccessQue
     let answer = context
         .call(Explain { subject: Some(subject.clone()), group: groups, verb, repository: repository.clone() })
         .await?;
-    let t = frame.language.texts();
     let decision = AccessAnswer {
-        question: format!("{subject} · {} · {repository}", t.verb_name(verb)),
+        question: format!("{subject} · {} · {repository}", context.texts().verb_name(verb)),
         verb,
         is_allowed: answer.allowed,
         reason: answer.reason,
@@ -294,13 +288,9 @@ struct GiveForm {
     repositories: String,
 }
 
-async fn give(Extension(context): PageExtension, Form(form): Form<GiveForm>) -> PageResult {
+async fn give(context: PageExtension, Form(form): Form<GiveForm>) -> PageResult {
     let subject: SubjectPattern = complete(&context, &form.subject).await?.parse().map_err(invalid_field)?;
-    let pattern: Pattern = form
-        .repositories
-        .trim()
-        .parse()
-        .map_err(|error: roadstead_protocol::access::pattern::PatternError| invalid_field(error.to_string()))?;
+    let pattern = pattern(form.repositories.trim())?;
     let known = policies(&context).await?;
     // Access that is given here goes to one policy for each pattern.
     let is_about = |named: &&NamedPolicy| {
@@ -312,10 +302,7 @@ async fn give(Extension(context): PageExtension, Form(form): Form<GiveForm>) -> 
     let (name, before) = match before {
         Some(named) => (named.name.clone(), Some(named.policy.clone())),
         // A name may be taken by a policy that a repository administrator cannot see.
-        None => (
-            policy_name(pattern.as_str(), &context.api().index.query(ListPolicies).await.map_err(ApiError::from)?),
-            None,
-        ),
+        None => (policy_name(pattern.as_str(), &context.api().index.query(ListPolicies).await?), None),
     };
     let mut policy = before.clone().unwrap_or_default();
     for rule in &mut policy.rules {
@@ -383,7 +370,7 @@ fn remove_access(policy: &mut Policy, number: usize, subject: &str, repositories
     Some(())
 }
 
-async fn take(Extension(context): PageExtension, Form(form): Form<TakeForm>) -> PageResult {
+async fn take(context: PageExtension, Form(form): Form<TakeForm>) -> PageResult {
     let TakeForm { policy: name, rule, subject, repositories, next, confirmed } = form;
     let named = context.call(Policies::get(&name)).await?;
     let mut policy = named.policy.clone();
@@ -415,7 +402,7 @@ struct RobotForm {
 }
 
 /// Creates a robot for a CI system, with its first token.
-async fn create_robot(Extension(context): PageExtension, Form(form): Form<RobotForm>) -> PageResult {
+async fn create_robot(context: PageExtension, Form(form): Form<RobotForm>) -> PageResult {
     let RobotForm { name, role, repositories, token } = form;
     let (name, repositories) = (name.trim().to_owned(), repositories.trim().to_owned());
     let grant = GrantBody { repositories: repositories.clone(), role: Some(role), verbs: Vec::new() };
