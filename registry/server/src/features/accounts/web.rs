@@ -4,13 +4,13 @@ pub(crate) mod own_account;
 mod people;
 
 use askama::Template;
-use axum::extract::{Path, Query};
+use axum::extract::{Path, Query, State};
 use axum::routing::{get, post};
 use axum::{Form, Router};
 use http::StatusCode;
 use serde::Deserialize;
 
-use crate::web::forms::{go_to, invalid_field};
+use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame, Moment, query};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
@@ -30,21 +30,26 @@ use roadstead_protocol::access::policy::Role;
 const MAX_LISTED_ACCOUNTS: usize = 1000;
 
 pub fn routes() -> Router {
-    Router::new()
-        .route("/-/users", get(users).post(create_user))
-        .route("/-/users/{name}", get(user).post(change_user))
+    routes_of(AccountKind::User)
+        .merge(routes_of(AccountKind::Robot))
+        .route("/-/users", post(create_user))
         .route("/-/users/{name}/password", post(set_password))
-        .route("/-/users/{name}/delete", post(delete_user))
         .route("/-/users/{name}/sessions/delete", post(end_session))
-        .route("/-/users/{name}/tokens/delete", post(delete_user_token))
-        .route("/-/robots", get(robots))
-        .route("/-/robots/{name}", get(robot).post(change_robot))
-        .route("/-/robots/{name}/delete", post(delete_robot))
         .route("/-/robots/{name}/tokens", post(create_robot_token))
-        .route("/-/robots/{name}/tokens/delete", post(delete_robot_token))
         .route("/-/groups", get(groups).post(change_group))
         .merge(own_account::routes())
         .merge(people::routes())
+}
+
+/// The routes that users and robots have in common.
+fn routes_of(kind: AccountKind) -> Router {
+    let path = |rest: &str| format!("/-/{}{rest}", plural(kind));
+    Router::new()
+        .route(&path(""), get(list))
+        .route(&path("/{name}"), get(show).post(change))
+        .route(&path("/{name}/delete"), post(delete))
+        .route(&path("/{name}/tokens/delete"), post(delete_token))
+        .with_state(kind)
 }
 
 struct AccountRow {
@@ -95,10 +100,14 @@ struct ListParameters {
     last: Option<String>,
 }
 
-async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }: ListParameters) -> PageResult {
+async fn list(
+    context: PageExtension,
+    State(kind): State<AccountKind>,
+    Query(ListParameters { last }): Query<ListParameters>,
+) -> PageResult {
     let (accounts, next) = context.call(ListAccounts { kind, last, limit: Limit(PAGE_ROWS) }).await?.into_parts();
     let next = next.map(|last| query([("last", &last)]));
-    let frame = Frame::new(context);
+    let frame = Frame::new(&context);
     let t = frame.language.texts();
     let row = |account: Account| {
         let badges = [
@@ -130,10 +139,6 @@ async fn list(context: &PageContext, kind: AccountKind, ListParameters { last }:
     })
 }
 
-async fn users(context: PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
-    list(&context, AccountKind::User, parameters).await
-}
-
 async fn end_session(
     context: PageExtension,
     Path(name): Path<String>,
@@ -141,10 +146,6 @@ async fn end_session(
 ) -> PageResult {
     context.call(DeleteSession { id }).await?;
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
-}
-
-async fn robots(context: PageExtension, Query(parameters): Query<ListParameters>) -> PageResult {
-    list(&context, AccountKind::Robot, parameters).await
 }
 
 #[derive(Template)]
@@ -197,62 +198,48 @@ async fn details(context: &PageContext, kind: AccountKind, name: String) -> Page
     })
 }
 
-async fn user(context: PageExtension, Path(name): Path<String>) -> PageResult {
-    match details(&context, AccountKind::User, name.clone()).await {
+async fn show(context: PageExtension, State(kind): State<AccountKind>, Path(name): Path<String>) -> PageResult {
+    match details(&context, kind, name.clone()).await {
         // Members of a group can be robots.
-        Err(PageError(error)) if error.status == StatusCode::NOT_FOUND => {
+        Err(PageError(error)) if kind == AccountKind::User && error.status == StatusCode::NOT_FOUND => {
             details(&context, AccountKind::Robot, name).await
         }
         page => page,
     }
 }
 
-async fn robot(context: PageExtension, Path(name): Path<String>) -> PageResult {
-    details(&context, AccountKind::Robot, name).await
-}
-
 /// The fields of a new or changed account.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct AccountForm {
-    #[serde(default)]
     name: String,
-    #[serde(default)]
     password: String,
-    #[serde(default)]
     description: String,
-    #[serde(default)]
     groups: Option<String>,
-    #[serde(default)]
     grants: Option<String>,
-    #[serde(default)]
     administrator: Option<String>,
-    #[serde(default)]
     disabled: Option<String>,
-    #[serde(default)]
     scanner: Option<String>,
     /// What the page showed. Only a change is sent, since the field needs a feature level.
-    #[serde(default)]
     was_scanner: bool,
     /// A day, or empty. Forms without this field keep it.
-    #[serde(default)]
     expires: Option<String>,
+}
+
+/// The names in a field, which are separated by commas.
+fn names<C: FromIterator<String>>(text: &str) -> C {
+    text.split(',').filter_map(given).map(str::to_owned).collect()
 }
 
 impl AccountForm {
     fn change(&self, kind: AccountKind) -> Result<ChangeAccountFields, PageError> {
         let is_user = kind == AccountKind::User;
-        let groups = self.groups.as_ref().filter(|_| is_user);
-        let names = |text: &String| {
-            text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
-        };
+        let groups = self.groups.as_deref().filter(|_| is_user);
         Ok(ChangeAccountFields {
             description: Some(self.description.trim().to_owned()),
             disabled: Some(self.disabled.is_some()),
             administrator: is_user.then_some(self.administrator.is_some()),
-            expires: self.expires.as_ref().map(|day| {
-                let day = day.trim();
-                (!day.is_empty()).then(|| format!("{day}T23:59:59Z"))
-            }),
+            expires: self.expires.as_ref().map(|day| given(day).map(|day| format!("{day}T23:59:59Z"))),
             groups: groups.map(names),
             grants: self.grants.as_deref().filter(|_| !is_user).map(read_grants).transpose()?,
             scanner: Some(self.scanner.is_some()).filter(|is_scanner| *is_scanner != self.was_scanner),
@@ -273,17 +260,14 @@ async fn create_user(context: PageExtension, Form(form): Form<AccountForm>) -> P
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
 }
 
-async fn change(context: &PageContext, kind: AccountKind, name: String, form: AccountForm) -> PageResult {
+async fn change(
+    context: PageExtension,
+    State(kind): State<AccountKind>,
+    Path(name): Path<String>,
+    Form(form): Form<AccountForm>,
+) -> PageResult {
     context.send(ChangeAccount { kind, name: name.clone() }, form.change(kind)?).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Saved.cookie(&name, None))
-}
-
-async fn change_user(context: PageExtension, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
-    change(&context, AccountKind::User, name, form).await
-}
-
-async fn change_robot(context: PageExtension, Path(name): Path<String>, Form(form): Form<AccountForm>) -> PageResult {
-    change(&context, AccountKind::Robot, name, form).await
 }
 
 async fn set_password(context: PageExtension, Path(name): Path<String>, Form(new): Form<NewPassword>) -> PageResult {
@@ -291,8 +275,8 @@ async fn set_password(context: PageExtension, Path(name): Path<String>, Form(new
     go_to(&format!("/-/users/{name}"), Done::Saved.cookie(&name, None))
 }
 
-async fn delete(context: &PageContext, kind: AccountKind, name: String) -> PageResult {
-    let left = objects_left_by(context, format!("{}:{name}", kind.into_str())).await?;
+async fn delete(context: PageExtension, State(kind): State<AccountKind>, Path(name): Path<String>) -> PageResult {
+    let left = objects_left_by(&context, format!("{}:{name}", kind.into_str())).await?;
     context.call(DeleteAccount { kind, name: name.clone() }).await?;
     go_to(&format!("/-/{}", plural(kind)), Done::Gone.cookie_with(&name, &left))
 }
@@ -305,38 +289,19 @@ pub async fn objects_left_by(context: &PageContext, subject: String) -> Result<V
     Ok((!names.is_empty()).then(|| fill(text, &names.join(", "))).into_iter().collect())
 }
 
-async fn delete_user(context: PageExtension, Path(name): Path<String>) -> PageResult {
-    delete(&context, AccountKind::User, name).await
-}
-
-async fn delete_robot(context: PageExtension, Path(name): Path<String>) -> PageResult {
-    delete(&context, AccountKind::Robot, name).await
-}
-
 #[derive(Deserialize)]
 struct IdForm {
     id: String,
 }
 
-async fn delete_token(context: &PageContext, kind: AccountKind, name: String, id: String) -> PageResult {
+async fn delete_token(
+    context: PageExtension,
+    State(kind): State<AccountKind>,
+    Path(name): Path<String>,
+    Form(IdForm { id }): Form<IdForm>,
+) -> PageResult {
     context.call(DeleteToken { kind, name: name.clone(), id: id.clone() }).await?;
     go_to(&format!("/-/{}/{name}", plural(kind)), Done::Gone.cookie(&id, None))
-}
-
-async fn delete_user_token(
-    context: PageExtension,
-    Path(name): Path<String>,
-    Form(IdForm { id }): Form<IdForm>,
-) -> PageResult {
-    delete_token(&context, AccountKind::User, name, id).await
-}
-
-async fn delete_robot_token(
-    context: PageExtension,
-    Path(name): Path<String>,
-    Form(IdForm { id }): Form<IdForm>,
-) -> PageResult {
-    delete_token(&context, AccountKind::Robot, name, id).await
 }
 
 async fn create_robot_token(
@@ -373,8 +338,6 @@ struct GroupForm {
 }
 
 async fn change_group(context: PageExtension, Form(form): Form<GroupForm>) -> PageResult {
-    let names =
-        |text: &str| text.split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect();
     let name = form.group.trim().to_owned();
     let change = ChangeGroup { add: names(&form.add), remove: names(&form.remove) };
     context.send(ChangeMembers { name: name.clone() }, change).await?;

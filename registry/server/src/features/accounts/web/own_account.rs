@@ -6,7 +6,7 @@ use axum::{Form, Router};
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::read_grants;
+use super::{IdForm, read_grants};
 use crate::api::{ApiContext, Handler};
 use crate::api_error::{ApiError, Code};
 use crate::login::authenticate::session::RECENT_LOGIN_MS;
@@ -22,6 +22,7 @@ use roadstead_api::tokens::{CreateToken, DeleteToken, IssuedToken, NewToken, Tok
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::messages::{AccountKind, GetSession, ListSessions, ListTokens, SessionView};
 use roadstead_protocol::access::policy::Role;
+use roadstead_protocol::retention::DAY_MS;
 use roadstead_types::time::{Time, rfc3339};
 
 pub fn routes() -> Router {
@@ -168,25 +169,20 @@ async fn confirm(context: &PageContext, reader: &Reader, password: String) -> Re
 }
 
 /// What a form asks of a new token.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub struct TokenForm {
-    #[serde(default)]
     pub description: String,
     /// After how many days it expires. Empty: never.
-    #[serde(default)]
     pub days: String,
-    #[serde(default)]
     pub read_only: Option<String>,
     /// What the token is limited to, in the form of [`read_grants`].
-    #[serde(default)]
     pub limits: String,
-    #[serde(default)]
     pub password: String,
 }
 
 impl TokenForm {
     pub fn new_token(&self, now: Time) -> Result<NewToken, PageError> {
-        const DAY_MS: u64 = 24 * 3_600_000;
         let days = self.days.parse::<u64>().ok().map(|days| days.min(36_500));
         let mut limits = read_grants(&self.limits)?;
         if self.read_only.is_some() {
@@ -267,11 +263,6 @@ async fn create_token(context: PageExtension, Form(form): Form<TokenForm>) -> Pa
         request.handle(context.api(), new.clone()).await?
     };
     show_token(&context, issued, new, &[], "/-/account")
-}
-
-#[derive(Deserialize)]
-struct IdForm {
-    id: String,
 }
 
 async fn delete_token(context: PageExtension, Form(form): Form<IdForm>) -> PageResult {

@@ -233,15 +233,13 @@ async fn access_page(context: &PageContext, text: &str, subject: String, decisio
     })
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct AccessQuery {
-    #[serde(default)]
     subject: String,
     verb: Option<Verb>,
-    #[serde(default)]
     repository: String,
     /// Groups from LDAP or an issuer, separated by commas.
-    #[serde(default)]
     groups: String,
 }
 
