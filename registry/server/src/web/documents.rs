@@ -83,17 +83,9 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
         async move {
             let details = Self::details(context, &object).await?;
             let (frame, name, spec) = (Frame::new(context), Self::name(&object).to_owned(), Self::spec(object));
-            let (t, path) = (frame.language.texts(), Self::PLURAL);
-            let (delete_address, delete_hint) = (format!("/-/{path}/delete"), Self::delete_hint(t));
-            page(&DocumentPage {
-                delete_address,
-                delete_hint,
-                details,
-                editor: editor::of_spec::<Self>(&frame, &name, &spec)?,
-                name,
-                t,
-                frame,
-            })
+            let (t, editor) = (context.texts(), editor::of_spec::<Self>(&frame, &name, &spec)?);
+            let (delete_address, delete_hint) = (format!("/-/{}/delete", Self::PLURAL), Self::delete_hint(t));
+            page(&DocumentPage { frame, t, delete_address, delete_hint, name, details, editor })
         }
     }
 

@@ -11,17 +11,17 @@ use http::StatusCode;
 use serde::Deserialize;
 
 use crate::web::forms::{given, go_to, invalid_field};
-use crate::web::frame::{Done, Frame, Moment, query};
+use crate::web::frame::{Done, Frame, query};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
-use own_account::{SessionRow, TokenForm, TokenRow, grants_text, show_token};
+use own_account::{TokenForm, grants_text, show_token};
 use roadstead_api::accounts::{
     Account, ChangeAccount, ChangeAccountFields, ChangeGroup, ChangeMembers, CreateAccount, DeleteAccount, GetAccount,
     Group, ListAccounts, ListGroups, NewAccount, NewPassword, SetPassword, plural,
 };
 use roadstead_api::grants::GrantBody;
 use roadstead_api::parameters::Limit;
-use roadstead_api::people::{DeleteSession, ListAuthored, ListSessions};
+use roadstead_api::people::{DeleteSession, ListAuthored, ListSessions, SessionBody};
 use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, Token};
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::access::policy::Role;
@@ -52,16 +52,6 @@ fn routes_of(kind: AccountKind) -> Router {
         .with_state(kind)
 }
 
-struct AccountRow {
-    name: String,
-    description: String,
-    /// The groups of a user, or the permissions of a robot.
-    details: String,
-    badges: Vec<&'static str>,
-    created: Moment,
-    expires: Option<String>,
-}
-
 #[derive(Template)]
 #[template(path = "accounts/accounts.html")]
 struct AccountsPage {
@@ -71,7 +61,7 @@ struct AccountsPage {
     /// `users` or `robots`.
     kind: &'static str,
     is_user: bool,
-    rows: Vec<AccountRow>,
+    rows: Vec<Account>,
     next: Option<String>,
 }
 
@@ -109,34 +99,9 @@ async fn list(
     let next = next.map(|last| query([("last", &last)]));
     let frame = Frame::new(&context);
     let t = frame.language.texts();
-    let row = |account: Account| {
-        let badges = [
-            (account.administrator, t.administrator),
-            (account.scanner, t.security.scanner),
-            (account.disabled, t.disabled),
-        ];
-        AccountRow {
-            details: match kind {
-                AccountKind::User => account.groups.iter().cloned().collect::<Vec<_>>().join(", "),
-                AccountKind::Robot => grants_text(&account.grants, ", "),
-            },
-            badges: badges.into_iter().filter_map(|(has, text)| has.then_some(text)).collect(),
-            name: account.name,
-            description: account.description,
-            created: account.created.into(),
-            expires: account.expires,
-        }
-    };
     let is_user = kind == AccountKind::User;
-    page(&AccountsPage {
-        title: if is_user { t.users } else { t.robots },
-        kind: plural(kind),
-        is_user,
-        rows: accounts.into_iter().map(row).collect(),
-        next,
-        t,
-        frame,
-    })
+    let title = if is_user { t.users } else { t.robots };
+    page(&AccountsPage { title, kind: plural(kind), is_user, rows: accounts, next, t, frame })
 }
 
 async fn end_session(
@@ -160,16 +125,15 @@ struct AccountDetailsPage {
     expires: String,
     delete_address: String,
     /// The browsers in which a user is logged in.
-    sessions: Vec<SessionRow>,
-    groups: String,
+    sessions: Vec<SessionBody>,
     grants: String,
-    tokens: Vec<TokenRow>,
+    tokens: Vec<Token>,
     action: String,
 }
 
 async fn details(context: &PageContext, kind: AccountKind, name: String) -> PageResult {
     let account = context.call(GetAccount { kind, name: name.clone() }).await?;
-    let tokens = context.call(ListTokens { kind, name }).await?.tokens;
+    let mut tokens = context.call(ListTokens { kind, name }).await?.tokens;
     let is_user = kind == AccountKind::User;
     let sessions = if is_user {
         context.call(ListSessions { subject: Some(format!("user:{}", account.name)) }).await?.sessions
@@ -178,19 +142,17 @@ async fn details(context: &PageContext, kind: AccountKind, name: String) -> Page
     };
     let frame = Frame::new(context);
     let t = frame.language.texts();
-    let with_account = |mut token: Token| {
-        token.expires = token.expires.into_iter().chain(account.expires.clone()).min();
-        TokenRow::from(token)
-    };
+    for token in &mut tokens {
+        token.expires = token.expires.take().into_iter().chain(account.expires.clone()).min();
+    }
     page(&AccountDetailsPage {
         kind: plural(kind),
         is_user,
         expires: account.expires.as_deref().and_then(|time| time.get(..10)).unwrap_or_default().to_owned(),
         delete_address: format!("/-/{}/{}/delete", plural(kind), account.name),
-        sessions: sessions.into_iter().map(SessionRow::from).collect(),
-        groups: account.groups.iter().cloned().collect::<Vec<_>>().join(", "),
+        sessions,
         grants: grants_text(&account.grants, "\n"),
-        tokens: tokens.into_iter().map(with_account).collect(),
+        tokens,
         action: format!("/-/{}/{}/tokens/delete", plural(kind), account.name),
         account,
         t,

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::display_size::display_size;
 use crate::features::policies::web::access::rule_text;
 use crate::web::forms::{given, invalid_field, time_field};
-use crate::web::frame::{Frame, Moment, query, short};
+use crate::web::frame::{Frame, query, short};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::audit::{AuditOrder, AuditRecord, ListAudit};
@@ -33,23 +33,13 @@ struct AuditParameters {
     before: Option<u64>,
 }
 
-struct AuditRow {
-    time: Moment,
-    who: String,
-    from: Option<String>,
-    action: String,
-    object: String,
-    details: Vec<String>,
-    is_allowed: bool,
-}
-
 #[derive(Template)]
 #[template(path = "audit/audit.html")]
 struct AuditPage {
     frame: Frame,
     t: &'static Texts,
     filter: AuditParameters,
-    rows: Vec<AuditRow>,
+    rows: Vec<AuditRecord>,
     next: Option<String>,
 }
 
@@ -77,21 +67,7 @@ async fn list(context: PageExtension, Query(parameters): Query<AuditParameters>)
             ("before", &next.to_string()),
         ])
     });
-    let row = |record: AuditRecord| AuditRow {
-        object: [vec![object(&record)], record.others].concat().join(", "),
-        time: record.time.into(),
-        who: match record.who.as_deref() {
-            None => t.anonymous,
-            Some("machine") => t.on_the_host,
-            Some(who) => who,
-        }
-        .to_owned(),
-        from: record.from,
-        action: t.action_name(&record.action),
-        details: record.detail.map(|detail| details(t, &record.action, detail)).unwrap_or_default(),
-        is_allowed: record.allowed,
-    };
-    page(&AuditPage { rows: found.records.into_iter().map(row).collect(), filter: parameters, next, t, frame })
+    page(&AuditPage { rows: found.records, filter: parameters, next, t, frame })
 }
 
 impl Texts {
@@ -143,6 +119,14 @@ impl Texts {
     }
 }
 
+fn who<'r>(t: &Texts, record: &'r AuditRecord) -> &'r str {
+    match record.who.as_deref() {
+        None => t.anonymous,
+        Some("machine") => t.on_the_host,
+        Some(who) => who,
+    }
+}
+
 /// What a record is about.
 fn object(record: &AuditRecord) -> String {
     match (&record.repository, record.tags.as_slice(), &record.digest) {
@@ -154,13 +138,14 @@ fn object(record: &AuditRecord) -> String {
 }
 
 /// The lines that describe a change. The API returns documents as JSON.
-fn details(t: &Texts, action: &str, detail: String) -> Vec<String> {
-    let lines = match action {
-        "put_policy" => serde_json::from_str(&detail).ok().map(|policy| policy_lines(t, &policy)),
-        "put_quota" => serde_json::from_str(&detail).ok().map(|quota| vec![quota_line(t, quota)]),
-        _ => serde_json::from_str(&detail).ok().map(|value| field_lines(&value)),
+fn details(t: &Texts, record: &AuditRecord) -> Vec<String> {
+    let Some(detail) = &record.detail else { return Vec::new() };
+    let lines = match record.action.as_str() {
+        "put_policy" => serde_json::from_str(detail).ok().map(|policy| policy_lines(t, &policy)),
+        "put_quota" => serde_json::from_str(detail).ok().map(|quota| vec![quota_line(t, quota)]),
+        _ => serde_json::from_str(detail).ok().map(|value| field_lines(&value)),
     };
-    lines.unwrap_or_else(|| vec![detail])
+    lines.unwrap_or_else(|| vec![detail.clone()])
 }
 
 /// A line for each field of a document of any kind.

@@ -14,8 +14,8 @@ use crate::web::frame::{Done, Frame, Moment, address, query};
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageError, PageExtension, PageResult, page, render};
 use roadstead_api::retention::{
-    ConfirmRetention, ExceededLimitBody, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionReport,
-    Retentions, TryRetention,
+    ConfirmRetention, NamedRetention, OnlyRepository, ReportItem, ReportRetention, RetentionReport, Retentions,
+    TryRetention,
 };
 use roadstead_api::stored::Title;
 use roadstead_protocol::retention::DAY_MS;
@@ -54,16 +54,8 @@ impl ResourcePages for Retentions {
         let ReportParameters { last } = context.parameters()?;
         let report = context.call(ReportRetention { name: named.name.clone(), last }).await?;
         let frame = Frame::new(context);
-        page(&RetentionPage {
-            t: frame.language.texts(),
-            editor: editor::of_spec::<Self>(&frame, &named.name, &named.definition)?,
-            report: render_report(context.texts(), report, false)?,
-            name: named.name,
-            author: named.authored.text(),
-            warnings: [named.paused, named.warnings].concat(),
-            exceeded_limits: named.exceeded_limits,
-            frame,
-        })
+        let (t, editor) = (context.texts(), editor::of_spec::<Self>(&frame, &named.name, &named.definition)?);
+        page(&RetentionPage { frame, t, retention: named, editor, report: render_report(t, report, false)? })
     }
 }
 
@@ -72,10 +64,7 @@ impl ResourcePages for Retentions {
 struct RetentionPage {
     frame: Frame,
     t: &'static Texts,
-    name: String,
-    author: Option<String>,
-    warnings: Vec<String>,
-    exceeded_limits: Vec<ExceededLimitBody>,
+    retention: NamedRetention,
     editor: String,
     report: String,
 }
@@ -88,28 +77,19 @@ struct Report {
     /// Whether it is about rules that are not saved.
     is_trial: bool,
     /// What goes and what stays, each with its title.
-    parts: [(&'static str, Vec<ReportRow>); 2],
+    parts: [(&'static str, Vec<ReportItem>); 2],
     /// By what is due, and by all.
     freed: Option<(String, String)>,
     is_partial: bool,
     next: Option<String>,
 }
 
-struct ReportRow {
-    address: String,
-    expires: Option<Moment>,
-    used_later: Option<Moment>,
-    item: ReportItem,
+fn address_of(item: &ReportItem) -> String {
+    item.image.parse().as_ref().map(address).unwrap_or_default()
 }
 
 fn render_report(t: &'static Texts, report: RetentionReport, is_trial: bool) -> Result<String, PageError> {
-    let row = |item: ReportItem| ReportRow {
-        address: item.image.parse().as_ref().map(address).unwrap_or_default(),
-        expires: item.decision.expires.clone().map(Moment::from),
-        used_later: item.used_later.clone().map(Moment::from),
-        item,
-    };
-    let (going, staying) = report.items.into_iter().map(row).partition(|row| row.expires.is_some());
+    let (going, staying) = report.items.into_iter().partition(|item| item.decision.expires.is_some());
     render(&Report {
         parts: [(t.to_delete, going), (t.kept, staying)],
         freed: report.freed.map(|freed| (display_freed(freed.due), display_freed(freed.if_unused))),

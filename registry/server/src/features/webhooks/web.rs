@@ -8,7 +8,7 @@ use axum::routing::post;
 use crate::web::documents::fields::{Field, Preset, title};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
-use crate::web::frame::{Done, Frame, Moment};
+use crate::web::frame::{Done, Frame};
 use crate::web::texts::{Language, Texts};
 use crate::web::{PageContext, PageError, PageExtension, PageResult, if_enabled, page};
 use roadstead_api::stored::Title;
@@ -46,7 +46,6 @@ impl ResourcePages for Webhooks {
         let failures = context.call(ListFailures { name: webhook.name.clone(), last: None }).await?.failures;
         let deliveries =
             if_enabled(context.call(ListDeliveries { name: webhook.name.clone() }).await.map(|list| list.deliveries))?;
-        let deliveries = deliveries.into_iter().map(|delivery| (delivery.time.clone().into(), delivery)).collect();
         let frame = Frame::new(context);
         let editor = editor::of_spec::<Self>(&frame, &webhook.name, &webhook.definition)?;
         page(&WebhookPage { t: frame.language.texts(), webhook, editor, deliveries, failures, frame })
@@ -66,7 +65,7 @@ struct WebhookPage {
     t: &'static Texts,
     webhook: NamedWebhook,
     editor: String,
-    deliveries: Vec<(Moment, DeliveryBody)>,
+    deliveries: Vec<DeliveryBody>,
     failures: Vec<FailureBody>,
 }
 

@@ -34,50 +34,10 @@ pub fn routes() -> Router {
         .route("/-/account/sessions/delete", post(end_session))
 }
 
-/// A token in a list.
-pub struct TokenRow {
-    pub id: String,
-    pub description: String,
-    pub created: Moment,
-    pub last_used: Option<Moment>,
-    pub expires: Option<Moment>,
-    /// What the token is limited to.
-    pub limits: String,
-}
-
-impl From<Token> for TokenRow {
-    fn from(token: Token) -> Self {
-        let Token { id, description, created, last_used, expires, limits, .. } = token;
-        Self {
-            id,
-            description,
-            created: created.into(),
-            last_used: last_used.map(Moment::from),
-            expires: expires.map(Moment::from),
-            limits: grants_text(&limits.unwrap_or_default(), ", "),
-        }
-    }
-}
-
 /// Permissions as a form has them: `push team/**`.
 pub fn grants_text(grants: &[GrantBody], separator: &str) -> String {
     let text = |grant: &GrantBody| format!("{} {}", grant.role_or_verbs("+"), grant.repositories);
     grants.iter().map(text).collect::<Vec<_>>().join(separator)
-}
-
-pub struct SessionRow {
-    pub id: String,
-    pub from: String,
-    pub created: Moment,
-    /// Whether it is that of the reader.
-    pub is_this: bool,
-}
-
-impl From<SessionBody> for SessionRow {
-    fn from(session: SessionBody) -> Self {
-        let SessionBody { id, created, from } = session;
-        Self { id, from: from.unwrap_or_default(), created: created.into(), is_this: false }
-    }
 }
 
 #[derive(Template)]
@@ -88,13 +48,15 @@ struct AccountPage {
     subject: String,
     groups: String,
     /// `None` for people whom the registry knows only while they are logged in.
-    tokens: Option<Vec<TokenRow>>,
+    tokens: Option<Vec<Token>>,
     /// Whether new tokens need the password again.
     has_password: bool,
     /// Whether an OIDC user must log in again first.
     is_login_old: bool,
     login: String,
-    sessions: Vec<SessionRow>,
+    sessions: Vec<SessionBody>,
+    /// The ID of that of the reader.
+    this_session: String,
 }
 
 /// Who has logged in to this browser.
@@ -137,20 +99,17 @@ async fn show(context: PageExtension) -> PageResult {
     let subject = reader.session.identity.subject.clone();
     let list = ListSessions { subject: subject.clone(), at: index.time() };
     let sessions = index.query(list).await?;
-    let row = |session: SessionView| SessionRow {
-        is_this: session.id == reader.session.id,
-        ..SessionRow::from(SessionBody::from(session))
-    };
     let frame = Frame::new(&context);
     page(&AccountPage {
         t: frame.language.texts(),
         subject,
         groups: reader.session.identity.groups.iter().cloned().collect::<Vec<_>>().join(", "),
-        tokens: tokens.map(|all| all.into_iter().map(|view| TokenRow::from(Token::from(view))).collect()),
+        tokens: tokens.map(|all| all.into_iter().map(Token::from).collect()),
         has_password: reader.has_password,
         is_login_old: reader.is_login_old(index.time()),
         login: login::address("/-/account"),
-        sessions: sessions.into_iter().map(row).collect(),
+        sessions: sessions.into_iter().map(SessionBody::from).collect(),
+        this_session: reader.session.id,
         frame,
     })
 }

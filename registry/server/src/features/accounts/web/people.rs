@@ -6,9 +6,8 @@ use axum::routing::{get, post};
 use axum::{Form, Router};
 use serde::Deserialize;
 
-use super::own_account::SessionRow;
 use crate::web::forms::go_to;
-use crate::web::frame::{Done, Frame, Moment, query};
+use crate::web::frame::{Done, Frame, query};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::parameters::Limit;
@@ -23,22 +22,16 @@ pub fn routes() -> Router {
         .route("/-/people/sessions/delete", post(end_session))
 }
 
-struct ExternalUserRow {
-    person: ExternalUserBody,
-    groups: String,
-    seen: Moment,
-}
-
 #[derive(Template)]
 #[template(path = "accounts/people.html")]
 struct ExternalUsersPage {
     frame: Frame,
     t: &'static Texts,
-    rows: Vec<ExternalUserRow>,
+    rows: Vec<ExternalUserBody>,
     next: Option<String>,
     /// Whose sessions are shown.
     subject: String,
-    sessions: Vec<SessionRow>,
+    sessions: Vec<SessionBody>,
 }
 
 #[derive(Default, Deserialize)]
@@ -52,25 +45,14 @@ struct ExternalUserParameters {
 
 async fn list(context: PageExtension, Query(parameters): Query<ExternalUserParameters>) -> PageResult {
     let found = context.call(ListExternalUsers { last: parameters.last, limit: Limit(PAGE_ROWS) }).await?;
-    let row = |person: ExternalUserBody| ExternalUserRow {
-        groups: person.groups.iter().cloned().collect::<Vec<_>>().join(", "),
-        seen: person.seen.clone().into(),
-        person,
-    };
+    let next = found.next.map(|last| query([("last", &last)]));
     let subject = parameters.subject.trim().to_owned();
     let mut sessions: Vec<SessionBody> = Vec::new();
     if !subject.is_empty() {
         sessions = context.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
     }
     let frame = Frame::new(&context);
-    page(&ExternalUsersPage {
-        t: frame.language.texts(),
-        rows: found.people.into_iter().map(row).collect(),
-        next: found.next.map(|last| query([("last", &last)])),
-        sessions: sessions.into_iter().map(SessionRow::from).collect(),
-        subject,
-        frame,
-    })
+    page(&ExternalUsersPage { t: frame.language.texts(), rows: found.people, next, sessions, subject, frame })
 }
 
 async fn delete(context: PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {

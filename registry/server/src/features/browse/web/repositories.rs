@@ -7,7 +7,7 @@ use super::team::{Panel, panels};
 use super::{ListParameters, kind_name};
 use crate::display_size::display_size;
 use crate::features::browse::image_kind::Kind;
-use crate::web::frame::{Frame, Moment, repository_address};
+use crate::web::frame::{Frame, repository_address};
 use crate::web::texts::Texts;
 use crate::web::{PageContext, PageExtension, PageResult, markdown, page, parse_address};
 use roadstead_api::browse::{ListQuery, RepositoryBody};
@@ -38,35 +38,13 @@ struct RepositoriesPage<'p> {
     needs_setup: bool,
     first_push: [String; 3],
     /// Each team with its rows, in the order of the first ones.
-    groups: Vec<(String, Vec<Row>)>,
+    groups: Vec<(String, Vec<RepositoryBody>)>,
     next: Option<String>,
     panels: Vec<Panel>,
 }
 
-struct Row {
-    name: String,
-    address: String,
-    kind: &'static str,
-    description: String,
-    is_public: Option<bool>,
-    tags: u64,
-    size: String,
-    /// The last push, or else when the repository was created.
-    pushed: Moment,
-}
-
-fn row(t: &Texts, repository: RepositoryBody) -> Row {
-    let about = repository.about.as_ref();
-    Row {
-        address: repository.name.parse().as_ref().map(repository_address).unwrap_or_default(),
-        kind: about.map_or("", |about| kind_name(t, Kind::of(about.artifact_type.as_deref()))),
-        description: about.map(|about| markdown::summary(&about.description)).unwrap_or_default(),
-        is_public: about.map(|about| about.public),
-        name: repository.name,
-        tags: repository.tags,
-        size: display_size(repository.bytes),
-        pushed: repository.pushed.unwrap_or(repository.created).into(),
-    }
+fn address_of(repository: &RepositoryBody) -> String {
+    repository.name.parse().as_ref().map(repository_address).unwrap_or_default()
 }
 
 pub async fn start(context: PageExtension, Query(query): Query<ListParameters>) -> PageResult {
@@ -92,12 +70,12 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
         is_mirrored = defined.is_some_and(|defined| !defined.mirrors.is_empty()).then_some(!query.mirrors.is_empty());
     }
     let found = api.repositories(query.list(), RepositoryScope { is_mirrored, ..api.described(team) }).await?;
-    let mut groups: Vec<(String, Vec<Row>)> = Vec::new();
+    let mut groups: Vec<(String, Vec<RepositoryBody>)> = Vec::new();
     for repository in found.items {
         let first = repository.name.split_once('/').map_or("", |(first, _)| first).to_owned();
         match groups.iter_mut().find(|(known, _)| *known == first) {
-            Some((_, rows)) => rows.push(row(t, repository)),
-            None => groups.push((first, vec![row(t, repository)])),
+            Some((_, rows)) => rows.push(repository),
+            None => groups.push((first, vec![repository])),
         }
     }
     let image = format!("{}/{}alpine", frame.host, team.map(|team| format!("{team}/")).unwrap_or_default());

@@ -10,7 +10,7 @@ use crate::display_size::display_size;
 use crate::features::images::web::deleted;
 use crate::features::notes::web::ShownNotes;
 use crate::features::scans::web::Badge;
-use crate::web::frame::{Frame, Moment, query, repository_address, short};
+use crate::web::frame::{Frame, query, repository_address, short};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
 use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};
@@ -33,7 +33,6 @@ struct RepositoryPage<'p> {
     /// The command that pulls `latest`, or else the first image of the list.
     command: Option<String>,
     found: &'p ImagePage,
-    size: String,
     rows: Vec<Row<'p>>,
     may_delete: bool,
     may_manage: bool,
@@ -63,13 +62,7 @@ struct Row<'p> {
     /// Its first tag, or else its short digest.
     title: String,
     command: String,
-    copy_command: String,
-    short: String,
-    kind: String,
     scan: Vec<Badge>,
-    size: String,
-    pushed: Moment,
-    pulled: Option<Moment>,
 }
 
 pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListParameters) -> PageResult {
@@ -98,20 +91,10 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
         pull_command(&context.page.origin, &reference, &image.summary, None)
     };
     let rows = found.images.iter().map(|image| {
-        let (tag, short) = (image.tags.first().map(|tag| tag.name.as_str()), short(&image.summary.digest));
-        let title = tag.unwrap_or(&short).to_owned();
-        Row {
-            command: command(image, tag),
-            copy_command: fill(t.copy_command_of, &title),
-            kind: kind(t, &image.summary),
-            scan: image.summary.scan.iter().flat_map(|scan| Badge::of_scan(t, scan)).collect(),
-            size: display_size(image.summary.size),
-            pushed: image.pushed.clone().into(),
-            pulled: image.pulled.clone().map(Moment::from),
-            image,
-            title,
-            short,
-        }
+        let tag = image.tags.first().map(|tag| tag.name.as_str());
+        let title = tag.map_or_else(|| short(&image.summary.digest), str::to_owned);
+        let scan = image.summary.scan.iter().flat_map(|scan| Badge::of_scan(t, scan)).collect();
+        Row { image, title, command: command(image, tag), scan }
     });
     let rows: Vec<_> = rows.collect();
     let latest = found.images.iter().find(|image| image.tags.iter().any(|tag| tag.name == "latest"));
@@ -124,7 +107,6 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
         sort: order.into_str(),
         command: latest.map(|image| command(image, Some("latest"))).or_else(|| Some(rows.first()?.command.clone())),
         found: &found,
-        size: display_size(found.bytes),
         may_delete: may_delete(context, image).await?,
         may_manage: context.repository_admin.area.contains(&Pattern::exactly(name)),
         mirror_note: context.api().mirror_of(name).await.map(|mirror| fill(t.mirror_note, &mirror)),

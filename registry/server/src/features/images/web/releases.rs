@@ -76,8 +76,7 @@ struct PastPage {
     name: String,
     repository_address: String,
     at: String,
-    /// Each tag with its digest, whole and short. The digest is unknown if the history does not go back as far.
-    rows: Vec<(String, Option<(String, String)>)>,
+    rows: Vec<PastTag>,
     next: Option<String>,
 }
 
@@ -99,11 +98,10 @@ async fn past(
         Moment::Time(time_field(&at)?.map_or_else(|| context.request.app.index.time(), |minute| *minute.end()));
     let found =
         context.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
-    let row = |tag: PastTag| (tag.tag, tag.digest.map(|digest| (digest.clone(), short(&digest))));
     let frame = Frame::in_repository(&context, &name).await?;
     page(&PastPage {
         t: frame.language.texts(),
-        rows: found.tags.into_iter().map(row).collect(),
+        rows: found.tags,
         next: found.next.map(|last| query([("at", &at), ("last", &last)])),
         repository_address: repository_address(&name),
         name: name.to_string(),
