@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::parameters::{Parameter, ParameterError, ParameterInfo, Parameters, optional};
 use roadstead_config::input::document::not_null;
-use roadstead_protocol::changes::{self, Changed};
+use roadstead_protocol::changes::Changed;
 use roadstead_types::image_name::ImageName;
 
 endpoints! {
@@ -121,20 +121,18 @@ pub struct SkippedChange {
     pub reason: String,
 }
 
+impl From<Changed> for Changes {
+    fn from(Changed { position, tags, manifests, skipped, skips, more, warnings, .. }: Changed) -> Self {
+        let positions = Vec::from_iter((tags + manifests > 0).then_some(position));
+        let skips = skips.iter().map(|skip| SkippedChange { image: skip.name(), reason: skip.reason.to_string() });
+        Self { positions, tags, manifests, skipped, skips: skips.collect(), more, warnings }
+    }
+}
+
 impl Changes {
     /// Adds what one entry changed.
     pub fn add(&mut self, changed: Changed) {
-        if changed.tags + changed.manifests > 0 {
-            self.positions.insert(0, changed.position);
-        }
-        self.tags += changed.tags;
-        self.manifests += changed.manifests;
-        self.skipped += changed.skipped;
-        let skip =
-            |skipped: changes::Skipped| SkippedChange { image: skipped.name(), reason: skipped.reason.to_string() };
-        self.skips.extend(changed.skips.into_iter().map(skip));
-        self.more = changed.more;
-        self.warnings.extend(changed.warnings);
+        self.append(changed.into());
     }
 
     /// Adds what a later request changed.

@@ -10,6 +10,8 @@ pub(crate) mod handler;
 pub(crate) mod open_registry;
 pub mod operation;
 
+use std::fmt::Display;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use http::StatusCode;
@@ -26,7 +28,7 @@ use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialK
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::managed_area::{ManagedArea, RepositoryAdmin};
 use roadstead_protocol::access::messages::{
-    AccessChange, AccountKind, AccountView, GetRepositoryAdmin, RequestedPermission,
+    AccessChange, AccountKind, AccountView, GetRepositoryAdmin, ListAccounts, RequestedPermission,
 };
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
@@ -102,6 +104,15 @@ impl<'d> ApiContext<'d> {
         }
     }
 
+    /// The same for a change that names the state that it replaces.
+    pub(crate) async fn change_if_current(&self, change: AccessChange) -> ApiResult {
+        match self.submit(Command::Access(Box::new(change))).await {
+            Ok(_) => Ok(()),
+            Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
+            Err(error) => Err(self.change_error(error).await),
+        }
+    }
+
     pub(crate) async fn change_resource(&self, change: ResourceChange) -> Result<(), ApiError> {
         self.change(AccessChange::Resource(Box::new(change))).await.map(drop)
     }
@@ -157,6 +168,10 @@ impl<'d> ApiContext<'d> {
     /// Only authenticated callers see the names of accounts.
     pub(crate) fn hides_names(&self) -> bool {
         matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())
+    }
+
+    pub(crate) fn shown_name(&self, who: Option<String>) -> Option<String> {
+        who.filter(|_| !self.hides_names())
     }
 
     /// Calls an endpoint, if the caller has its permission.
@@ -218,9 +233,7 @@ impl<'d> ApiContext<'d> {
                 return Err(ApiError::unknown_host());
             }
             Permission::Public | Permission::Index => return Ok(()),
-            Permission::HostAccess => {
-                return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, HOST_ACCESS_REQUIRED));
-            }
+            Permission::HostAccess => return Err(forbidden(HOST_ACCESS_REQUIRED)),
             Permission::Authenticated if request.caller.subject.is_none() => {
                 return Err(denied(Denial::Unauthenticated).into());
             }
@@ -242,7 +255,7 @@ impl<'d> ApiContext<'d> {
         };
         match request.authorize(asks, true).await {
             Err(IndexError::Refused { refusal: Refusal::Forbidden { denial: Denial::Denied }, .. }) => {
-                Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message))
+                Err(forbidden(message))
             }
             answer => Ok(answer.map(drop)?),
         }
@@ -274,7 +287,7 @@ pub(crate) fn outside_of(area: &ManagedArea) -> ApiError {
          you lack there, or a robot in a group or with a name that gives it more, needs a registry administrator",
         patterns.join(", ")
     );
-    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text)
+    forbidden(text)
 }
 
 fn has_logged_in_by_password(request: &RequestContext) -> bool {
@@ -300,6 +313,24 @@ impl Authorized<'_> {
     }
 }
 
+/// Reads all users and robots, a page at a time.
+#[derive(Default)]
+pub(crate) struct AccountPages {
+    last: Option<String>,
+    is_done: bool,
+}
+
+impl AccountPages {
+    pub(crate) async fn next(&mut self, index: &Index) -> Result<Option<Vec<AccountView>>, IndexError> {
+        if self.is_done {
+            return Ok(None);
+        }
+        let page = index.query(ListAccounts { last: self.last.take(), limit: 1000 }).await?;
+        (self.last, self.is_done) = (page.items.last().map(|account| account.name.clone()), !page.more);
+        Ok(Some(page.items))
+    }
+}
+
 /// Checks the name of something new. The index checks it too, but its replies are replicated and so their texts are fixed.
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     if is_account_name(name) {
@@ -316,7 +347,19 @@ pub(crate) fn missing(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
 }
 
+pub(crate) fn forbidden(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message)
+}
+
+pub(crate) fn conflict(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, Code::Denied, message)
+}
+
+/// Parses a name or a digest in a request. The refusal quotes it.
+pub(crate) fn parse<T: FromStr<Err: Display>>(text: &str) -> ApiResult<T> {
+    text.parse().map_err(|error| bad_request(format!("{text:?}: {error}")))
+}
+
 pub(crate) fn changed_meanwhile() -> ApiError {
-    let text = "nothing was changed, because another request has just changed it; open the page again";
-    ApiError::new(StatusCode::CONFLICT, Code::Denied, text)
+    conflict("nothing was changed, because another request has just changed it; open the page again")
 }

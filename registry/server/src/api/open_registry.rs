@@ -1,10 +1,9 @@
 //! Notices a registry that looks private and is not: it has an administrator, but still the default of `access.anonymous`.
 
-use super::{ApiContext, RequestOrigin};
+use super::{AccountPages, ApiContext, RequestOrigin};
 use roadstead_config::Role;
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::access::messages::GetFirstAdministratorStatus;
-use roadstead_protocol::access::messages::{AccountView, ListAccounts, is_usable};
+use roadstead_protocol::access::messages::{GetFirstAdministratorStatus, is_usable};
 
 pub const CLOSING_SETTING: &str = "--set access.anonymous=nothing";
 
@@ -38,17 +37,12 @@ impl ApiContext<'_> {
 
 /// Whether an administrator can log in now, even one whose account expires.
 pub async fn has_administrator(index: &Index) -> Result<bool, IndexError> {
-    let (mut last, mut more) = (None, true);
-    while more {
-        let page = index.query(ListAccounts { last, limit: 1000 }).await?;
+    let mut pages = AccountPages::default();
+    while let Some(accounts) = pages.next(index).await? {
         let now = index.time();
-        let can_log_in =
-            |account: &AccountView| account.is_administrator && is_usable(account.is_disabled, account.expires, now);
-        if page.items.iter().any(can_log_in) {
+        if accounts.iter().any(|it| it.is_administrator && is_usable(it.is_disabled, it.expires, now)) {
             return Ok(true);
         }
-        more = page.more;
-        last = page.items.last().map(|account| account.name.clone());
     }
     Ok(false)
 }

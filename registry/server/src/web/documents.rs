@@ -14,8 +14,8 @@ use super::forms::{Fields, go_to, invalid_field};
 use super::frame::{Done, Frame, query};
 use super::texts::{Language, Texts};
 use super::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, not_found, page, render};
-use crate::api::{ResourceHandler, changed_meanwhile};
-use crate::api_error::{ApiError, Code, internal_error};
+use crate::api::{ResourceHandler, changed_meanwhile, conflict};
+use crate::api_error::{ApiError, internal_error};
 use fields::{Field, Preset};
 use roadstead_api::endpoint::Endpoint;
 use roadstead_api::resource::{ConnectionTest, Resource};
@@ -305,10 +305,6 @@ impl DocumentForm {
         }
         let taken =
             format!("nothing was changed, because {} exists already; open it, or choose another name", self.name);
-        Err(if self.shown.is_empty() {
-            ApiError::new(StatusCode::CONFLICT, Code::Denied, taken)
-        } else {
-            changed_meanwhile()
-        })
+        Err(if self.shown.is_empty() { conflict(taken) } else { changed_meanwhile() })
     }
 }

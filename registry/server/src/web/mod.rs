@@ -36,8 +36,8 @@ use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tower::ServiceExt;
 
-use crate::api::{ApiContext, Handler};
-use crate::api_error::{ActionError, ApiError, Code, internal_error};
+use crate::api::{ApiContext, Handler, forbidden};
+use crate::api_error::{ActionError, ApiError, internal_error};
 use crate::origin::Origin;
 use crate::push::receive::RequestBody;
 use crate::request_context::RequestContext;
@@ -222,8 +222,7 @@ pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
     if is_same {
         return Ok(());
     }
-    let text = "this change was not requested by a page of this registry; open the page again and repeat it";
-    Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text))
+    Err(forbidden("this change was not requested by a page of this registry; open the page again and repeat it"))
 }
 
 /// Answers a request for a page.

@@ -5,11 +5,9 @@ mod people;
 mod sessions;
 mod tokens;
 
-use http::StatusCode;
-
 use crate::api::open_registry::has_administrator;
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
-use crate::api_error::{ApiError, Code, bad_request, internal_error};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, forbidden, missing};
+use crate::api_error::{ApiError, bad_request, internal_error};
 use roadstead_api::accounts::{
     self as api, Account, ChangeAccountFields, FirstAdminBody, FirstOffer, NewAccount, NewPassword,
 };
@@ -159,7 +157,7 @@ impl Handler for api::SetPassword {
             .is_some_and(|caller| caller.session.is_some() && caller.subject == Some(format!("user:{name}")))
         {
             let text = "permission denied: changing your own password needs the present one; change it on the page of your account";
-            return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text));
+            return Err(forbidden(text));
         }
         let credentials = context.index.query(GetCredentials { account: name.clone() }).await?;
         let stored = credentials.and_then(|credentials| credentials.password);

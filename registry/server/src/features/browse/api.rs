@@ -16,7 +16,7 @@ use roadstead_protocol::access::messages::Allowed;
 use roadstead_protocol::access::policy::Verbs;
 use roadstead_protocol::browse::{
     GetImage, Image, ListRepositoryDetails, ListTagDetails, Part, RepositoryScope, SearchImages, SearchText,
-    SelectedManifest,
+    SelectedManifest, TagDetails,
 };
 use roadstead_protocol::query::Lookup;
 use roadstead_types::image_document::{Descriptor, ImageConfig, ImageDocument};
@@ -41,6 +41,22 @@ pub fn reference_of(image: &ImageName) -> ApiResult<Reference> {
         .ok_or_else(|| bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")))
 }
 
+/// Reads parts of a list until the page is full. `read` gets the place after which a part starts, and its most items.
+async fn fill_page<T, Body: From<T>, F: Future<Output = ApiResult<Part<T>>>>(
+    list: &ListQuery,
+    read: impl Fn(Option<String>, usize) -> F,
+) -> ApiResult<Part<Body>> {
+    let (mut items, mut next, Limit(limit)) = (Vec::new(), list.last.clone(), list.limit);
+    loop {
+        let part = read(next, limit - items.len()).await?;
+        items.extend(part.items.into_iter().map(Body::from));
+        next = part.next;
+        if next.is_none() || items.len() == limit {
+            return Ok(Part { items, next });
+        }
+    }
+}
+
 impl ApiContext<'_> {
     /// Asks for all repositories, or for those of a team, with what they are for.
     pub fn described(&self, team: Option<&RepositoryName>) -> RepositoryScope {
@@ -52,55 +68,32 @@ impl ApiContext<'_> {
     }
 
     /// The repositories that the caller can pull.
-    pub async fn repositories(
-        &self,
-        list: ListQuery,
-        scope: RepositoryScope,
-    ) -> Result<Part<RepositoryBody>, ApiError> {
-        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
-        let mut found = Part { items: Vec::new(), next: None };
-        loop {
-            let (caller, rest) = (self.caller(), limit - found.items.len());
-            let query = ListRepositoryDetails {
-                caller,
-                contains: contains.clone(),
-                order,
-                last,
-                limit: rest,
-                scope: scope.clone(),
-            };
-            let part = self.index.query(query).await?.map_err(denied)?;
+    pub async fn repositories(&self, list: ListQuery, scope: RepositoryScope) -> ApiResult<Part<RepositoryBody>> {
+        let (list, scope) = (&list, &scope);
+        let read = |last, limit| async move {
+            let (caller, contains, order) = (self.caller(), list.contains.clone(), list.order);
+            let query = ListRepositoryDetails { caller, contains, order, last, limit, scope: scope.clone() };
+            let mut part = self.index.query(query).await?.map_err(denied)?;
             // An older index node ignores the scope.
-            let wanted = part.items.into_iter().filter(|details| details.name.as_str().starts_with(&scope.prefix));
-            found.items.extend(wanted.map(RepositoryBody::from));
-            if part.next.is_none() || found.items.len() == limit {
-                return Ok(Part { next: part.next, ..found });
-            }
-            last = part.next;
-        }
+            part.items.retain(|details| details.name.as_str().starts_with(&scope.prefix));
+            Ok(part)
+        };
+        fill_page(list, read).await
     }
 
     /// The tags of a repository, without those that clients made for attachments.
     pub async fn tags(&self, repository: &RepositoryName, list: ListQuery) -> Result<Part<TagBody>, ApiError> {
-        let ListQuery { contains, order, mut last, limit: Limit(limit) } = list;
-        let mut found = Part { items: Vec::new(), next: None };
-        loop {
-            let (repository, rest) = (repository.clone(), limit - found.items.len());
-            let contains = contains.clone();
-            let query = ListTagDetails { repository: repository.clone(), contains, order, last, limit: rest };
-            let Lookup::Here(part) = self.query(query).await? else {
+        let (contains, order) = (&list.contains, list.order);
+        let read = |last, limit| async move {
+            let query =
+                ListTagDetails { repository: repository.clone(), contains: contains.clone(), order, last, limit };
+            let Lookup::Here(Part { items, next }) = self.query(query).await? else {
                 return Err(missing(format!("there is no repository {repository}")));
             };
-            let hides_names = self.hides_names();
-            found.items.extend(part.items.into_iter().map(|mut details| {
-                details.who = details.who.filter(|_| !hides_names);
-                TagBody::from(details)
-            }));
-            if part.next.is_none() || found.items.len() == limit {
-                return Ok(Part { next: part.next, ..found });
-            }
-            last = part.next;
-        }
+            let items = items.into_iter().map(|tag| TagDetails { who: self.shown_name(tag.who), ..tag }).collect();
+            Ok(Part { items, next })
+        };
+        fill_page(&list, read).await
     }
 
     pub async fn find_image(&self, image: &ImageName, platform: Option<String>) -> ApiResult<Image> {
@@ -127,7 +120,7 @@ impl ApiContext<'_> {
             repository: image.repository.to_string(),
             summary: summary.into(),
             pushed: roadstead_types::time::rfc3339(time),
-            who: who.filter(|_| !self.hides_names()),
+            who: self.shown_name(who),
             tags: tags.iter().map(ToString::to_string).collect(),
             annotations: found.annotations,
             images: platforms
@@ -182,18 +175,12 @@ impl ApiContext<'_> {
 
     /// The repositories, tags and digests that match a text.
     pub async fn search(&self, list: ListQuery) -> Result<Part<SearchHitBody>, ApiError> {
-        let ListQuery { contains, mut last, limit: Limit(limit), .. } = list;
-        let (wanted, mut found) = (SearchText::parse(&contains), Part { items: Vec::new(), next: None });
-        loop {
-            let (caller, rest) = (self.caller(), limit - found.items.len());
-            let query = SearchImages { caller, wanted: wanted.clone(), last, limit: rest };
-            let part = self.index.query(query).await?.map_err(denied)?;
-            found.items.extend(part.items.into_iter().map(SearchHitBody::from));
-            if part.next.is_none() || found.items.len() == limit {
-                return Ok(Part { next: part.next, ..found });
-            }
-            last = part.next;
-        }
+        let wanted = &SearchText::parse(&list.contains);
+        let read = |last, limit| async move {
+            let query = SearchImages { caller: self.caller(), wanted: wanted.clone(), last, limit };
+            Ok(self.index.query(query).await?.map_err(denied)?)
+        };
+        fill_page(&list, read).await
     }
 
     /// What the caller may do in a repository.

@@ -161,17 +161,13 @@ fn change_row(
     can_undo: bool,
 ) -> Option<ChangeRow> {
     let t = context.texts();
+    let image = event.image();
     let EventBody { position, time, kind, repository, tag, digest, before, who, cause, security, .. } = event;
     let change = match (kind.as_str(), &before) {
         _ if security.is_some() => kind.as_str(),
         ("tag.set", Some(_)) => t.change_moved,
         ("tag.set", None) => t.change_set,
         _ => t.change_deleted,
-    };
-    let image = match (&tag, &digest) {
-        (Some(tag), _) => format!("{repository}:{tag}"),
-        (None, Some(digest)) => format!("{repository}@{digest}"),
-        (None, None) => repository.clone(),
     };
     let link = |digest: &str| {
         let text = match names.get(&(repository.clone(), digest.to_owned())) {
@@ -249,7 +245,6 @@ pub async fn history(context: PageExtension, Path(text): Path<String>) -> PageRe
     let query = TagHistory { repository: repository.clone(), tag: tag.clone(), limit: PAGE_ROWS };
     let changes = context.request.query(query).await?.into_option().ok_or_else(not_found)?;
     let rights = context.api().rights(&repository).await?;
-    let hides_names = context.request.caller.subject.is_none();
     let frame = Frame::in_repository(&context, &repository).await?;
     let t = frame.language.texts();
     let current = changes.first().and_then(|change| change.digest);
@@ -258,7 +253,7 @@ pub async fn history(context: PageExtension, Path(text): Path<String>) -> PageRe
         time: rfc3339(change.time).into(),
         digest: change.digest.map(|digest| digest.to_string()),
         cause: cause_text(t, change.cause, change.who.as_deref()),
-        who: person(&context, t, change.who.filter(|_| !hides_names)),
+        who: person(&context, t, context.api().shown_name(change.who)),
         known_as: None,
         is_current: number == 0,
         can_return: change.digest.is_some() && change.digest != current && rights.has(needed),

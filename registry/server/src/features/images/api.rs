@@ -12,8 +12,9 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::Instant;
 
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, forbidden, missing, parse};
 use crate::api_error::{ApiError, Code, bad_request};
+use crate::features::browse::api::reference_of;
 use crate::origin::Origin;
 use crate::request_context::denied;
 use roadstead_api::events::{EventBody, EventQuery};
@@ -53,15 +54,13 @@ impl ApiContext<'_> {
     }
 
     pub(crate) async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {
-        let outcome = match self.submit(command).await {
+        match self.submit(command).await {
             Err(IndexError::Refused { refusal: Refusal::ChangeFailed { skipped }, .. }) => {
-                return Err(self.change_failed(skipped).await);
+                Err(self.change_failed(skipped).await)
             }
-            outcome => outcome?,
-        };
-        match outcome {
-            Outcome::Changed(changed) => Ok(changed),
-            _ => Err(ApiError::new(
+            Err(error) => Err(error.into()),
+            Ok(Outcome::Changed(changed)) => Ok(changed),
+            Ok(_) => Err(ApiError::new(
                 StatusCode::INTERNAL_SERVER_ERROR,
                 Code::Denied,
                 "the index gave an unexpected reply",
@@ -71,15 +70,10 @@ impl ApiContext<'_> {
 
     /// The digest of an image.
     pub async fn resolve(&self, image: &ImageName) -> Result<Digest, ApiError> {
-        let reference = match image.reference() {
-            Some(Reference::Digest(digest)) => return Ok(digest),
-            Some(tag) => tag,
-            None => {
-                return Err(bad_request(format!(
-                    "{image} names no image; add a tag or a digest, as in {image}:latest"
-                )));
-            }
-        };
+        let reference = reference_of(image)?;
+        if let Reference::Digest(digest) = reference {
+            return Ok(digest);
+        }
         let query = GetManifest {
             repository: image.repository.clone(),
             reference,
@@ -93,11 +87,16 @@ impl ApiContext<'_> {
         }
     }
 
+    /// Where the tag of a move points before it.
+    async fn resolve_tag(&self, TagMove { repository, tag, .. }: &TagMove) -> Result<Digest, ApiError> {
+        self.resolve(&ImageName { repository: repository.clone(), tag: Some(tag.clone()), digest: None }).await
+    }
+
     /// Refuses a move early that will fail, before its image is mounted. The index checks the same again with the move.
     async fn check_move(&self, tag_move: &TagMove) -> Result<(), ApiError> {
         let TagMove { repository, tag, to, .. } = tag_move;
         let (repository, tag, digest) = (repository.clone(), Some(tag.clone()), *to);
-        let current = self.resolve(&ImageName { repository: repository.clone(), tag: tag.clone(), digest: None }).await;
+        let current = self.resolve_tag(tag_move).await;
         if current.as_ref().is_ok_and(|current| Some(*current) != digest) {
             self.precheck(Verb::Overwrite, &repository).await?;
         }
@@ -196,7 +195,7 @@ impl ApiContext<'_> {
             "position {position} also changed repositories that you cannot see; to undo only your part, name the repository: {}",
             seen.repository
         );
-        Some(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text))
+        Some(forbidden(text))
     }
 
     /// The image that a tag had before its last change, and where it points now. A tag that was just restored keeps its image, so that
@@ -223,9 +222,7 @@ pub(super) async fn parse_move(
     context: &ApiContext<'_>,
     body: &TagMoveBody,
 ) -> Result<(TagMove, Option<MountManifest>), ApiError> {
-    let name = context.without_own_host(&body.tag);
-    let name: ImageName = name.parse().map_err(|error| bad_request(format!("{name:?}: {error}")))?;
-    let ImageName { repository, tag: Some(tag), digest: None } = name else {
+    let ImageName { repository, tag: Some(tag), digest: None } = parse(context.without_own_host(&body.tag))? else {
         return Err(bad_request(format!("{:?} is not a tag; write it as team/app:1.4", body.tag)));
     };
     let mut condition = match body.expect.as_deref() {
@@ -286,15 +283,11 @@ impl Handler for api::MoveTags {
             if !tags.insert((tag_move.repository.clone(), tag_move.tag.clone())) && !partial {
                 return Err(bad_request(format!("{} is named twice; a tag can move only once in a request", body.tag)));
             }
-            if body.restore && tag_move.condition == tag_move.to.map(|to| Condition::Matches(vec![to])) {
-                let tag = ImageName {
-                    repository: tag_move.repository.clone(),
-                    tag: Some(tag_move.tag.clone()),
-                    digest: None,
-                };
-                if context.resolve(&tag).await.ok() == tag_move.to {
-                    continue; // it is restored already
-                }
+            if body.restore
+                && tag_move.condition == tag_move.to.map(|to| Condition::Matches(vec![to]))
+                && context.resolve_tag(&tag_move).await.ok() == tag_move.to
+            {
+                continue; // it is restored already
             }
             moves.push(tag_move);
             mounts.extend(mount);
@@ -358,9 +351,7 @@ fn with_steps_done(mut error: ApiError, done: &str, changes: &Changes) -> ApiErr
 
 impl Handler for api::Undo {
     async fn handle(self, context: ApiContext<'_>, body: UndoBody) -> ApiResult<Changes> {
-        let repository =
-            body.repository.map(|name| name.parse().map_err(|error| bad_request(format!("{name:?}: {error}"))));
-        let undo = Undo { position: body.position, repository: repository.transpose()? };
+        let undo = Undo { position: body.position, repository: body.repository.as_deref().map(parse).transpose()? };
         if let RequestOrigin::Client(request) = context.by {
             let check = CheckUndo { caller: request.caller.clone(), undo: undo.clone() };
             if let Err(denial) = context.index.query(check).await? {
@@ -377,9 +368,7 @@ impl Handler for api::Undo {
             }
         }
         context.check_deletion_by(&undo).await?;
-        let mut changes = Changes::default();
-        changes.add(context.submit_change(Command::Undo(undo)).await?);
-        Ok(changes)
+        Ok(context.submit_change(Command::Undo(undo)).await?.into())
     }
 }
 

@@ -8,11 +8,10 @@ use axum::Form;
 use axum::Router;
 use axum::extract::Path;
 use axum::routing::{get, post};
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
 use serde::Deserialize;
 
-use crate::api::{ApiResult, Handler};
-use crate::api_error::{ApiError, Code};
+use crate::api::{ApiResult, Handler, conflict};
 use crate::display_size::display_freed;
 use crate::features::browse::web::use_lines;
 use crate::web::forms::{given, go_to, typed_image};
@@ -41,7 +40,7 @@ pub fn changes(result: ApiResult<Changes>) -> Result<Option<u64>, PageError> {
         && let Some(skipped) = changes.skips.first()
     {
         let text = format!("{}: {}", skipped.image, skipped.reason);
-        return Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text).into());
+        return Err(conflict(text).into());
     }
     Ok(match changes.positions.as_slice() {
         [position] => Some(*position),

@@ -4,7 +4,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::api::open_registry::{CLOSING_SETTING, has_administrator};
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler};
 use crate::features::scans;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
@@ -14,7 +14,7 @@ use roadstead_api::retention::Retentions;
 use roadstead_api::status::GetStatus;
 use roadstead_api::webhooks::Webhooks;
 use roadstead_config::AnonymousAccess;
-use roadstead_protocol::access::messages::{AccountKind, AccountView, ListAccounts, ListTokens};
+use roadstead_protocol::access::messages::{AccountKind, AccountView, ListTokens};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::retention::DAY_MS;
 use roadstead_protocol::scan::queries::GetScanStatus;
@@ -103,20 +103,15 @@ async fn failing_upstreams(context: ApiContext<'_>, mirror: NamedMirror) -> ApiR
 }
 
 async fn expiring_robots(context: ApiContext<'_>) -> ApiResult<Vec<Finding>> {
-    let (mut findings, mut last) = (Vec::new(), None);
-    loop {
-        let page = context.index.query(ListAccounts { last, limit: 1000 }).await?;
-        last = page.items.last().filter(|_| page.more).map(|account| account.name.clone());
-        let robots =
-            page.items.into_iter().filter(|account| account.kind == AccountKind::Robot && !account.is_disabled);
+    let (mut findings, mut pages) = (Vec::new(), AccountPages::default());
+    while let Some(accounts) = pages.next(context.index).await? {
+        let robots = accounts.into_iter().filter(|account| account.kind == AccountKind::Robot && !account.is_disabled);
         let checks: Vec<_> = robots.map(|robot| expiry(context, robot)).collect();
         findings.extend(
             stream::iter(checks).buffered(CONCURRENT_QUERIES).try_collect::<Vec<_>>().await?.into_iter().flatten(),
         );
-        if last.is_none() {
-            return Ok(findings);
-        }
     }
+    Ok(findings)
 }
 
 /// A robot stops working with its account, or with the last of its tokens.

@@ -3,24 +3,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use http::StatusCode;
 use serde_json::Value;
 
 use crate::api::handler::read;
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, changed_meanwhile, check_name};
-use crate::api_error::{ApiError, Code, bad_request};
+use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler, check_name, forbidden};
+use crate::api_error::{ApiError, bad_request};
 use roadstead_api::policies::{self as api, NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
-use roadstead_index::IndexError;
-use roadstead_protocol::access::messages::{
-    AccessChange, Explain, GetAccount, ListAccounts, ListIssuers, ListPolicies,
-};
+use roadstead_protocol::access::messages::{AccessChange, Explain, GetAccount, ListIssuers, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
 use roadstead_protocol::access::unknown_names::{
     SUBJECT_PREFIXES, assigned_groups, group_problem, policy_name_problems,
 };
-use roadstead_protocol::command::{Command, Refusal};
 
 /// The warning when `access.anonymous` allows everything that policies could restrict.
 const ANONYMOUS_PUSH_WARNING: &str = "everyone who can reach this registry can push without an account, whatever policies say; set \
@@ -32,8 +27,6 @@ pub const NO_RULES: &str = "the policy has no rules, so nothing was changed; to 
 /// How many accounts of a policy are looked up, one by one, to warn about missing ones. Policies written by hand name
 /// fewer.
 const MAX_ACCOUNT_LOOKUPS: usize = 100;
-/// Accounts that one query reads.
-const MEMBER_QUERY_PAGE_SIZE: usize = 1000;
 
 impl ResourceHandler for Policies {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedPolicy>> {
@@ -70,24 +63,15 @@ async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, 
     check_names(policy, &issuer_groups)?;
     let subjects: BTreeSet<_> =
         policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect();
-    let warnings: Vec<_> = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind))
-        .map(|subject| {
-            format!("{subject} matches no one: its prefix is neither the name of an issuer nor user, robot or group")
-        })
-        .chain(
-            missing_accounts(context, &subjects)
-                .await?
-                .into_iter()
-                .map(|subject| format!("{subject} does not exist yet")),
-        )
-        .chain(
-            empty_groups(context, &subjects, &issuer_groups)
-                .await?
-                .into_iter()
-                .map(|group| format!("group:{group} has no members yet")),
-        )
-        .chain((context.everyone >= AnonymousAccess::Push).then(|| ANONYMOUS_PUSH_WARNING.to_owned()))
-        .collect();
+    let unknown = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind)).map(|subject| {
+        format!("{subject} matches no one: its prefix is neither the name of an issuer nor user, robot or group")
+    });
+    let (accounts, groups) =
+        (missing_accounts(context, &subjects).await?, empty_groups(context, &subjects, &issuer_groups).await?);
+    let mut warnings: Vec<_> = unknown.collect();
+    warnings.extend(accounts.iter().map(|subject| format!("{subject} does not exist yet")));
+    warnings.extend(groups.iter().map(|group| format!("group:{group} has no members yet")));
+    warnings.extend((context.everyone >= AnonymousAccess::Push).then(|| ANONYMOUS_PUSH_WARNING.to_owned()));
     Ok(warnings)
 }
 
@@ -99,11 +83,8 @@ pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<Strin
         Some(policy) => check(context, policy).await?,
         None => Vec::new(),
     };
-    match context.submit(Command::Access(Box::new(AccessChange::EditPolicy(Box::new(edit))))).await {
-        Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
-        Err(error) => Err(context.change_error(error).await),
-        Ok(_) => Ok(warnings),
-    }
+    context.change_if_current(AccessChange::EditPolicy(Box::new(edit))).await?;
+    Ok(warnings)
 }
 
 fn check_names(policy: &Policy, issuer_groups: &BTreeSet<String>) -> Result<(), ApiError> {
@@ -149,12 +130,11 @@ async fn empty_groups<'a>(
     let groups = subjects.iter().filter_map(|subject| subject.strip_prefix("group:"));
     let mut empty_groups: BTreeSet<_> =
         groups.filter(|name| !name.contains([':', '*']) && !issuer_groups.contains(*name)).collect();
-    let (mut last, mut more) = (None, true);
-    while more && !empty_groups.is_empty() {
-        let page = context.index.query(ListAccounts { last, limit: MEMBER_QUERY_PAGE_SIZE }).await?;
-        empty_groups.retain(|group| !page.items.iter().any(|account| account.groups.contains(*group)));
-        more = page.more;
-        last = page.items.last().map(|account| account.name.clone());
+    let mut pages = AccountPages::default();
+    while !empty_groups.is_empty()
+        && let Some(accounts) = pages.next(context.index).await?
+    {
+        empty_groups.retain(|group| !accounts.iter().any(|account| account.groups.contains(*group)));
     }
     Ok(empty_groups)
 }
@@ -179,11 +159,7 @@ impl Handler for api::Explain {
             }
         }
         if !context.shows(&Pattern::exactly(&repository)) {
-            return Err(ApiError::new(
-                StatusCode::FORBIDDEN,
-                Code::Denied,
-                "permission denied: you do not administer this repository",
-            ));
+            return Err(forbidden("permission denied: you do not administer this repository"));
         }
         let query = Explain {
             subject: subject.map(str::to_owned),

@@ -2,7 +2,7 @@
 
 mod report;
 
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, ResourceHandler, check_name, outside_of};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name, outside_of};
 use crate::api_error::{ApiError, bad_request};
 use report::Reporter;
 use roadstead_api::retention::{self as api, NamedRetention, RetentionBody, RetentionReport, Retentions, doubts};
@@ -51,7 +51,7 @@ impl ResourceHandler for Retentions {
     async fn store(context: ApiContext<'_>, name: &str, body: RetentionBody) -> ApiResult<NamedRetention> {
         let retention = parse(context, name, &body)?;
         context.check_level(retention.required_level()).await?;
-        if retention.mode == Mode::Remove && matches!(context.by, RequestOrigin::Client(_)) {
+        if retention.mode == Mode::Remove {
             context.check_deletion()?;
         }
         // Before the retention can delete what they are about.

@@ -1,9 +1,7 @@
 //! The API operations that preview and delete a selection. Both begin with the same plan of the index.
 
-use http::StatusCode;
-
-use crate::api::{ApiContext, ApiResult, Handler};
-use crate::api_error::{ApiError, Code, bad_request};
+use crate::api::{ApiContext, ApiResult, Handler, conflict, parse};
+use crate::api_error::bad_request;
 use crate::web::documents::fingerprint;
 use roadstead_api::accounts::time;
 use roadstead_api::images::Changes;
@@ -31,8 +29,7 @@ async fn plan(context: ApiContext<'_>, repository: RepositoryName, selection: Se
     if digests.as_ref().is_some_and(|digests| digests.len() > MAX_SELECTED) {
         return Err(bad_request(format!("a selection has at most {MAX_SELECTED} digests")));
     }
-    let digest = |text: &String| text.parse().map_err(|error| bad_request(format!("{text:?}: {error}")));
-    let digests = digests.map(|digests| digests.iter().map(digest).collect()).transpose()?;
+    let digests = digests.map(|digests| digests.iter().map(|digest| parse(digest)).collect()).transpose()?;
     let before = before.as_deref().map(time).transpose().map_err(bad_request)?;
     let now = context.index.time();
     Ok(context.query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, now }).await??)
@@ -74,8 +71,9 @@ impl Handler for DeleteSelection {
     async fn handle(self, context: ApiContext<'_>, selection: Selection) -> ApiResult<Changes> {
         let plan = plan(context, self.repository.0.clone(), selection.clone()).await?;
         if selection.expect.is_some_and(|expected| expected != fingerprint_of(&plan)) {
-            let text = "nothing was deleted, because the selection has changed since its preview; try again";
-            return Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text));
+            return Err(conflict(
+                "nothing was deleted, because the selection has changed since its preview; try again",
+            ));
         }
         let mut changes = Changes::default();
         if !plan.selected.is_empty() {

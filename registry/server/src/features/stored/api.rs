@@ -1,13 +1,11 @@
 //! API operations on stored resources.
 
 use super::StoredFeature;
-use crate::api::{ApiContext, ApiResult, ResourceHandler, changed_meanwhile, check_name};
+use crate::api::{ApiContext, ApiResult, ResourceHandler, check_name};
 use crate::api_error::{bad_request, internal_error};
 use roadstead_api::stored::{FollowerStatus, Named, Stored, StoredKind};
-use roadstead_index::IndexError;
 use roadstead_protocol::access::delegation::{Authored, ObjectKind};
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::resource::{GetStored, ListStored, ResourceChange, StoredRecord, StoredResource, stored_name};
 
@@ -75,9 +73,5 @@ pub(super) async fn put<K: StoredFeature>(
     context.check_level(DRAFT_LEVEL).await?;
     let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants, rule });
     let change = AccessChange::Resource(Box::new(ResourceChange::PutResource { name, resource, expected }));
-    match context.submit(Command::Access(Box::new(change))).await {
-        Ok(_) => Ok(()),
-        Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => Err(changed_meanwhile()),
-        Err(error) => Err(context.change_error(error).await),
-    }
+    context.change_if_current(change).await
 }

@@ -110,16 +110,13 @@ impl Handler for api::PutClusterImageUsage {
         let cluster = &self.cluster;
         check_name("cluster", cluster)?;
         let wanted = parse_report(body);
-        for attempt in 1.. {
+        for _ in 1..MAX_REPORT_ATTEMPTS {
             match replace(&context, cluster, &wanted).await {
-                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
-                result => {
-                    result?;
-                    break;
-                }
+                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
+                result => return Ok(result?),
             }
         }
-        Ok(())
+        Ok(replace(&context, cluster, &wanted).await?)
     }
 }
 

@@ -2,22 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::{ApiContext, ApiResult, Handler, check_name};
+use crate::api::{AccountPages, ApiContext, ApiResult, Handler, check_name};
 use roadstead_api::accounts::{self as api, ChangeGroup, Group};
-use roadstead_protocol::access::messages::{AccessChange, ListAccounts};
-
-/// Accounts that one query reads.
-const GROUP_QUERY_PAGE_SIZE: usize = 1000;
+use roadstead_protocol::access::messages::AccessChange;
 
 impl Handler for api::ListGroups {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::GroupList> {
         let mut groups: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        let (mut last, mut more) = (None, true);
-        while more {
-            let page = context.index.query(ListAccounts { last, limit: GROUP_QUERY_PAGE_SIZE }).await?;
-            more = page.more;
-            last = page.items.last().map(|account| account.name.clone());
-            for account in page.items {
+        let mut pages = AccountPages::default();
+        while let Some(accounts) = pages.next(context.index).await? {
+            for account in accounts {
                 for group in account.groups {
                     groups.entry(group).or_default().insert(account.name.clone());
                 }

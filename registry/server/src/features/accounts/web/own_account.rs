@@ -3,12 +3,11 @@
 use askama::Template;
 use axum::routing::{get, post};
 use axum::{Form, Router};
-use http::StatusCode;
 use serde::Deserialize;
 
 use super::{IdForm, read_grants};
-use crate::api::{ApiContext, Handler};
-use crate::api_error::{ApiError, Code};
+use crate::api::{ApiContext, Handler, forbidden};
+use crate::api_error::ApiError;
 use crate::login::authenticate::session::RECENT_LOGIN_MS;
 use crate::request_context::{RequestContext, denied};
 use crate::web::forms::go_to;
@@ -119,9 +118,7 @@ async fn confirm(context: &PageContext, reader: &Reader, password: String) -> Re
     let account = reader.account.as_deref().unwrap_or_default();
     let t = context.texts();
     let caller = login::check_password(context, account, password).await.map_err(|error| match error {
-        crate::login::authenticate::AuthError::Wrong => {
-            ApiError::new(StatusCode::FORBIDDEN, Code::Denied, t.wrong_password)
-        }
+        crate::login::authenticate::AuthError::Wrong => forbidden(t.wrong_password),
         error => error.into(),
     })?;
     Ok(RequestContext::new(std::sync::Arc::clone(&context.request.app), caller, true))
@@ -216,7 +213,7 @@ async fn create_token(context: PageExtension, Form(form): Form<TokenForm>) -> Pa
         ApiContext::of(&confirm(&context, &reader, form.password).await?).call(request, new.clone()).await?
     } else if reader.is_login_old(now) {
         let text = context.texts().log_in_again;
-        return Err(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, text).into());
+        return Err(forbidden(text).into());
     } else {
         // The recent login stands for the password.
         request.handle(context.api(), new.clone()).await?

@@ -24,8 +24,7 @@ impl Handler for api::ListImages {
             Err(IndexError::Unsupported { .. }) => return from_tags(context, self).await,
             found => found?.ok_or_else(|| missing(format!("there is no repository {}", self.repository)))?,
         };
-        let shown =
-            |image: ListedImage| ListedImage { who: image.who.filter(|_| !context.hides_names()), ..image }.into();
+        let shown = |image: ListedImage| ListedImage { who: context.shown_name(image.who), ..image }.into();
         Ok(ImagePage {
             images: found.images.into_iter().map(shown).collect(),
             next: found.next.map(hex::encode),

@@ -1,7 +1,6 @@
 //! API operations on the past of a repository: the changes of a tag, its tags at a moment, and what was deleted.
 
-use crate::api::{ApiContext, ApiResult, Handler, missing};
-use crate::api_error::bad_request;
+use crate::api::{ApiContext, ApiResult, Handler, missing, parse};
 use roadstead_api::history::{self as api, DeletedManifestBody, PastTag, TagChangeBody};
 use roadstead_api::parameters::Limit;
 use roadstead_protocol::changes::{ListDeleted, ListTagsAt, Moment};
@@ -12,16 +11,11 @@ impl Handler for api::ListDeleted {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::DeletedPage> {
         let Self { repository, last, limit: Limit(limit) } = self;
         context.check_level(CHANGES_LEVEL).await?;
-        let last =
-            last.map(|last| last.parse().map_err(|error| bad_request(format!("{last:?}: {error}")))).transpose()?;
+        let last = last.as_deref().map(parse).transpose()?;
         let page = context.query(ListDeleted { repository, last, limit }).await?;
         let next = page.items.last().filter(|_| page.more).map(|deleted| deleted.digest.to_string());
-        let mut deleted: Vec<_> = page.items.into_iter().map(DeletedManifestBody::from).collect();
-        if context.hides_names() {
-            for deleted in &mut deleted {
-                deleted.who = None;
-            }
-        }
+        let deleted = page.items.into_iter().map(DeletedManifestBody::from);
+        let deleted = deleted.map(|it| DeletedManifestBody { who: context.shown_name(it.who), ..it }).collect();
         Ok(api::DeletedPage { deleted, next })
     }
 }
@@ -34,12 +28,8 @@ impl Handler for api::TagHistory {
         if changes.is_empty() {
             return Err(missing(format!("there is no tag {repository}:{tag}, and none was deleted lately")));
         }
-        let mut changes: Vec<_> = changes.into_iter().map(TagChangeBody::from).collect();
-        if context.hides_names() {
-            for change in &mut changes {
-                change.who = None;
-            }
-        }
+        let changes = changes.into_iter().map(TagChangeBody::from);
+        let changes = changes.map(|it| TagChangeBody { who: context.shown_name(it.who), ..it }).collect();
         Ok(api::TagChanges { changes })
     }
 }

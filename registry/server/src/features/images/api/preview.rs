@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use http::StatusCode;
 
 use super::parse_move;
-use crate::api::{ApiContext, ApiResult, Handler};
-use crate::api_error::{ApiError, bad_request};
+use crate::api::{ApiContext, ApiResult, Handler, parse};
+use crate::api_error::ApiError;
 use roadstead_api::browse::ListQuery;
 use roadstead_api::images::{TagMoveBody, UndoBody};
 use roadstead_api::parameters::Limit;
@@ -29,15 +29,11 @@ const TAGS_PER_QUERY: usize = 1000;
 /// The tags that a change affects in each repository, and whether it deletes them.
 type Affected = BTreeMap<RepositoryName, Vec<(String, bool)>>;
 
-fn parse_image(text: &str) -> Result<ImageName, ApiError> {
-    text.parse().map_err(|error| bad_request(format!("{text:?}: {error}")))
-}
-
 impl ApiContext<'_> {
     /// What a change would take away now.
     pub async fn preview(&self, change: &PlannedChange) -> Result<Preview, ApiError> {
         let affected = match change {
-            PlannedChange::Delete(image) => self.affected_by_deletion(parse_image(image)?).await?,
+            PlannedChange::Delete(image) => self.affected_by_deletion(parse(image)?).await?,
             PlannedChange::Moves(moves) => self.affected_by_moves(moves).await?,
             PlannedChange::Undo(undo) => self.affected_by_undo(undo).await?,
         };
@@ -157,7 +153,7 @@ impl ApiContext<'_> {
         for event in events {
             let is_undone = undo.repository.as_ref().is_none_or(|only| *only == event.repository);
             let (true, Some(name), Some(digest)) = (is_undone, &event.tag, &event.digest) else { continue };
-            let tag = parse_image(&event.image())?;
+            let tag = parse(&event.image())?;
             if self.current(&tag).await?.is_some_and(|current| current.to_string() == *digest) {
                 affected.entry(tag.repository).or_default().push((name.clone(), event.before.is_none()));
             }
@@ -170,7 +166,7 @@ impl Handler for api::PreviewChange {
     async fn handle(self, context: ApiContext<'_>, change: PlannedChange) -> ApiResult<Preview> {
         let mut preview = context.preview(&change).await?;
         if let PlannedChange::Delete(image) = &change {
-            preview.freed = context.freed_by(parse_image(image)?).await?;
+            preview.freed = context.freed_by(parse(image)?).await?;
         }
         Ok(preview)
     }

@@ -9,7 +9,7 @@ use roadstead_api::images::{Changes, MoveTags, TagMoveBody, TagMoves};
 use roadstead_api::releases::{self as api, ReleaseBody};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::shortened_digest;
-use roadstead_protocol::changes::{MAX_TAG_MOVES, TagMove};
+use roadstead_protocol::changes::MAX_TAG_MOVES;
 use roadstead_protocol::query::TagHistory;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -25,9 +25,9 @@ async fn before_deletion(context: &ApiContext<'_>, text: &str) -> Option<Digest>
 async fn is_moved(context: &ApiContext<'_>, body: &TagMoveBody) -> Result<bool, ApiError> {
     // The conditions do not count, and may name images that are gone.
     let tag_only = TagMoveBody { tag: body.tag.clone(), ..TagMoveBody::default() };
-    let (TagMove { repository, tag, .. }, _) = parse_move(context, &tag_only).await?;
-    context.precheck(Verb::Push, &repository).await?;
-    let Ok(current) = context.resolve(&ImageName { repository, tag: Some(tag), digest: None }).await else {
+    let (tag_move, _) = parse_move(context, &tag_only).await?;
+    context.precheck(Verb::Push, &tag_move.repository).await?;
+    let Ok(current) = context.resolve_tag(&tag_move).await else {
         return Ok(false);
     };
     match parse_move(context, &TagMoveBody { to: body.to.clone(), ..tag_only }).await {

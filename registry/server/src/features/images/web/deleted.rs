@@ -13,6 +13,7 @@ use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, p
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::history::{DeletedManifestBody, ListDeleted};
 use roadstead_api::parameters::Limit;
+use roadstead_api::preview::first_names;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::EventOrder;
 use roadstead_types::repository_name::RepositoryName;
@@ -56,11 +57,7 @@ impl Deletion {
     /// Its tags, or else its digests.
     fn name(&self) -> String {
         let names = if self.tags.is_empty() { &self.digests } else { &self.tags };
-        let first: Vec<&str> = names.iter().take(MAX_NAMES_PER_ROW).map(String::as_str).collect();
-        match names.len() - first.len() {
-            0 => first.join(", "),
-            more => format!("{} +{more}", first.join(", ")),
-        }
+        first_names(&names.iter().take(MAX_NAMES_PER_ROW).cloned().collect::<Vec<_>>(), names.len())
     }
 }
 
