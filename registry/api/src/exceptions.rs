@@ -8,10 +8,10 @@ use crate::stored::{StoredKind, Title};
 use roadstead_config::input::document::{Definition, Kind, not_null};
 use roadstead_protocol::access::policy::Grant;
 use roadstead_protocol::gate::{EXCEPTIONS, Rule};
+use roadstead_protocol::retention::DAY_MS;
 use roadstead_types::digest::Digest;
 use roadstead_types::time::{self, Time};
 
-const DAY_MS: u64 = 24 * 3_600_000;
 const MAX_REASON_CHARS: usize = 1000;
 
 /// Lets gates ignore an advisory until it expires. The finding stays visible. Its expiry affects only new admissions.

@@ -2,11 +2,10 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use strum::VariantArray;
 
 use crate::browse::SummaryBody;
 use crate::endpoint::endpoints;
-use crate::parameters::{Limit, Parameter, ParameterError, ParameterInfo, Parameters, Value, optional};
+use crate::parameters::{Limit, Parameter, ParameterError, ParameterInfo, Parameters, enum_value, optional};
 use roadstead_protocol::image_list::{ImageFilter, ImageOrder, ListedImage, ListedTag};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time;
@@ -25,19 +24,7 @@ endpoints! {
         name "api_list_images", needs Index, about repository;
 }
 
-impl Value for ImageOrder {
-    fn parse(text: &str) -> Result<Self, ParameterError> {
-        text.parse().map_err(|_| ParameterError::Invalid("sort must be pushed, version, pulled or size"))
-    }
-
-    fn text(&self) -> String {
-        self.into_str().to_owned()
-    }
-
-    fn choices() -> Vec<&'static str> {
-        Self::VARIANTS.iter().map(Self::into_str).collect()
-    }
-}
+enum_value!(ImageOrder, "sort must be pushed, version, pulled or size");
 
 impl Parameter for ImageFilter {
     fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {

@@ -45,12 +45,11 @@ impl Parameter for Permanent {
     }
 
     fn write(&self, _: &'static str, to: &mut Parameters) {
-        to.add("now", &self.0.to_string());
+        to.add("now", &self.0);
     }
 
     fn describe(_: &'static str, _: &'static str) -> Vec<ParameterInfo> {
-        let info = optional::<String>("now", "Free the space as soon as possible. This cannot be undone");
-        info.into_iter().map(|info| ParameterInfo { kind: "boolean", ..info }).collect()
+        optional::<bool>("now", "Free the space as soon as possible. This cannot be undone")
     }
 }
 

@@ -198,6 +198,26 @@ macro_rules! values {
 }
 values!(RepositoryName, Tag, Digest, EventCursor, Pattern);
 
+/// Implements [`Value`] by the names that strum gives the variants of an enum. Other texts get the refusal.
+macro_rules! enum_value {
+    ($type:ty, $refusal:literal) => {
+        impl $crate::parameters::Value for $type {
+            fn parse(text: &str) -> Result<Self, $crate::parameters::ParameterError> {
+                text.parse().map_err(|_| $crate::parameters::ParameterError::Invalid($refusal))
+            }
+
+            fn text(&self) -> String {
+                self.into_str().to_owned()
+            }
+
+            fn choices() -> Vec<&'static str> {
+                <Self as strum::VariantArray>::VARIANTS.iter().map(Self::into_str).collect()
+            }
+        }
+    };
+}
+pub(crate) use enum_value;
+
 impl Value for String {
     fn parse(text: &str) -> Result<Self, ParameterError> {
         Ok(text.to_owned())

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
-use crate::parameters::{ParameterError, Value};
+use crate::parameters::enum_value;
 use crate::resource::{RepositoryAdminAccess, Resource};
 use roadstead_protocol::access::policy::{Policy, Verb};
 use roadstead_types::repository_name::RepositoryName;
@@ -46,19 +46,7 @@ endpoints! {
         name "api_explain", needs Administrator, repository_admins true;
 }
 
-impl Value for Verb {
-    fn parse(text: &str) -> Result<Self, ParameterError> {
-        text.parse().map_err(|_| ParameterError::Invalid("verb must be pull, push, overwrite, delete or admin"))
-    }
-
-    fn text(&self) -> String {
-        self.into_str().to_owned()
-    }
-
-    fn choices() -> Vec<&'static str> {
-        <Self as strum::VariantArray>::VARIANTS.iter().map(Self::into_str).collect()
-    }
-}
+enum_value!(Verb, "verb must be pull, push, overwrite, delete or admin");
 
 /// A policy with its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
 use crate::endpoint::endpoints;
-use crate::parameters::{LargeLimit, ParameterError, Value};
+use crate::parameters::{LargeLimit, enum_value};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::statistics::Space;
 use roadstead_types::repository_name::RepositoryName;
@@ -54,19 +54,7 @@ pub enum StatisticsOrder {
     Size,
 }
 
-impl Value for StatisticsOrder {
-    fn parse(text: &str) -> Result<Self, ParameterError> {
-        text.parse().map_err(|_| ParameterError::Invalid("sort must be pulls or size"))
-    }
-
-    fn text(&self) -> String {
-        self.into_str().to_owned()
-    }
-
-    fn choices() -> Vec<&'static str> {
-        Self::VARIANTS.iter().map(Self::into_str).collect()
-    }
-}
+enum_value!(StatisticsOrder, "sort must be pulls or size");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StatisticsBody {
