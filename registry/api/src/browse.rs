@@ -338,6 +338,18 @@ pub struct SearchHitBody {
     pub digests: Vec<String>,
 }
 
+impl SearchHitBody {
+    /// The names of what was found. Without tags and digests, that is the repository itself.
+    pub fn images(&self) -> Vec<String> {
+        let Self { repository, tags, digests } = self;
+        if tags.is_empty() && digests.is_empty() {
+            return vec![repository.clone()];
+        }
+        let tagged = tags.iter().map(|tag| format!("{repository}:{tag}"));
+        tagged.chain(digests.iter().map(|digest| format!("{repository}@{digest}"))).collect()
+    }
+}
+
 impl From<SearchHit> for SearchHitBody {
     fn from(hit: SearchHit) -> Self {
         Self {

@@ -220,7 +220,7 @@ fn dispatch(verb: CliCommand) -> Result<(), Failure> {
         CliCommand::Quota(verb) => quotas::cli::run(verb),
         CliCommand::Mirror(verb) => mirrors::cli::run(verb),
         CliCommand::Repository(verb) => browse::cli::run_repository(verb),
-        CliCommand::Search(arguments) => browse::cli::run_search(arguments),
+        CliCommand::Search(arguments) => browse::cli::run_search(&arguments),
         CliCommand::Tag(verb) => images::cli::run_tag(verb),
         CliCommand::Image(verb) => images::cli::run_image(verb),
         CliCommand::Promote(arguments) => images::cli::run_promote(arguments),

@@ -44,16 +44,9 @@ pub(crate) enum UserCommand {
     /// Create the users of an htpasswd file, who keep their passwords. Existing accounts stay as they are.
     Import(htpasswd::ImportArgs),
     /// List users.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    List(ApiArgs),
     /// Show a user.
-    Show {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Show(AccountArgs),
     /// Change a user. Fields without an option keep their values.
     Change {
         name: String,
@@ -63,17 +56,9 @@ pub(crate) enum UserCommand {
         api: ApiArgs,
     },
     /// Delete a user and all its tokens. Lists the robots, webhooks, retention policies and access policies that it leaves.
-    Delete {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Delete(AccountArgs),
     /// Set a new password, read from the terminal or from stdin. The old one stops working immediately.
-    Password {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Password(AccountArgs),
     /// Create the first administrator with the one-time token that `roadstead user offer-first` printed.
     First {
         name: String,
@@ -84,10 +69,14 @@ pub(crate) enum UserCommand {
         api: ApiArgs,
     },
     /// Create a one-time token, valid for one day, with which another person can create the first administrator.
-    OfferFirst {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    OfferFirst(ApiArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AccountArgs {
+    name: String,
+    #[command(flatten)]
+    api: ApiArgs,
 }
 
 #[derive(Clone, Debug, Default, Args)]
@@ -152,16 +141,9 @@ pub(crate) enum RobotCommand {
         api: ApiArgs,
     },
     /// List robot accounts.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    List(ApiArgs),
     /// Show a robot account.
-    Show {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Show(AccountArgs),
     /// Change a robot account. Fields without an option keep their values.
     Change {
         name: String,
@@ -171,17 +153,9 @@ pub(crate) enum RobotCommand {
         api: ApiArgs,
     },
     /// Create a new token and print it. The newest token before it stays valid; all older ones are deleted.
-    Rotate {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Rotate(AccountArgs),
     /// Delete a robot account and all its tokens.
-    Delete {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Delete(AccountArgs),
 }
 
 #[derive(Clone, Debug, Args)]
@@ -227,26 +201,20 @@ fn grant(text: &str) -> Result<GrantBody, String> {
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
     /// Add accounts to a group.
-    Add {
-        group: String,
-        #[arg(required = true)]
-        accounts: Vec<String>,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Add(MemberArgs),
     /// Remove accounts from a group.
-    Remove {
-        group: String,
-        #[arg(required = true)]
-        accounts: Vec<String>,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Remove(MemberArgs),
     /// List groups with their members.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    List(ApiArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct MemberArgs {
+    group: String,
+    #[arg(required = true)]
+    accounts: Vec<String>,
+    #[command(flatten)]
+    api: ApiArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -304,13 +272,13 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
             })
         }
         UserCommand::Import(arguments) => htpasswd::import(&arguments),
-        UserCommand::List { api } => api.run(|client| async move { list(&client, User, api.json).await }),
-        UserCommand::Show { name, api } => show_account(&api, User, name),
+        UserCommand::List(ref api) => list(api, User),
+        UserCommand::Show(AccountArgs { name, api }) => show_account(&api, User, name),
         UserCommand::Change { name, fields, api } => change(&api, User, name, &fields.fields()),
-        UserCommand::Delete { name, api } => {
+        UserCommand::Delete(AccountArgs { name, api }) => {
             authors::delete(&api, &format!("user:{name}"), DeleteAccount { kind: User, name })
         }
-        UserCommand::Password { name, api } => api.run(|client| async move {
+        UserCommand::Password(AccountArgs { name, api }) => api.run(|client| async move {
             let password = read_new_secret(&prompt(&name))?;
             client.send(SetPassword { name }, &NewPassword { password }).await
         }),
@@ -324,14 +292,11 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
                 output::show(&client.send(CreateFirstAdmin {}, &take).await?, api.json)
             })
         }
-        UserCommand::OfferFirst { api } => api.run(|client| async move {
-            let offer = client.call(CreateSetupToken {}).await?;
-            if api.json {
-                return print_json(&offer);
-            }
-            eprintln!("This token can be used once, until {}:", offer.expires);
-            println!("{}", offer.token);
-            Ok(())
+        UserCommand::OfferFirst(ref api) => api.run(|client| async move {
+            api.print(&client.call(CreateSetupToken {}).await?, |offer| {
+                eprintln!("This token can be used once, until {}:", offer.expires);
+                println!("{}", offer.token);
+            })
         }),
     }
 }
@@ -346,38 +311,32 @@ pub(crate) fn robot(verb: RobotCommand) -> Result<(), Failure> {
                 issue(&client, (Robot, name), &NewToken::default(), api.json).await.map_err(|error| error.context(done))
             })
         }
-        RobotCommand::List { api } => api.run(|client| async move { list(&client, Robot, api.json).await }),
-        RobotCommand::Show { name, api } => show_account(&api, Robot, name),
+        RobotCommand::List(ref api) => list(api, Robot),
+        RobotCommand::Show(AccountArgs { name, api }) => show_account(&api, Robot, name),
         RobotCommand::Change { name, fields, api } => change(&api, Robot, name, &fields.fields()),
-        RobotCommand::Rotate { name, api } => api.run(|client| async move {
+        RobotCommand::Rotate(AccountArgs { name, api }) => api.run(|client| async move {
             let new = NewToken { keep: Some(1), ..NewToken::default() };
             issue(&client, (Robot, name), &new, api.json).await
         }),
-        RobotCommand::Delete { name, api } => {
+        RobotCommand::Delete(AccountArgs { name, api }) => {
             authors::delete(&api, &format!("robot:{name}"), DeleteAccount { kind: Robot, name })
         }
     }
 }
 
 pub(crate) fn group(verb: GroupCommand) -> Result<(), Failure> {
-    let (group, change, api) = match verb {
-        GroupCommand::Add { group, accounts, api } => (group, ChangeGroup { add: accounts, remove: Vec::new() }, api),
-        GroupCommand::Remove { group, accounts, api } => {
-            (group, ChangeGroup { add: Vec::new(), remove: accounts }, api)
-        }
-        GroupCommand::List { api } => {
-            return api.run(|client| async move {
-                let groups = client.call(ListGroups {}).await?.groups;
-                if api.json {
-                    return print_json(&groups);
-                }
-                let row = |Group { name, members }| [name, Vec::from_iter(members).join(" ")];
-                print_rows(["GROUP", "MEMBERS"], groups.into_iter().map(row));
-                Ok(())
-            });
-        }
+    let change = |api: ApiArgs, name, add, remove| {
+        api.run(|client| async move { client.send(ChangeMembers { name }, &ChangeGroup { add, remove }).await })
     };
-    api.run(|client| async move { client.send(ChangeMembers { name: group }, &change).await })
+    match verb {
+        GroupCommand::Add(MemberArgs { group, accounts, api }) => change(api, group, accounts, Vec::new()),
+        GroupCommand::Remove(MemberArgs { group, accounts, api }) => change(api, group, Vec::new(), accounts),
+        GroupCommand::List(ref api) => api.run(|client| async move {
+            let groups = client.call(ListGroups {}).await?.groups;
+            let row = |Group { name, members }| [name, Vec::from_iter(members).join(" ")];
+            api.print(&groups, |all| print_rows(["GROUP", "MEMBERS"], all.iter().cloned().map(row)))
+        }),
+    }
 }
 
 pub(crate) fn token(verb: TokenCommand) -> Result<(), Failure> {
@@ -392,14 +351,10 @@ pub(crate) fn token(verb: TokenCommand) -> Result<(), Failure> {
             };
             issue(&client, find_account(&client, account).await?, &new, api.json).await
         }),
-        TokenCommand::List { account, api } => api.run(|client| async move {
+        TokenCommand::List { account, ref api } => api.run(|client| async move {
             let (kind, name) = find_account(&client, account).await?;
             let tokens = client.call(ListTokens { kind, name }).await?.tokens;
-            if api.json {
-                return print_json(&tokens);
-            }
-            output::print_tokens(tokens);
-            Ok(())
+            api.print(&tokens, |tokens| output::print_tokens(tokens))
         }),
         TokenCommand::Delete { id, account, api } => api.run(|client| async move {
             let (kind, name) = find_account(&client, account).await?;
@@ -461,14 +416,11 @@ fn change(api: &ApiArgs, kind: AccountKind, name: String, fields: &ChangeAccount
     api.run(|client| async move { output::show(&client.send(ChangeAccount { kind, name }, fields).await?, api.json) })
 }
 
-async fn list(client: &ApiClient, kind: AccountKind, as_json: bool) -> anyhow::Result<()> {
-    let accounts =
-        client.list_all(|last| ListAccounts { kind, last, limit: Limit::default() }, AccountPage::into_parts).await?;
-    if as_json {
-        return print_json(&accounts);
-    }
-    output::print_accounts(&accounts);
-    Ok(())
+fn list(api: &ApiArgs, kind: AccountKind) -> Result<(), Failure> {
+    api.run(|client| async move {
+        let request = |last| ListAccounts { kind, last, limit: Limit::default() };
+        api.print(&client.list_all(request, AccountPage::into_parts).await?, |all| output::print_accounts(all))
+    })
 }
 
 #[cfg(test)]

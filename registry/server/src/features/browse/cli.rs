@@ -12,6 +12,7 @@ use crate::cli::names::Hosted;
 use crate::cli::table::{Align, marks, print_table};
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::display_size::display_size as size;
+use crate::web::frame::short;
 use crate::web::markdown;
 use image_argument::ImageArgument;
 use roadstead_api::browse::{
@@ -79,11 +80,6 @@ pub(crate) struct SearchArgs {
     api: ApiArgs,
 }
 
-/// A digest as people compare it.
-pub(crate) fn short(digest: &str) -> String {
-    digest.chars().take("sha256:".len() + 12).collect()
-}
-
 /// The platforms, or what else the image is.
 fn kind(image: &SummaryBody) -> String {
     match (&image.artifact_type, image.platforms.as_slice()) {
@@ -103,19 +99,10 @@ pub(crate) fn run_repository(verb: RepositoryCommand) -> Result<(), Failure> {
         RepositoryCommand::List { list, api } => {
             api.run(|client| async move { list_repositories(&client, &list, api.json).await })
         }
-        RepositoryCommand::Permissions { repository, api } => api.run(|client| async move {
-            let verbs: Vec<_> = client
-                .call(GetPermissions { repository: repository.at(&client)? })
-                .await?
-                .verbs
-                .into_iter()
-                .map(<&str>::from)
-                .collect();
-            if api.json {
-                return print_json(&verbs);
-            }
-            print_line(&if verbs.is_empty() { "nothing".to_owned() } else { verbs.join(" ") });
-            Ok(())
+        RepositoryCommand::Permissions { repository, ref api } => api.run(|client| async move {
+            let found = client.call(GetPermissions { repository: repository.at(&client)? }).await?;
+            let verbs: Vec<_> = found.verbs.into_iter().map(<&str>::from).collect();
+            api.print(&verbs, |all| print_line(&if all.is_empty() { "nothing".to_owned() } else { all.join(" ") }))
         }),
     }
 }
@@ -159,12 +146,10 @@ async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> a
     Ok(())
 }
 
-pub(crate) fn run_show(arguments: ShowArgs) -> Result<(), Failure> {
-    let ShowArgs { image, platform, api } = arguments;
+pub(crate) fn run_show(ShowArgs { image, platform, ref api }: ShowArgs) -> Result<(), Failure> {
     api.run(|client| async move {
         let image = image.complete(&client).await?;
-        let found = client.call(GetImage { image, platform }).await?;
-        if api.json { print_json(&found) } else { print_image(&found) }
+        api.print(&client.call(GetImage { image, platform }).await?, print_image)
     })
 }
 
@@ -174,8 +159,7 @@ fn print_field(name: &str, value: &str) {
     }
 }
 
-#[allow(clippy::unnecessary_wraps)] // the form of everything that prints an answer
-fn print_image(image: &ImageBody) -> anyhow::Result<()> {
+fn print_image(image: &ImageBody) {
     let ImageBody { repository, summary, pushed, who, tags, annotations, images, selected, attachments, subject, more } =
         image;
     print_field("digest", &format!("{repository}@{}", summary.digest));
@@ -209,7 +193,6 @@ fn print_image(image: &ImageBody) -> anyhow::Result<()> {
     if *more {
         println!("There are more tags or attachments than these.");
     }
-    Ok(())
 }
 
 fn print_selected(selected: &SelectedImage) {
@@ -240,25 +223,10 @@ pub(super) async fn search(client: &ApiClient, text: &str) -> anyhow::Result<Vec
     client.list_all(request, |page| (page.results, page.next)).await
 }
 
-pub(crate) fn run_search(arguments: SearchArgs) -> Result<(), Failure> {
-    let SearchArgs { text, api } = arguments;
+pub(crate) fn run_search(SearchArgs { text, api }: &SearchArgs) -> Result<(), Failure> {
     api.run(|client| async move {
-        let hits = search(&client, &text).await?;
-        if api.json {
-            return print_json(&hits);
-        }
-        for SearchHitBody { repository, tags, digests } in hits {
-            if tags.is_empty() && digests.is_empty() {
-                print_line(&repository);
-            }
-            for tag in tags {
-                print_line(&format!("{repository}:{tag}"));
-            }
-            for digest in digests {
-                print_line(&format!("{repository}@{digest}"));
-            }
-        }
-        Ok(())
+        let hits = search(&client, text).await?;
+        api.print(&hits, |hits| hits.iter().flat_map(SearchHitBody::images).for_each(|image| print_line(&image)))
     })
 }
 

@@ -158,19 +158,9 @@ struct SearchRow {
     image: String,
 }
 
-/// The images of a search result. Without tags and digests, the repository itself was found.
-fn images_of(hit: &SearchHitBody) -> Vec<String> {
-    let SearchHitBody { repository, tags, digests } = hit;
-    if tags.is_empty() && digests.is_empty() {
-        return vec![repository.clone()];
-    }
-    let tagged = tags.iter().map(|tag| format!("{repository}:{tag}"));
-    tagged.chain(digests.iter().map(|digest| format!("{repository}@{digest}"))).collect()
-}
-
 pub async fn search(context: PageExtension, Query(query): Query<ListParameters>) -> PageResult {
     let found = context.api().search(query.list()).await?;
-    let images = found.items.iter().flat_map(images_of).filter_map(|text| text.parse::<ImageName>().ok());
+    let images = found.items.iter().flat_map(SearchHitBody::images).filter_map(|text| text.parse::<ImageName>().ok());
     let (mut frame, text) = (Frame::new(&context), query.q.trim());
     let advisory = (is_advisory(text) && query.last.is_none()).then(|| SearchRow {
         address: search_address(text),

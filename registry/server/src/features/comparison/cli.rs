@@ -9,7 +9,7 @@ use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
 use crate::display_size::display_size;
 use crate::features::browse::cli::image_argument::ImageArgument;
-use crate::features::browse::cli::short;
+use crate::web::frame::short;
 use roadstead_api::comparison::{ChangedFindings, ChangedSetting, CompareImages, ComparedLayer, Comparison};
 use roadstead_types::finding::Finding;
 

@@ -9,6 +9,7 @@ use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, is_temporary};
 use crate::cli::terminal::{print_line, quote_name};
 use crate::features::uses::cli::{fetch_all, place};
+use crate::web::frame::short;
 use roadstead_api::events::{EventBody, EventQuery, ListEvents};
 use roadstead_api::history::TagChangeBody;
 use roadstead_api::uses::ImageUseBody;
@@ -160,17 +161,12 @@ fn print(event: &EventBody, json: bool, uses: &HashMap<String, String>) -> anyho
 
 /// Formats an event as one line. Its names were chosen by clients.
 fn line(event: &EventBody) -> String {
-    let short = |digest: &String| digest.chars().take("sha256:".len() + 12).collect::<String>();
-    let digest = event.digest.as_ref().map(short);
-    let what = match (&event.tag, &digest) {
-        (Some(tag), _) => format!("{}:{tag}", event.repository),
-        (None, Some(digest)) => format!("{}@{digest}", event.repository),
-        (None, None) => event.repository.clone(),
-    };
+    let digest = event.digest.as_deref().map(short);
+    let what = EventBody { digest: digest.clone(), ..event.clone() }.image();
     if let Some(security) = &event.security {
         return format!("{} {} {what} {security}", event.position, event.time);
     }
-    let change = match (event.kind.as_str(), event.before.as_ref().map(short), digest) {
+    let change = match (event.kind.as_str(), event.before.as_deref().map(short), digest) {
         ("tag.set", Some(before), Some(now)) => format!("moved from {before} to {now}"),
         ("tag.set", None, Some(now)) => format!("set to {now}"),
         ("tag.deleted", Some(before), _) => format!("deleted, was {before}"),

@@ -302,14 +302,8 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
         ImageCommand::Diff(arguments) => comparison::cli::run(&arguments),
         ImageCommand::Artifact(command) => artifacts::cli::run(&command),
         ImageCommand::Prune { repository, options, api } => api.run(|client| async move {
-            options
-                .delete(
-                    &client,
-                    repository.at(&client)?,
-                    Selection { untagged: true, ..Selection::default() },
-                    api.json,
-                )
-                .await
+            let untagged = Selection { untagged: true, ..Selection::default() };
+            options.delete(&client, repository.at(&client)?, untagged, api.json).await
         }),
         ImageCommand::Delete { image, now, dry_run, sure, api } => api.run(|client| async move {
             let image = image.complete(&client).await?;
@@ -329,18 +323,15 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             }
             Ok(())
         }),
-        ImageCommand::Deleted { repository, api } => api.run(|client| async move {
+        ImageCommand::Deleted { repository, ref api } => api.run(|client| async move {
             let repository = repository.at(&client)?;
             let request =
                 |last| ListDeleted { repository: repository.repository.clone(), last, limit: Limit::default() };
             let deleted = client.list_all(request, |page| (page.deleted, page.next)).await?;
-            if api.json {
-                return print_json(&deleted);
-            }
             let row =
                 |DeletedManifestBody { digest, position, time, until, .. }| [digest, time, position.to_string(), until];
-            print_rows(["DIGEST", "DELETED", "POSITION", "RESTORABLE UNTIL"], deleted.into_iter().map(row));
-            Ok(())
+            let headings = ["DIGEST", "DELETED", "POSITION", "RESTORABLE UNTIL"];
+            api.print(&deleted, |all| print_rows(headings, all.iter().cloned().map(row)))
         }),
     }
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use crate::cli::Failure;
-use crate::cli::api::{ApiArgs, print_json};
+use crate::cli::api::ApiArgs;
 use crate::cli::terminal::{escape_invisible, print_line};
 use crate::features::retention::cli::decision_text;
 use roadstead_api::notes::{ChangeNotes, GetNotes, NoteChange, NotesBody};
@@ -25,8 +25,7 @@ pub(crate) struct NoteArgs {
     api: ApiArgs,
 }
 
-pub(crate) fn run(NoteArgs { name, description, deprecated, api }: NoteArgs) -> Result<(), Failure> {
-    let is_json = api.json;
+pub(crate) fn run(NoteArgs { name, description, deprecated, ref api }: NoteArgs) -> Result<(), Failure> {
     api.run(|client| async move {
         let name = client.without_host(&name);
         let (repository, tags) =
@@ -43,11 +42,7 @@ pub(crate) fn run(NoteArgs { name, description, deprecated, api }: NoteArgs) -> 
             client.send(ChangeNotes { repository: image.repository.clone() }, &change).await?;
         }
         let notes = client.call(GetNotes { image: image.clone() }).await?;
-        if is_json {
-            return print_json(&notes);
-        }
-        print_notes(&image, &notes);
-        Ok(())
+        api.print(&notes, |notes| print_notes(&image, notes))
     })
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::cli::Failure;
 use crate::cli::api::files::{display_name, read_document};
-use crate::cli::api::{ApiArgs, ApiClient, complete_subject, is_temporary, print_json, print_warnings};
+use crate::cli::api::{ApiArgs, ApiClient, complete_subject, is_temporary, print_warnings};
 use crate::cli::resource::{FileArg, ResourceCommand, ResourceCommands};
 use crate::cli::table::print_rows;
 use crate::cli::terminal::{count, print_line};
@@ -43,26 +43,16 @@ pub(crate) enum PolicyCommand {
 pub(crate) fn run(verb: PolicyCommand) -> Result<(), Failure> {
     match verb {
         PolicyCommand::Common(verb) => verb.run(),
-        PolicyCommand::Explain { subject, action, repository, groups, api } => {
+        PolicyCommand::Explain { subject, action, repository, groups, ref api } => {
             let is_allowed = Cell::new(false);
             let decided = &is_allowed;
             api.run(|client| async move {
                 let (subject, group) = (Some(complete_subject(&subject)), groups.into_iter().collect());
-                let answer = client
-                    .call(Explain {
-                        subject,
-                        group,
-                        verb: action,
-                        repository: client.without_host(&repository).parse()?,
-                    })
-                    .await?;
+                let repository = client.without_host(&repository).parse()?;
+                let answer = client.call(Explain { subject, group, verb: action, repository }).await?;
                 decided.set(answer.allowed);
-                if api.json {
-                    return print_json(&answer);
-                }
                 let word = if decided.get() { "allowed" } else { "denied" };
-                print_line(&format!("{word}: {}", answer.reason));
-                Ok(())
+                api.print(&answer, |answer| print_line(&format!("{word}: {}", answer.reason)))
             })?;
             if is_allowed.get() { Ok(()) } else { Err(Failure::AlreadyReported) }
         }

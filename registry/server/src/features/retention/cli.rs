@@ -10,7 +10,7 @@ use crate::cli::api::files::{display_name, read_document};
 use crate::cli::api::{ApiArgs, ApiClient, print_json, print_warnings};
 use crate::cli::names::Hosted;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::table::{Align, print_rows, print_table};
+use crate::cli::table::print_rows;
 use crate::cli::terminal::print_line;
 use crate::display_size::display_freed;
 use crate::features::audit::cli::time_or_age;
@@ -91,12 +91,8 @@ pub(crate) fn run(verb: RetentionCommand) -> Result<(), Failure> {
         }),
         RetentionCommand::Confirm { name, repository, api } => api.run(|client| async move {
             let before = client.call(Retentions::get(&name)).await?;
-            client
-                .call(ConfirmRetention {
-                    name: name.clone(),
-                    only: OnlyRepository(repository.map(|name| name.at(&client)).transpose()?),
-                })
-                .await?;
+            let only = OnlyRepository(repository.map(|name| name.at(&client)).transpose()?);
+            client.call(ConfirmRetention { name: name.clone(), only }).await?;
             let after = client.call(Retentions::get(&name)).await?;
             if api.json {
                 return print_json(&after);
@@ -206,7 +202,7 @@ fn print_report(mut report: RetentionReport, is_json: bool, shown: Shown) -> any
     };
     if !report.items.is_empty() {
         let columns = ["IMAGE", if shown == Shown::Replay { "EXPIRED (UTC)" } else { "EXPIRES (UTC)" }, "BY", "WHY"];
-        print_table(columns.map(|heading| (heading, Align::Left)), &report.items.iter().map(row).collect::<Vec<_>>());
+        print_rows(columns, report.items.iter().map(row));
     }
     let count = |is_counted: fn(&ReportItem) -> bool| report.items.iter().filter(|item| is_counted(item)).count();
     let (expiring, reported) = (count(|item| item.decision.expires.is_some()), count(|item| item.decision.report_only));

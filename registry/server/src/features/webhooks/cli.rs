@@ -8,7 +8,7 @@ use crate::cli::api::files::{display_name, read_document};
 use crate::cli::api::{ApiArgs, print_json, print_warnings};
 use crate::cli::connection_test::TestArgs;
 use crate::cli::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
-use crate::cli::table::{Align, print_rows, print_table};
+use crate::cli::table::print_rows;
 use crate::cli::terminal::print_line;
 use roadstead_api::resource::Resource;
 use roadstead_api::webhooks::{
@@ -119,8 +119,7 @@ pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
                 let image = event.image();
                 [event.id, event.time, event.kind, image, error]
             };
-            let columns = ["ID", "TIME", "TYPE", "IMAGE", "ERROR"].map(|heading| (heading, Align::Left));
-            print_table(columns, &failures.into_iter().map(row).collect::<Vec<_>>());
+            print_rows(["ID", "TIME", "TYPE", "IMAGE", "ERROR"], failures.into_iter().map(row));
             Ok(())
         }),
         WebhookCommand::Resend { name, id, api } => api.run(|client| async move {

@@ -44,7 +44,7 @@ pub(super) fn print_account(account: &Account, now: Time) {
     line("description", &account.description);
     line("created", &account.created);
     line("author", &account.authored.text().unwrap_or_default());
-    line(expiry_label(is_expired(account, now)), account.expires.as_deref().unwrap_or_default());
+    line(if is_expired(account, now) { "expired" } else { "expires" }, account.expires.as_deref().unwrap_or_default());
     line("administrator", yes(account.administrator));
     line("scanner", yes(account.scanner));
     line("disabled", yes(account.disabled));
@@ -54,7 +54,7 @@ pub(super) fn print_account(account: &Account, now: Time) {
     }
 }
 
-pub(super) fn print_tokens(tokens: Vec<Token>) {
+pub(super) fn print_tokens(tokens: &[Token]) {
     let row = |token: Token| {
         [
             token.id,
@@ -65,15 +65,11 @@ pub(super) fn print_tokens(tokens: Vec<Token>) {
             token.description,
         ]
     };
-    print_rows(["ID", "EXPIRES", "LAST USED", "LIMITED TO", "AUTHOR", "DESCRIPTION"], tokens.into_iter().map(row));
+    print_rows(["ID", "EXPIRES", "LAST USED", "LIMITED TO", "AUTHOR", "DESCRIPTION"], tokens.iter().cloned().map(row));
 }
 
 fn is_expired(account: &Account, now: Time) -> bool {
     account.expires.as_deref().and_then(time::parse).is_some_and(|end| end <= now)
-}
-
-const fn expiry_label(is_expired: bool) -> &'static str {
-    if is_expired { "expired" } else { "expires" }
 }
 
 fn grant_text(grant: &GrantBody) -> String {

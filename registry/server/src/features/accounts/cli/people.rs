@@ -3,18 +3,15 @@
 use clap::Subcommand;
 
 use crate::cli::Failure;
-use crate::cli::api::{ApiArgs, print_json};
-use crate::cli::table::{Align, print_table};
+use crate::cli::api::ApiArgs;
+use crate::cli::table::print_rows;
 use roadstead_api::parameters::Limit;
 use roadstead_api::people::{DeleteExternalUser, ExternalUserBody, ListExternalUsers};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PersonCommand {
     /// List the people who have logged in with an issuer in the last 30 days.
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    List(ApiArgs),
     /// Revoke all tokens and sessions of a person, such as one who has left the company.
     Delete {
         /// The person, as in the list: corp:dora@example.com.
@@ -26,20 +23,17 @@ pub(crate) enum PersonCommand {
 
 pub(crate) fn run(verb: PersonCommand) -> Result<(), Failure> {
     match verb {
-        PersonCommand::List { api } => api.run(|client| async move {
+        PersonCommand::List(ref api) => api.run(|client| async move {
             let people = client
                 .list_all(|last| ListExternalUsers { last, limit: Limit::default() }, |page| (page.people, page.next))
                 .await?;
-            if api.json {
-                return print_json(&people);
-            }
             let row = |person: ExternalUserBody| {
                 let tokens = format!("{}{}", person.tokens, if person.suspended { " (suspended)" } else { "" });
                 [person.subject, person.seen, tokens, Vec::from_iter(person.groups).join(",")]
             };
-            let columns = ["PERSON", "LAST SEEN", "TOKENS", "GROUPS"].map(|heading| (heading, Align::Left));
-            print_table(columns, &people.into_iter().map(row).collect::<Vec<_>>());
-            Ok(())
+            api.print(&people, |all| {
+                print_rows(["PERSON", "LAST SEEN", "TOKENS", "GROUPS"], all.iter().cloned().map(row));
+            })
         }),
         PersonCommand::Delete { subject, api } => {
             crate::cli::authors::delete(&api, &subject, DeleteExternalUser { subject: subject.clone() })

@@ -3,8 +3,8 @@
 use clap::Subcommand;
 
 use crate::cli::Failure;
-use crate::cli::api::{ApiArgs, complete_subject, print_json};
-use crate::cli::table::{Align, print_table};
+use crate::cli::api::{ApiArgs, complete_subject};
+use crate::cli::table::print_rows;
 use roadstead_api::people::{DeleteSession, ListSessions, SessionBody};
 
 #[derive(Debug, Subcommand)]
@@ -27,15 +27,10 @@ pub(crate) enum SessionCommand {
 
 pub(crate) fn run(verb: SessionCommand) -> Result<(), Failure> {
     match verb {
-        SessionCommand::List { subject, api } => api.run(|client| async move {
+        SessionCommand::List { subject, ref api } => api.run(|client| async move {
             let sessions = client.call(ListSessions { subject: Some(complete_subject(&subject)) }).await?.sessions;
-            if api.json {
-                return print_json(&sessions);
-            }
             let row = |session: SessionBody| [session.id, session.created, session.from.unwrap_or_default()];
-            let columns = [("SESSION", Align::Left), ("LOGIN", Align::Left), ("ADDRESS", Align::Left)];
-            print_table(columns, &sessions.into_iter().map(row).collect::<Vec<_>>());
-            Ok(())
+            api.print(&sessions, |all| print_rows(["SESSION", "LOGIN", "ADDRESS"], all.iter().cloned().map(row)))
         }),
         SessionCommand::End { id, api } => api.run(|client| async move { client.call(DeleteSession { id }).await }),
     }
