@@ -1,7 +1,7 @@
 //! The command that restores a lost index, ready to be run: it contains the program and the options of this process.
 //! Secrets in the options are hidden.
 
-use roadstead_config::secrets::HIDDEN_SECRET;
+use roadstead_config::secrets::redact_value;
 
 /// The command as text. `force` also replaces an index in the data directory.
 pub fn restore_command(force: bool) -> String {
@@ -15,18 +15,16 @@ fn build_command(arguments: &[String], force: bool) -> String {
     if force {
         words.push("--force".into());
     }
-    // The second word is the command of this process. `restore` accepts all its options.
-    words.extend(arguments.iter().skip(2).map(|word| quoted(&without_secret(word))));
+    // The second word is the command of this process. `restore` accepts all its options but `--scan`.
+    words.extend(arguments.iter().skip(2).filter(|word| *word != "--scan").map(|word| quoted(&without_secret(word))));
     words.join(" ")
 }
 
-/// Hides the value of `storage.s3.secret_access_key=VALUE` and the like.
+/// Hides in `KEY=VALUE` what `config show` hides.
 fn without_secret(word: &str) -> String {
-    match word.rsplit_once("--set=").map_or(word, |(_, assignment)| assignment).split_once('=') {
-        Some((key, value)) if key.contains("secret") || key.contains("password") => {
-            format!("{}{HIDDEN_SECRET}", &word[..word.len() - value.len()])
-        }
-        _ => word.to_owned(),
+    match word.strip_prefix("--set=").unwrap_or(word).split_once('=') {
+        Some((key, value)) => format!("{}{}", &word[..word.len() - value.len()], redact_value(key.trim(), value)),
+        None => word.to_owned(),
     }
 }
 
@@ -45,16 +43,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_has_the_options_of_this_process_and_no_secret() {
+    fn the_command_has_the_options_of_this_process() {
         let typed = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(build_command(&typed("roadstead serve"), false), "roadstead restore --take-over");
+        assert_eq!(build_command(&typed("roadstead serve --scan"), false), "roadstead restore --take-over");
         assert_eq!(
             build_command(&typed("./roadstead serve --config r.toml --data /srv/it's"), true),
             r"./roadstead restore --take-over --force --config r.toml --data '/srv/it'\''s'"
         );
-        for secret in ["--set storage.s3.secret_access_key=a=b", "--set=access.ldap.bind_password=a=b"] {
-            let text = build_command(&typed(&format!("roadstead serve {secret}")), false);
-            assert!(text.ends_with("=***'") && !text.contains("a=b"), "{text}");
+    }
+
+    #[test]
+    fn the_command_has_no_secret() {
+        let mut settings = vec!["mirrors.proxy=http://me:a=b@proxy".to_owned()];
+        for key in roadstead_config::secrets::SECRET_KEYS {
+            settings.extend([format!("{key}=a=b"), format!(" {key} = a=b"), format!("--set={key}=a=b--set=c")]);
+        }
+        for setting in settings {
+            let text = build_command(&["roadstead".into(), "serve".into(), setting], false);
+            assert!(text.contains("***") && !text.contains("a=b"), "{text}");
         }
     }
 }
