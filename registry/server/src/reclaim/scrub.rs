@@ -77,7 +77,7 @@ pub async fn run(reclaimer: &Reclaimer, rate: Option<u64>) -> Result<ScrubReport
             if blob.damaged {
                 report.damaged.push(blob.digest);
             } else {
-                match check(reclaimer, &blob).await {
+                match check(reclaimer, &blob).await.inspect(|_| in_a_row = 0) {
                     // A larger blob must consist of several objects.
                     Ok(true) if blob.segments.len() > 1 && blob.size <= reclaimer.store.max_object_bytes() => {
                         let store = BlobCache::disabled(reclaimer.store.clone());
@@ -85,7 +85,7 @@ pub async fn run(reclaimer: &Reclaimer, rate: Option<u64>) -> Result<ScrubReport
                             reclaimer.metrics.joined.inc();
                         }
                     }
-                    Ok(true) => in_a_row = 0,
+                    Ok(true) => {}
                     Ok(false) => report.damaged.push(blob.digest),
                     // An object that the store cannot read must not stop the check of the others.
                     Err(ReclaimError::Store(error)) if in_a_row < MAX_CONSECUTIVE_READ_FAILURES => {

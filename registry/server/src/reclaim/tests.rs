@@ -288,6 +288,25 @@ async fn a_blob_that_cannot_be_read_does_not_keep_the_others_from_being_scrubbed
     assert_eq!((report.blobs, report.damaged, report.unreadable), (3, vec![], vec![unreadable]));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_reads_between_damaged_blobs_do_not_end_a_scrub() {
+    let directory = tempfile::tempdir().unwrap();
+    let reclaimer = start(directory.path(), 0).await;
+    let mut contents: Vec<_> = (0..24).map(|byte| [byte]).collect();
+    contents.sort_by_key(|content| Digest::of(content));
+    for (number, content) in (0..).zip(&contents) {
+        let segment = write(&reclaimer, number, content).await;
+        let SegmentLocation::Object(key) = segment.place.clone() else { panic!() };
+        push(&reclaimer, content, Some(segment)).await;
+        reclaimer.store.delete(&key).await.unwrap();
+        if number % 2 == 0 {
+            std::fs::create_dir_all(directory.path().join("objects").join(&key.0)).unwrap();
+        }
+    }
+    let report = scrub::run(&reclaimer, None).await.unwrap();
+    assert_eq!((report.damaged.len(), report.unreadable.len()), (12, 12));
+}
+
 #[test]
 fn a_day_is_closed_two_days_after_its_end() {
     let midnight = 1_767_225_600_000; // 2026-01-01
