@@ -53,7 +53,7 @@ use tracing::Instrument;
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::app::audit_log;
 use crate::features::mirrors::Mirrors;
-pub use crate::listener::ClientConnection;
+use crate::listener::ClientConnection;
 use crate::listener::ClientDisconnected;
 use crate::login::authenticate::{AuthError, Credentials, parse_credentials};
 use crate::origin::{self, OriginFacts};

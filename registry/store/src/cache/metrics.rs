@@ -1,7 +1,7 @@
 //! The metrics of the cache.
 
-use prometheus::core::Collector;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
+use roadstead_config::telemetry::register;
 
 /// Clones share the same counters.
 #[derive(Clone, Debug)]
@@ -40,9 +40,4 @@ impl CacheMetrics {
             disk_bytes: bytes.with_label_values(&["disk"]),
         })
     }
-}
-
-fn register<C: Collector + Clone + 'static>(registry: &Registry, metric: C) -> Result<C, prometheus::Error> {
-    registry.register(Box::new(metric.clone()))?;
-    Ok(metric)
 }
