@@ -16,6 +16,7 @@ pub mod api_error;
 pub mod app;
 mod cli;
 pub mod commands;
+mod display_digest;
 pub mod display_size;
 pub mod fair_semaphore;
 pub mod features;

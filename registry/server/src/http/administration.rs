@@ -6,7 +6,7 @@ use http::{Response, StatusCode};
 
 use super::body::Body;
 use super::response::{self, HandlerResult};
-use super::{HandlerContext, event_stream, read_body};
+use super::{HandlerContext, event_stream, read_body_if_it_fits};
 use crate::api::ApiContext;
 use crate::api::operation::Operation;
 use crate::api_error::{ApiError, Code};
@@ -31,7 +31,7 @@ pub async fn run(
         let early = |_| {
             ApiError::new(StatusCode::BAD_REQUEST, Code::SizeInvalid, "the request body ended early; send it again")
         };
-        *saved_body = read_body(body, limit).await.map_err(early)?.ok_or_else(|| {
+        *saved_body = read_body_if_it_fits(body, limit).await.map_err(early)?.ok_or_else(|| {
             let text = format!("the request body is larger than {limit} bytes");
             ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, Code::SizeInvalid, text)
         })?;

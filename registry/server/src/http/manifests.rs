@@ -34,6 +34,19 @@ const MAX_WARNINGS: usize = 3;
 /// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
 static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
 
+/// How a client has asked for a manifest.
+#[derive(Clone, Copy, Debug)]
+pub struct Asked<'a> {
+    head: bool,
+    tag: Option<&'a Tag>,
+}
+
+impl<'a> Asked<'a> {
+    pub const fn new(reference: &'a Reference, head: bool) -> Self {
+        Self { head, tag: if let Reference::Tag(tag) = reference { Some(tag) } else { None } }
+    }
+}
+
 /// Returns the manifest with the media type that it was pushed with, regardless of `Accept`. Another type would have
 /// another digest.
 pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: Reference, head: bool) -> HandlerResult {
@@ -46,8 +59,8 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
         }
         Lookup::NoRepository => return Err(tags::unknown_repository()),
     };
-    respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (&reference, head, stale))
-        .await
+    let asked = Asked::new(&reference, head);
+    respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (asked, stale)).await
 }
 
 pub async fn find(
@@ -71,15 +84,14 @@ pub async fn find(
     }
 }
 
-/// `reference` and `head` are how the client has asked for the manifest. `is_stale` tells that the index has no quorum.
+/// `is_stale` tells that the index has no quorum.
 pub async fn respond(
     call: &HandlerContext,
     repository: &RepositoryName,
     mut manifest: Manifest,
     builder: Builder,
-    (reference, head, is_stale): (&Reference, bool, bool),
+    (Asked { head, tag }, is_stale): (Asked<'_>, bool),
 ) -> HandlerResult {
-    let tag = if let Reference::Tag(tag) = reference { Some(tag) } else { None };
     // HEAD stays open: a push begins with it, and containerd prints only the reason of a refused GET.
     if manifest.is_unadmitted && !head {
         let warning = Box::pin(gated::admit(call, repository, &manifest, tag)).await?;

@@ -136,7 +136,8 @@ async fn manifest(
         builder =
             response::warn(builder, "the upstream has deleted this tag; this is the last image that it pointed at");
     }
-    Ok((manifests::respond(call, &repository.name, manifest, builder, (&reference, head, first.stale)).await?, served))
+    let asked = manifests::Asked::new(&reference, head);
+    Ok((manifests::respond(call, &repository.name, manifest, builder, (asked, first.stale)).await?, served))
 }
 
 async fn blob(

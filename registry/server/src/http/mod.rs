@@ -341,7 +341,7 @@ fn announced_length(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// Reads a whole body. `None` means that it is longer than `limit`, and an error that it has ended early.
-async fn read_body(mut body: RequestBody, limit: usize) -> Result<Option<Bytes>, receive::BodyError> {
+async fn read_body_if_it_fits(mut body: RequestBody, limit: usize) -> Result<Option<Bytes>, receive::BodyError> {
     let mut bytes = BytesMut::new();
     while let Some(frame) = body.frame().await {
         bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());

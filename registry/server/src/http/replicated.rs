@@ -162,11 +162,13 @@ impl Pull<'_> {
                 Ok(Some(found)) => {
                     // A client may pin what it gets, so it gets nothing that could stay behind.
                     repository.add_miss(&reference, found.digest).await.map_err(error_mapping::unavailable)?;
-                    let (manifest, asked) = (found.as_stored(app.index.time()), (&reference, head, false));
+                    let manifest = found.as_stored(app.index.time());
+                    let asked = manifests::Asked::new(&reference, head);
                     if let Reference::Tag(tag) = &reference {
                         gated::refuse_uncopied(call, &repository.name, &manifest, tag).await?;
                     }
-                    return manifests::respond(call, &repository.name, manifest, Response::builder(), asked).await;
+                    return manifests::respond(call, &repository.name, manifest, Response::builder(), (asked, false))
+                        .await;
                 }
                 // Clients send HEAD before a push, which must work without the source.
                 Err(error) if !head => return Err(error),

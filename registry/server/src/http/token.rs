@@ -11,7 +11,7 @@ use http::{HeaderMap, Response};
 use serde::Serialize;
 
 use super::response::{self, HandlerResult};
-use super::{RequestSource, access, mirror_names, read_body};
+use super::{RequestSource, access, mirror_names, read_body_if_it_fits};
 use crate::api_error::{ApiError, bad_request, forbidden, internal_error};
 use crate::app::App;
 use crate::app::audit_log::AuditedCaller;
@@ -133,7 +133,7 @@ pub async fn issue(
     audited: &mut AuditedCaller,
 ) -> HandlerResult {
     let (mut request, credentials) = if post {
-        let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, read_body(body, MAX_TOKEN_FORM_BYTES))
+        let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, read_body_if_it_fits(body, MAX_TOKEN_FORM_BYTES))
             .await
             .map_err(|_| bad_request("the client sent the form too slowly"))?
             .map_err(|_| bad_request("the form ended early; send it again"))?

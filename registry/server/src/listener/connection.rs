@@ -87,9 +87,11 @@ pub async fn serve<H: Handler>(socket: TcpStream, service: Arc<ListenerService<H
         }
     };
     match ending {
-        Ok(None) => {}
-        Err(error) => tracing::debug!(%peer, error = &error as &dyn std::error::Error, "a connection failed"),
-        Ok(Some(reason)) => record_closed(&service, peer, reason),
+        Ended::Done => {}
+        Ended::Broke(error) => {
+            tracing::debug!(%peer, error = &error as &dyn std::error::Error, "a connection failed");
+        }
+        Ended::Cut(reason) => record_closed(&service, peer, reason),
     }
 }
 
@@ -99,27 +101,37 @@ pub async fn wait_for_drain(drain: &Drain, linger: Duration) {
     tokio::time::sleep(linger).await;
 }
 
+/// How a connection ended.
+enum Ended {
+    Done,
+    Broke(hyper::Error),
+    Cut(CloseReason),
+}
+
 /// Runs a connection until it ends, exceeds a limit, or must close. During a drain it gets `linger` before the graceful
-/// shutdown. Returns the reason if a limit has closed it.
-async fn drive(
-    serving: impl GracefulConnection<Error = hyper::Error>,
+/// shutdown.
+async fn drive<C>(
+    serving: C,
     timeouts: &ConnectionTimeouts,
     slot: &ConnectionSlot,
     drain: &Drain,
     linger: Duration,
-) -> hyper::Result<Option<CloseReason>> {
+) -> Ended
+where
+    C: GracefulConnection<Error = hyper::Error>,
+{
     let mut serving = std::pin::pin!(serving);
     let mut draining = false;
     loop {
         tokio::select! {
-            result = serving.as_mut() => return result.map(|()| None),
-            why = timeouts.wait_for_timeout() => return Ok(Some(why)),
-            () = slot.evicted() => return Ok(Some(CloseReason::Crowded)),
+            result = serving.as_mut() => return result.map_or_else(Ended::Broke, |()| Ended::Done),
+            why = timeouts.wait_for_timeout() => return Ended::Cut(why),
+            () = slot.evicted() => return Ended::Cut(CloseReason::Crowded),
             () = wait_for_drain(drain, linger), if !draining => {
                 draining = true;
                 serving.as_mut().graceful_shutdown();
             }
-            () = drain.over() => return Ok(None),
+            () = drain.over() => return Ended::Done,
         }
     }
 }

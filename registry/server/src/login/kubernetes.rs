@@ -139,7 +139,7 @@ impl KubernetesReviewer {
             return Ok(cached);
         }
         let spec = json!({ "token": token.text, "audiences": [self.audience] });
-        let status = self.review("TokenReview", "authentication.k8s.io/v1", &spec).await?;
+        let status = self.review("TokenReview", "authentication.k8s.io/v1", "tokenreviews", &spec).await?;
         let identity = identity(&status, &self.audience);
         if identity.is_none() {
             let reason = status.get("error").and_then(Value::as_str).unwrap_or("no reason given");
@@ -201,7 +201,8 @@ impl KubernetesReviewer {
             attributes["name"] = json!(repository.as_str());
         }
         let spec = json!({ "user": question.user, "groups": question.groups, "resourceAttributes": attributes });
-        let status = self.review("SubjectAccessReview", "authorization.k8s.io/v1", &spec).await?;
+        let status =
+            self.review("SubjectAccessReview", "authorization.k8s.io/v1", "subjectaccessreviews", &spec).await?;
         let says = |what: &str| status.get(what).and_then(Value::as_bool).unwrap_or(false);
         let is_granted = says("allowed") && !says("denied");
         self.decisions.insert(question, (Instant::now(), is_granted));
@@ -215,12 +216,18 @@ impl KubernetesReviewer {
     }
 
     /// Creates a review, and returns its status.
-    async fn review(&self, review: &'static str, version: &str, spec: &Value) -> Result<Value, KubernetesError> {
+    async fn review(
+        &self,
+        review: &'static str,
+        version: &str,
+        path: &str,
+        spec: &Value,
+    ) -> Result<Value, KubernetesError> {
         let failed = |reason| KubernetesError::Ask { review, reason };
         let own_token = read(&self.config.token).await?;
         let own_token = String::from_utf8_lossy(&own_token).trim().to_owned();
         let client = self.client().await?;
-        let address = format!("{}/apis/{version}/{}s", self.config.api.trim_end_matches('/'), review.to_lowercase());
+        let address = format!("{}/apis/{version}/{path}", self.config.api.trim_end_matches('/'));
         let body = json!({ "apiVersion": version, "kind": review, "spec": spec });
         let sent = client.post(&address).bearer_auth(own_token).json(&body).send().await;
         let answer = sent.map_err(|error| failed(last_cause(&error)))?;

@@ -82,9 +82,13 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
     fn object_page(context: &PageContext, object: Self::Object) -> impl Future<Output = PageResult> + Send {
         async move {
             let details = Self::details(context, &object).await?;
-            let (frame, name, spec) = (Frame::new(context), Self::name(&object).to_owned(), Self::spec(object));
-            let (t, editor) = (context.texts(), editor::of_spec::<Self>(&frame, &name, &spec)?);
-            let (delete_address, delete_hint) = (format!("/-/{}/delete", Self::PLURAL), Self::delete_hint(t));
+            let frame = Frame::new(context);
+            let name = Self::name(&object).to_owned();
+            let spec = Self::spec(object);
+            let t = context.texts();
+            let editor = editor::of_spec::<Self>(&frame, &name, &spec)?;
+            let delete_address = format!("/-/{}/delete", Self::PLURAL);
+            let delete_hint = Self::delete_hint(t);
             page(&DocumentPage { frame, t, delete_address, delete_hint, name, details, editor })
         }
     }

@@ -278,11 +278,6 @@ pub fn query<const N: usize>(parameters: [(&str, &str); N]) -> String {
     format!("?{}", form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish())
 }
 
-/// A digest as people compare it.
-pub fn short(digest: &str) -> String {
-    digest.chars().take("sha256:".len() + 12).collect()
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {

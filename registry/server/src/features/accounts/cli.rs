@@ -325,12 +325,12 @@ pub(crate) fn robot(verb: RobotCommand) -> Result<(), Failure> {
 }
 
 pub(crate) fn group(verb: GroupCommand) -> Result<(), Failure> {
-    let change = |api: ApiArgs, name, add, remove| {
+    let change_members = |api: ApiArgs, name, add, remove| {
         api.run(|client| async move { client.send(ChangeMembers { name }, &ChangeGroup { add, remove }).await })
     };
     match verb {
-        GroupCommand::Add(MemberArgs { group, accounts, api }) => change(api, group, accounts, Vec::new()),
-        GroupCommand::Remove(MemberArgs { group, accounts, api }) => change(api, group, Vec::new(), accounts),
+        GroupCommand::Add(MemberArgs { group, accounts, api }) => change_members(api, group, accounts, Vec::new()),
+        GroupCommand::Remove(MemberArgs { group, accounts, api }) => change_members(api, group, Vec::new(), accounts),
         GroupCommand::List(ref api) => api.run(|client| async move {
             let groups = client.call(ListGroups {}).await?.groups;
             let row = |Group { name, members }| [name, Vec::from_iter(members).join(" ")];

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::api::{ApiContext, ApiResult};
 use crate::api_error::{ApiError, Code, internal_error};
+use crate::display_digest::short;
 use crate::fair_semaphore::{FairPermit, FairSemaphore, client_network};
-use crate::web::frame::short;
 use roadstead_protocol::query::{GetBlob, GetManifest};
 use roadstead_store::blob_reader;
 use roadstead_types::digest::Digest;

@@ -7,10 +7,11 @@ use axum::routing::get;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::display_digest::short;
 use crate::display_size::display_size;
 use crate::features::policies::web::access::rule_text;
 use crate::web::forms::{given, invalid_field, time_field};
-use crate::web::frame::{Frame, query, short};
+use crate::web::frame::{Frame, query};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::audit::{AuditOrder, AuditRecord, ListAudit};

@@ -41,7 +41,8 @@ pub fn reference_of(image: &ImageName) -> ApiResult<Reference> {
         .ok_or_else(|| bad_request(format!("{image} names no image; add a tag or a digest, as in {image}:latest")))
 }
 
-/// Reads parts of a list until the page is full. `read` gets the place after which a part starts, and its most items.
+/// Reads parts of a list until the page is full.
+/// `read(last, limit)` returns up to `limit` items that follow the position `last`.
 async fn fill_page<T, Body: From<T>, F: Future<Output = ApiResult<Part<T>>>>(
     list: &ListQuery,
     read: impl Fn(Option<String>, usize) -> F,

@@ -11,8 +11,8 @@ use crate::cli::api::{ApiArgs, ApiClient, print_json};
 use crate::cli::names::Hosted;
 use crate::cli::table::{Align, marks, print_table};
 use crate::cli::terminal::{escape_invisible, print_line};
+use crate::display_digest::short;
 use crate::display_size::display_size as size;
-use crate::web::frame::short;
 use crate::web::markdown;
 use image_argument::ImageArgument;
 use roadstead_api::browse::{

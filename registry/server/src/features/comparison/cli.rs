@@ -7,9 +7,9 @@ use crate::cli::api::ApiArgs;
 use crate::cli::names::Hosted;
 use crate::cli::table::{Align, print_rows, print_table};
 use crate::cli::terminal::print_line;
+use crate::display_digest::short;
 use crate::display_size::display_size;
 use crate::features::browse::cli::image_argument::ImageArgument;
-use crate::web::frame::short;
 use roadstead_api::comparison::{ChangedFindings, ChangedSetting, CompareImages, ComparedLayer, Comparison};
 use roadstead_types::finding::Finding;
 

@@ -6,10 +6,11 @@ use axum::routing::{get, post};
 use axum::{Form, Router};
 use serde::Deserialize;
 
+use crate::display_digest::short;
 use crate::display_size::display_size;
 use crate::features::scans::web::findings_table;
 use crate::web::forms::{Fields, given, go_to, typed_image};
-use crate::web::frame::{Frame, query, short};
+use crate::web::frame::{Frame, query};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::comparison::{CompareImages, ComparedLayer, Comparison, LayerChange};

@@ -8,8 +8,8 @@ use clap::Args;
 use crate::cli::Failure;
 use crate::cli::api::{ApiArgs, ApiClient, is_temporary};
 use crate::cli::terminal::{print_line, quote_name};
+use crate::display_digest::short;
 use crate::features::uses::cli::{fetch_all, place};
-use crate::web::frame::short;
 use roadstead_api::events::{EventBody, EventQuery, ListEvents};
 use roadstead_api::history::TagChangeBody;
 use roadstead_api::uses::ImageUseBody;
@@ -162,7 +162,11 @@ fn print(event: &EventBody, json: bool, uses: &HashMap<String, String>) -> anyho
 /// Formats an event as one line. Its names were chosen by clients.
 fn line(event: &EventBody) -> String {
     let digest = event.digest.as_deref().map(short);
-    let what = EventBody { digest: digest.clone(), ..event.clone() }.image();
+    let what = match (&event.tag, &digest) {
+        (Some(tag), _) => format!("{}:{tag}", event.repository),
+        (None, Some(digest)) => format!("{}@{digest}", event.repository),
+        (None, None) => event.repository.clone(),
+    };
     if let Some(security) = &event.security {
         return format!("{} {} {what} {security}", event.position, event.time);
     }

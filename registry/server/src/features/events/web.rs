@@ -10,7 +10,8 @@ use futures::stream::{self, StreamExt};
 use serde::Deserialize;
 
 use crate::api_error::ApiError;
-use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address, short};
+use crate::display_digest::short;
+use crate::web::frame::{Frame, Moment, address, query as query_of, repository_address};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, not_found, page, parse_address};
 use roadstead_api::events::{EventBody, EventQuery};

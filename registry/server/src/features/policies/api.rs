@@ -66,11 +66,11 @@ async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, 
     let unknown = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind)).map(|subject| {
         format!("{subject} matches no one: its prefix is neither the name of an issuer nor user, robot or group")
     });
-    let (accounts, groups) =
-        (missing_accounts(context, &subjects).await?, empty_groups(context, &subjects, &issuer_groups).await?);
+    let missing = missing_accounts(context, &subjects).await?;
+    let empty = empty_groups(context, &subjects, &issuer_groups).await?;
     let mut warnings: Vec<_> = unknown.collect();
-    warnings.extend(accounts.iter().map(|subject| format!("{subject} does not exist yet")));
-    warnings.extend(groups.iter().map(|group| format!("group:{group} has no members yet")));
+    warnings.extend(missing.iter().map(|subject| format!("{subject} does not exist yet")));
+    warnings.extend(empty.iter().map(|group| format!("group:{group} has no members yet")));
     warnings.extend((context.everyone >= AnonymousAccess::Push).then(|| ANONYMOUS_PUSH_WARNING.to_owned()));
     Ok(warnings)
 }

@@ -54,7 +54,8 @@ impl ResourcePages for Retentions {
         let ReportParameters { last } = context.parameters()?;
         let report = context.call(ReportRetention { name: named.name.clone(), last }).await?;
         let frame = Frame::new(context);
-        let (t, editor) = (context.texts(), editor::of_spec::<Self>(&frame, &named.name, &named.definition)?);
+        let t = context.texts();
+        let editor = editor::of_spec::<Self>(&frame, &named.name, &named.definition)?;
         page(&RetentionPage { frame, t, retention: named, editor, report: render_report(t, report, false)? })
     }
 }

@@ -110,13 +110,16 @@ impl Handler for api::PutClusterImageUsage {
         let cluster = &self.cluster;
         check_name("cluster", cluster)?;
         let wanted = parse_report(body);
-        for _ in 1..MAX_REPORT_ATTEMPTS {
+        for attempt in 1.. {
             match replace(&context, cluster, &wanted).await {
-                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {}
-                result => return Ok(result?),
+                Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
+                result => {
+                    result?;
+                    break;
+                }
             }
         }
-        Ok(replace(&context, cluster, &wanted).await?)
+        Ok(())
     }
 }
 

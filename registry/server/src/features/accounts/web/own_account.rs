@@ -54,7 +54,7 @@ struct AccountPage {
     is_login_old: bool,
     login: String,
     sessions: Vec<SessionBody>,
-    /// The ID of that of the reader.
+    /// The ID of the session that requested this page.
     this_session: String,
 }
 

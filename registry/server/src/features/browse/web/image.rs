@@ -7,6 +7,7 @@ use http::StatusCode;
 
 use super::pull_command::{install_command, pull_command};
 use super::{artifact_name, kind, may_delete, use_lines};
+use crate::display_digest::short;
 use crate::display_size::display_size;
 use crate::features::artifacts::api::CHART_LAYERS;
 use crate::features::artifacts::web::{self as artifacts, TabQuery};
@@ -15,7 +16,7 @@ use crate::features::gates::web::{GateResults, last_refusal};
 use crate::features::notes::web::ShownNotes;
 use crate::features::scans::web::{self as scans, Badge};
 use crate::web::forms::given;
-use crate::web::frame::{Frame, Moment, query, repository_address, short};
+use crate::web::frame::{Frame, Moment, query, repository_address};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PageContext, PageError, PageResult, page};
 use roadstead_api::artifacts::Contents;

@@ -6,11 +6,12 @@ use http::StatusCode;
 
 use super::pull_command::pull_command;
 use super::{ListParameters, kind, may_delete, repositories};
+use crate::display_digest::short;
 use crate::display_size::display_size;
 use crate::features::images::web::deleted;
 use crate::features::notes::web::ShownNotes;
 use crate::features::scans::web::Badge;
-use crate::web::frame::{Frame, query, repository_address, short};
+use crate::web::frame::{Frame, query, repository_address};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
 use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};

@@ -6,8 +6,9 @@ use askama::Template;
 use axum::extract::{Path, Query};
 use serde::Deserialize;
 
+use crate::display_digest::short;
 use crate::features::events::web::person;
-use crate::web::frame::{Frame, Moment, query, repository_address, short};
+use crate::web::frame::{Frame, Moment, query, repository_address};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::events::{EventBody, EventQuery};

@@ -8,8 +8,9 @@ use serde::Deserialize;
 
 use super::notice;
 use crate::api::Handler;
+use crate::display_digest::short;
 use crate::web::forms::{go_to, invalid_field, time_field, typed_image};
-use crate::web::frame::{Done, Frame, query, repository_address, short};
+use crate::web::frame::{Done, Frame, query, repository_address};
 use crate::web::questions::Question;
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page, parse_address};

@@ -8,8 +8,9 @@ use axum::extract::Query;
 use serde::Deserialize;
 
 use super::{Badge, if_available, is_advisory};
+use crate::display_digest::short;
 use crate::web::forms::given;
-use crate::web::frame::{Frame, Moment, address, query, short};
+use crate::web::frame::{Frame, Moment, address, query};
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
 use roadstead_api::parameters::Limit;
