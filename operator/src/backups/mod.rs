@@ -45,6 +45,8 @@ const BACKUP_RECONCILE_TIMEOUT: Duration = Duration::from_mins(2);
 /// The maximum size of the list of backups, in bytes.
 const MAX_BACKUP_LIST_BYTES: usize = 4 << 20;
 const EVENT_ACTION: &str = "Backup";
+/// The reason of the failure if the bucket already has an older backup of the same name.
+const NAME_TAKEN: &str = "NameTaken";
 const SUSPENDED_MESSAGE: &str = "no backups are made while spec.suspend is true or spec.retention.count is 0";
 /// Conditions mention a backup that is overdue for longer than this.
 const MAX_OVERDUE_SECONDS: i64 = 3600;
@@ -99,7 +101,8 @@ async fn reconcile_object(watched: &Watched, operator: &Operator) -> Result<Acti
             let since = Timestamp::from_second(now_seconds - overdue).ok().filter(|_| overdue > MAX_OVERDUE_SECONDS);
             let overdue_note = since.map_or_else(String::new, |since| format!("; a backup is overdue since {since}"));
             reconciliation.set_condition("False", reason, &format!("{message}{overdue_note}"));
-            (if reason == "NameTaken" { MAX_POLL_INTERVAL } else { FAILURE_RETRY_DELAY }, Some((reason, message)))
+            let retry_after = if reason == NAME_TAKEN { MAX_POLL_INTERVAL } else { FAILURE_RETRY_DELAY };
+            (retry_after, Some((reason, message)))
         }
     };
     let (uid, now) = (backup.uid().unwrap_or_default(), now());
@@ -161,7 +164,7 @@ impl BackupReconciliation<'_> {
                 "the bucket already has a backup {name} of {made}, which is older than this object: choose another name, or delete that backup by \
                  setting spec.retention.count to 0"
             );
-            return Err(ReconcileError::new("NameTaken", message));
+            return Err(ReconcileError::new(NAME_TAKEN, message));
         }
 
         // The backup that is due: with a schedule, the one for the last scheduled time; otherwise a single one.

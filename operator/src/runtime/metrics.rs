@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus::{HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
+use roadstead_config::telemetry::{metrics_registry, register};
 
 /// When a certificate expires and when its renewal becomes overdue, in seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,20 +53,21 @@ struct Measured {
 
 impl Metrics {
     pub fn new() -> prometheus::Result<Self> {
-        let registry = roadstead_config::telemetry::metrics_registry()?;
-        let counters =
-            |options, labels: &[&str]| prometheus::register_int_counter_vec_with_registry!(options, labels, registry);
-        let gauges =
-            |options, labels: &[&str]| prometheus::register_int_gauge_vec_with_registry!(options, labels, registry);
+        let registry = metrics_registry()?;
+        let counters = |options, labels: &[&str]| register(&registry, IntCounterVec::new(options, labels)?);
+        let gauges = |options, labels: &[&str]| register(&registry, IntGaugeVec::new(options, labels)?);
         let by_registry = |name: &str, help: &str| gauges(Opts::new(name, help), &["namespace", "name"]);
         let by_secret = |name: &str, help: &str| gauges(Opts::new(name, help), &["namespace", "name", "secret"]);
-        let metrics = Self {
-            reconciliations: HistogramVec::new(
-                HistogramOpts::new(
-                    "roadstead_operator_pass_seconds",
-                    "Duration of a reconciliation of a Registry, by result",
-                ),
-                &["result"],
+        Ok(Self {
+            reconciliations: register(
+                &registry,
+                HistogramVec::new(
+                    HistogramOpts::new(
+                        "roadstead_operator_pass_seconds",
+                        "Duration of a reconciliation of a Registry, by result",
+                    ),
+                    &["result"],
+                )?,
             )?,
             writes: counters(
                 Opts::new("roadstead_operator_writes_total", "Objects created, updated and deleted, by kind"),
@@ -89,15 +91,21 @@ impl Metrics {
                 ),
                 &["step", "result"],
             )?,
-            unreadable_objects: IntCounter::new(
-                "roadstead_operator_unreadable_total",
-                "Reconciliations of objects that could not be parsed",
+            unreadable_objects: register(
+                &registry,
+                IntCounter::new(
+                    "roadstead_operator_unreadable_total",
+                    "Reconciliations of objects that could not be parsed",
+                )?,
             )?,
             watch_errors: counters(
                 Opts::new("roadstead_operator_watch_errors_total", "Failed watch and list requests"),
                 &["watch"],
             )?,
-            leads: IntGauge::new("roadstead_operator_leads", "Whether this operator holds the lease")?,
+            leads: register(
+                &registry,
+                IntGauge::new("roadstead_operator_leads", "Whether this operator holds the lease")?,
+            )?,
             ready: by_registry("roadstead_operator_registry_ready", "Whether a registry is ready")?,
             index_wanted: by_registry(
                 "roadstead_operator_index_wanted",
@@ -125,11 +133,7 @@ impl Metrics {
             )?,
             measured: Arc::default(),
             registry,
-        };
-        metrics.registry.register(Box::new(metrics.reconciliations.clone()))?;
-        metrics.registry.register(Box::new(metrics.unreadable_objects.clone()))?;
-        metrics.registry.register(Box::new(metrics.leads.clone()))?;
-        Ok(metrics)
+        })
     }
 
     const fn registry_gauges(&self) -> [&IntGaugeVec; 4] {

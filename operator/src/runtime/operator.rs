@@ -90,7 +90,8 @@ impl Operator {
     {
         let api = Api::<DeserializeGuard<K>>::namespaced(self.client.clone(), &watched.namespace().unwrap_or_default());
         let found = api.get_opt(&watched.name_any()).await.map_err(ControllerError::Read)?;
-        found.map(|found| found.0).transpose().map_err(|invalid| {
+        let Some(DeserializeGuard(parsed)) = found else { return Ok(None) };
+        parsed.map(Some).map_err(|invalid| {
             self.metrics.unreadable_objects.inc();
             ControllerError::Unreadable(invalid.error)
         })

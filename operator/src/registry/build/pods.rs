@@ -66,10 +66,9 @@ fn spec(context: &BuildContext<'_>, component: Component, pods: &Pods, revision:
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
         "securityContext": merged(security_context(context), pods.security_context.as_ref()),
-        "containers": [container(context, component, pods, revision)],
+        "containers": [container(context, component, pods, revision, &mounts)],
         "volumes": volumes,
     });
-    spec["containers"][0]["volumeMounts"] = json!(mounts);
     placement::place(&mut spec, context, component, pods, revision);
     if !pods.image_pull_secrets.is_empty() {
         spec["imagePullSecrets"] = json!(pods.image_pull_secrets);
@@ -97,7 +96,13 @@ pub(super) fn container_security_context(pods: &Pods) -> Value {
     merged(defaults, pods.container_security_context.as_ref())
 }
 
-fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revision: Revision) -> Value {
+fn container(
+    context: &BuildContext<'_>,
+    component: Component,
+    pods: &Pods,
+    revision: Revision,
+    mounts: &[Value],
+) -> Value {
     let probe = |path: &str, period: i64, failures: i64| {
         json!({
             "httpGet": { "path": path, "port": "admin", "scheme": "HTTP" },
@@ -122,6 +127,7 @@ fn container(context: &BuildContext<'_>, component: Component, pods: &Pods, revi
         "ports": [port("admin", ADMIN_PORT), own_port],
         "resources": resources,
         "securityContext": container_security_context(pods),
+        "volumeMounts": mounts,
         // The last lines of the log become part of the pod's status, and the operator copies them into the status of
         // the Registry.
         "terminationMessagePolicy": "FallbackToLogsOnError",

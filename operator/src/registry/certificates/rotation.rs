@@ -177,6 +177,7 @@ fn rotate_ca(
             authority = authority.start_rotation(issue::create_ca(&purpose, now).map_err(sign)?, requested);
             if wanted.iter().any(|wanted| wanted.is_web) && !is_urgent {
                 let wait = if is_requested { REQUESTED_CLIENT_TRUST_SECONDS } else { CLIENT_TRUST_SECONDS };
+                // Delay the switch, so that clients that do not report to the operator can learn to trust the new CA.
                 authority.switch_after = Some((now + wait).min(latest));
             }
         }

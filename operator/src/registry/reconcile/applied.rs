@@ -87,7 +87,8 @@ impl Reconciler {
 
     async fn write_objects(&self, registry: &Registry, wanted: &[Object], live: &Live<'_>) -> Result<bool, String> {
         let changes = self.operator.applier.apply(registry, wanted, live, &self.operator.installed_apis).await;
-        Ok(self.report_changes(registry, &changes.map_err(|error| error_text(&error))?).await)
+        let changes = changes.map_err(|error| error_text(&error))?;
+        Ok(self.report_changes(registry, &changes).await)
     }
 
     /// Renews the certificates of a registry whose spec is invalid. Its other objects do not change.
@@ -121,7 +122,8 @@ impl Reconciler {
         let trust = desired.validated.certificates.clients_trust.as_deref();
         let wanted = objects::build(registry, namespace, &self.settings.image, trust, &allowed.mirrors);
         let changes = objects::apply(&self.operator.applier, namespace, &wanted).await;
-        Ok(self.report_changes(registry, &changes.map_err(|error| failed(&error))?).await)
+        let changes = changes.map_err(|error| failed(&error))?;
+        Ok(self.report_changes(registry, &changes).await)
     }
 
     /// Returns whether a token was written. Nothing depends on it, and the next reconciliation tries again.
@@ -192,7 +194,7 @@ impl Reconciler {
         }
     }
 
-    /// Returns whether there are any.
+    /// Publishes an event for each change, and counts it in the metrics. Returns whether there are any changes.
     async fn report_changes(&self, registry: &Registry, changes: &[Change]) -> bool {
         for change in changes {
             self.operator.metrics.writes.with_label_values(&[change.kind]).inc();

@@ -9,7 +9,6 @@ use super::problems::storage_failure;
 use super::spread::spread;
 use super::{ConditionDraft, Findings, scanning};
 use crate::crd::Registry;
-use crate::crd::status::{NodeStatus, NodesStatus};
 use crate::kubernetes::names::{Component, Names};
 use crate::nodes::objects;
 use crate::registry::certificates::in_use;
@@ -160,21 +159,34 @@ fn certificates(registry: &Registry, found: &Findings<'_>, now: i64) -> Conditio
 }
 
 fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
-    let NodesStatus { trusting, failing } = objects::status(&observed.reports);
-    let (status, reason, message) = match (&found.may_configure_nodes, failing.first(), observed.outdated_agents) {
-        (Err(why), ..) => ("False", "NotAllowed", why.clone()),
-        (_, Some(NodeStatus { name, message, .. }), _) => {
-            ("False", "NodesFail", format!("{trusting} Kubernetes nodes are configured; {name}: {message}"))
+    let kind = "NodesTrust";
+    if let Err(why) = &found.may_configure_nodes {
+        return ConditionDraft::new(kind, "False", "NotAllowed", why);
+    }
+    let status = objects::status(&observed.reports);
+    match status.failing.first() {
+        Some(node) => ConditionDraft::new(
+            kind,
+            "False",
+            "NodesFail",
+            format!("{} Kubernetes nodes are configured; {}: {}", status.trusting, node.name, node.message),
+        ),
+        None if observed.outdated_agents > 0 => ConditionDraft::new(
+            kind,
+            "Unknown",
+            "Updating",
+            format!("{} Kubernetes nodes do not have the latest spec.nodes yet", observed.outdated_agents),
+        ),
+        None if observed.reports.is_empty() => {
+            ConditionDraft::new(kind, "Unknown", "NothingReported", "no Kubernetes node has reported yet")
         }
-        (.., outdated @ 1..) => {
-            ("Unknown", "Updating", format!("{outdated} Kubernetes nodes do not have the latest spec.nodes yet"))
-        }
-        _ if observed.reports.is_empty() => {
-            ("Unknown", "NothingReported", "no Kubernetes node has reported yet".into())
-        }
-        _ => ("True", "NodesTold", format!("{trusting} Kubernetes nodes are configured to pull from the registry")),
-    };
-    ConditionDraft::new("NodesTrust", status, reason, message)
+        None => ConditionDraft::new(
+            kind,
+            "True",
+            "NodesTold",
+            format!("{} Kubernetes nodes are configured to pull from the registry", status.trusting),
+        ),
+    }
 }
 
 /// `StorageReachable` depends on the reports of all pods that answer.
