@@ -76,7 +76,7 @@ impl GroupRoute {
     /// The name that clients use for a repository, if this route gives it a prefix.
     pub fn client_name(&self, repository: &RepositoryName) -> Option<RepositoryName> {
         let name = repository.as_str().strip_prefix(self.into.as_ref()?.as_str())?.strip_prefix('/')?;
-        name.parse().ok().filter(|_| matches_any(&self.repositories, name))
+        name.parse().ok().filter(|_| is_empty_or_matches(&self.repositories, name))
     }
 }
 
@@ -206,7 +206,7 @@ pub fn split_mirror(repository: &RepositoryName) -> Option<(&str, &str)> {
     repository.as_str().split_once('/')
 }
 
-fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
+fn is_empty_or_matches(patterns: &[Pattern], repository: &str) -> bool {
     patterns.is_empty() || crate::retention::matches_any(patterns, repository)
 }
 
@@ -217,7 +217,7 @@ impl Mirror {
 
     /// The first route that matches.
     pub fn route(&self, name: &RepositoryName) -> Option<&GroupRoute> {
-        self.routes.iter().find(|route| matches_any(&route.repositories, name.as_str()))
+        self.routes.iter().find(|route| is_empty_or_matches(&route.repositories, name.as_str()))
     }
 
     pub const fn has_upstream(&self) -> bool {
@@ -226,13 +226,14 @@ impl Mirror {
 
     /// Whether a repository of the upstream is mirrored.
     pub fn includes(&self, repository: &str) -> bool {
-        matches_any(&self.repositories, repository)
+        is_empty_or_matches(&self.repositories, repository)
     }
 
     /// How long a tag in a repository of the upstream is served without a check. `None` means forever.
     pub fn freshness(&self, repository: &str, tag: &str) -> Option<u64> {
-        let applies =
-            |rule: &&TagFreshness| matches_glob(&rule.pattern, tag) && matches_any(&rule.repositories, repository);
+        let applies = |rule: &&TagFreshness| {
+            matches_glob(&rule.pattern, tag) && is_empty_or_matches(&rule.repositories, repository)
+        };
         self.tags.iter().find(applies).map_or(self.fresh, |rule| rule.fresh)
     }
 }

@@ -152,3 +152,11 @@ pub fn remove_missing(transaction: &mut Transaction<'_>, found: &[AdoptedBackup]
     }
     Ok(())
 }
+
+/// Removes all pins of a restored copy. The backups belong to the original cluster.
+pub fn remove_all(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
+    for backup in all(transaction)? {
+        transaction.remove(Table::Backups, backup.name.as_bytes());
+    }
+    Ok(())
+}

@@ -84,8 +84,16 @@ pub fn attached(
     manifests::digests_in(records, table, &keys::in_repository(name, subject), usize::MAX)
 }
 
-/// Mounts an image without some of the tags of its attachments.
 pub fn mount(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    mount: &MountManifest,
+) -> Result<Reply, RecordsError> {
+    mount_except(transaction, entry, mount, &|_| false)
+}
+
+/// Mounts an image without some of the tags of its attachments.
+pub fn mount_except(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     mount: &MountManifest,

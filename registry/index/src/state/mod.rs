@@ -157,7 +157,7 @@ pub fn begin_restored_epoch(
     settings::begin_epoch(transaction, cluster);
     replications::record_restore(transaction)?;
     if cluster.claim.is_some() {
-        return backups::remove_missing(transaction, &[]);
+        return backups::remove_all(transaction);
     }
     backups::remove_missing(transaction, found_backups)?;
     // The cluster's own backups come last, so that they win over a copy's backup of the same name.
@@ -210,7 +210,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
             }
         }
         Command::MoveTags(moves) => tag_moves::apply(transaction, entry, moves),
-        Command::MountManifest(mount) => images::mount(transaction, entry, mount, &|_| false),
+        Command::MountManifest(mount) => images::mount(transaction, entry, mount),
         Command::Promote(promote) => promotion::apply(transaction, entry, promote),
         Command::DeleteImages(delete) => images::delete(transaction, entry, delete),
         Command::DeleteSelected(delete) => image_list::deletion::apply(transaction, entry, delete),

@@ -31,7 +31,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Pro
         }
         // An entry changes a tag once, and its moves take precedence.
         let is_moved = |tag: &Tag| moves.moves.iter().any(|one| one.repository == mount.repository && one.tag == *tag);
-        match images::mount(transaction, &mounting, mount, &is_moved)? {
+        match images::mount_except(transaction, &mounting, mount, &is_moved)? {
             Ok(Outcome::Changed(mounted)) => manifests += mounted.manifests,
             refused => return Ok(refused),
         }

@@ -29,6 +29,8 @@ pub trait Query: Listed + Serialize + DeserializeOwned + Send + Sync + 'static {
     const NAME: &'static str;
 
     /// Whether the query may visit many records. If it does, it leaves the threads that serve connections: see [`super::small_view`].
+    ///
+    /// This is only the default of [`Self::is_scan`], which callers must use.
     const IS_SCAN: bool = false;
 
     /// Answers from the state in `records`.

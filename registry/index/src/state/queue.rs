@@ -167,6 +167,7 @@ fn scan(
             return Err(RecordsError::Damaged { table: Table::Queue, reason: "short key".into() });
         };
         left -= 1;
-        Ok(go_on_if(visit(Time(u64::from_be_bytes(*time)), payload)?.is_continue() && left > 0))
+        let flow = visit(Time(u64::from_be_bytes(*time)), payload)?;
+        Ok(go_on_if(flow.is_continue() && left > 0))
     })
 }
