@@ -3,7 +3,7 @@
 
 use std::any::Any;
 use std::fmt::Debug;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,7 +23,13 @@ const MAX_PUBLIC_BODY_BYTES: usize = 8 << 10;
 /// The order of methods in `Allow`.
 const METHODS: [Method; 5] = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
 
-static ENTRIES: LazyLock<Vec<Entry>> = LazyLock::new(|| {
+fn entries() -> &'static [Entry] {
+    // A static is always compiled. A `LazyLock` would take all handlers with it into the unit tests.
+    static ENTRIES: OnceLock<Vec<Entry>> = OnceLock::new();
+    ENTRIES.get_or_init(build_entries)
+}
+
+fn build_entries() -> Vec<Entry> {
     let mut entries = Vec::new();
     AllEndpoints::add_to(&mut entries);
     entries.sort_by_key(|entry| entry.route.selected_by.is_none());
@@ -34,7 +40,7 @@ static ENTRIES: LazyLock<Vec<Entry>> = LazyLock::new(|| {
         entry.allow = METHODS.iter().filter(is_allowed).map(Method::as_str).collect::<Vec<_>>().join(", ");
     }
     entries
-});
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -46,7 +52,7 @@ struct Entry {
 
 /// The routes of all endpoints.
 pub fn routes() -> impl Iterator<Item = &'static Route> {
-    ENTRIES.iter().map(|entry| &entry.route)
+    entries().iter().map(|entry| &entry.route)
 }
 
 /// A list of endpoints that all have handlers.
@@ -121,7 +127,7 @@ impl Operation {
         let segments: Vec<String> =
             path.split('/').map(|segment| percent_decode_str(segment).decode_utf8_lossy().into_owned()).collect();
         let mut error = ActionError::Operation;
-        for Entry { route, allow, read } in ENTRIES.iter() {
+        for Entry { route, allow, read } in entries() {
             let Some(values) = route.match_path(&segments) else { continue };
             let parameters = Parameters::new(values, query.unwrap_or_default());
             if route.method == method && route.selected_by.is_none_or(|name| parameters.all(name).next().is_some()) {

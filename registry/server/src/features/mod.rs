@@ -31,7 +31,7 @@ pub(crate) mod stored;
 pub(crate) mod uses;
 pub mod webhooks;
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use axum::Router;
 use tokio::task::JoinHandle;
@@ -42,7 +42,13 @@ use crate::workers::WorkerContext;
 use roadstead_config::Config;
 
 /// The routes of the web UI.
-pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
+pub(crate) fn web_ui() -> &'static Router {
+    // A static is always compiled. A `LazyLock` would take all pages with it into the unit tests.
+    static ROUTER: OnceLock<Router> = OnceLock::new();
+    ROUTER.get_or_init(web_routes)
+}
+
+fn web_routes() -> Router {
     let routes = [
         accounts::web::routes(),
         audit::web::routes(),
@@ -66,7 +72,7 @@ pub(crate) static WEB_UI: LazyLock<Router> = LazyLock::new(|| {
     ];
     let of_stored = stored::all().into_iter().map(|kind| (kind.routes)());
     web::router(routes.into_iter().chain(of_stored).fold(Router::new(), Router::merge))
-});
+}
 
 /// Starts the background work of the leader. It ends when `stop` is cancelled.
 pub fn start_workers(context: WorkerContext, config: &Config, stop: &CancellationToken) -> JoinHandle<()> {

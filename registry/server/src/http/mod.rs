@@ -366,7 +366,7 @@ async fn dispatch(call: &HandlerContext, body: RequestBody, action: Action) -> H
     }
     match action {
         Action::OpenPage(request) => {
-            Ok(Box::pin(web::respond(&crate::features::WEB_UI, &call.context, &call.headers, &request, body))
+            Ok(Box::pin(web::respond(crate::features::web_ui(), &call.context, &call.headers, &request, body))
                 .await?
                 .map(Body::full))
         }
