@@ -159,7 +159,7 @@ enum CliCommand {
     ManPages(shell_help::ManPagesArgs),
 }
 
-/// All commands: those of [`CliCommand`], and one for each stored kind.
+/// All commands: those of `CliCommand`, and one for each stored kind.
 pub fn command() -> clap::Command {
     help::arrange(Cli::command().subcommands(stored::all().into_iter().map(|kind| kind.command)))
 }
