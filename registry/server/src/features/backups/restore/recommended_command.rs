@@ -54,13 +54,14 @@ mod tests {
 
     #[test]
     fn the_command_has_no_secret() {
-        let mut settings = vec!["mirrors.proxy=http://me:a=b@proxy".to_owned()];
+        let mut settings = vec![("mirrors.proxy=http://me:a=b@proxy".to_owned(), "=http://***@proxy'")];
         for key in roadstead_config::secrets::SECRET_KEYS {
-            settings.extend([format!("{key}=a=b"), format!(" {key} = a=b"), format!("--set={key}=a=b--set=c")]);
+            let spellings = [format!("{key}=a=b"), format!(" {key} = a=b"), format!("--set={key}=a=b--set=c")];
+            settings.extend(spellings.map(|setting| (setting, "=***'")));
         }
-        for setting in settings {
+        for (setting, end) in settings {
             let text = build_command(&["roadstead".into(), "serve".into(), setting], false);
-            assert!(text.contains("***") && !text.contains("a=b"), "{text}");
+            assert!(text.ends_with(end) && !text.contains("a=b"), "{text}");
         }
     }
 }
