@@ -285,7 +285,7 @@ impl LocalIndex {
         if self.node().level().map_err(IndexError::State)? < DRAFT_LEVEL {
             return Ok(Ok(()));
         }
-        let (time, command) = (self.time(), Command::Worker(Box::new(WorkerCommand::RecordUseGap { until })));
+        let (time, command) = (self.time(), Command::from(WorkerCommand::RecordUseGap { until }));
         let proposal = Proposal { time, request: new_request_id(time)?, who: None, command };
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, self.node().propose(proposal)).await {
             Ok(Ok(Ok(_))) => self.inner.gap.close(until),

@@ -4,6 +4,8 @@ use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, exponential_buckets,
 };
 
+use roadstead_config::telemetry::register;
+
 /// The metrics of the index. Clones share the values.
 #[derive(Clone, Debug)]
 pub struct IndexMetrics {
@@ -32,32 +34,20 @@ impl IndexMetrics {
     /// # Errors
     /// When a name is already registered.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
+        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help)?);
         let histogram = |name: &str, help: &str, buckets| {
-            let histogram = Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?;
-            registry.register(Box::new(histogram.clone()))?;
-            Ok::<_, prometheus::Error>(histogram)
+            register(registry, Histogram::with_opts(HistogramOpts::new(name, help).buckets(buckets))?)
         };
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGauge::new(name, help)?;
-            registry.register(Box::new(gauge.clone()))?;
-            Ok::<_, prometheus::Error>(gauge)
-        };
+        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help)?);
         let commands = IntCounterVec::new(
             Opts::new("roadstead_index_commands_total", "Commands answered by the index"),
             &["command", "outcome"],
         )?;
-        registry.register(Box::new(commands.clone()))?;
         let command_seconds = HistogramVec::new(
             HistogramOpts::new("roadstead_index_command_seconds", "Time from proposing a command to its reply")
                 .buckets(exponential_buckets(0.0001, 2.0, 18)?),
             &["command"],
         )?;
-        registry.register(Box::new(command_seconds.clone()))?;
         Ok(Self {
             entries_appended: counter("roadstead_index_entries_appended_total", "Entries written to the log")?,
             entries_applied: counter("roadstead_index_entries_applied_total", "Entries applied to the state")?,
@@ -79,8 +69,8 @@ impl IndexMetrics {
                 "Time of one fsync of the log",
                 exponential_buckets(0.000_05, 2.0, 18)?,
             )?,
-            commands,
-            command_seconds,
+            commands: register(registry, commands)?,
+            command_seconds: register(registry, command_seconds)?,
             read_rounds: counter(
                 "roadstead_index_read_rounds_total",
                 "Read-index rounds that made reads linearizable",

@@ -216,6 +216,12 @@ pub enum Command {
     UpgradeProbe(UpgradeProbe),
 }
 
+impl From<WorkerCommand> for Command {
+    fn from(command: WorkerCommand) -> Self {
+        Self::Worker(Box::new(command))
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bootstrap {
     pub cluster: String,

@@ -2,6 +2,8 @@
 
 use prometheus::{Gauge, IntCounter, IntGauge, Registry};
 
+use roadstead_config::telemetry::register;
+
 /// The metrics of the archive. Clones share the values.
 #[derive(Clone, Debug)]
 pub struct ArchiveMetrics {
@@ -21,19 +23,13 @@ impl ArchiveMetrics {
     /// # Errors
     /// When a name is already registered.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help)?;
-            registry.register(Box::new(counter.clone()))?;
-            Ok::<_, prometheus::Error>(counter)
-        };
+        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help)?);
         let position = IntGauge::new("roadstead_archive_position", "Log position up to which the archive is complete")?;
-        registry.register(Box::new(position.clone()))?;
         let lag_seconds =
             Gauge::new("roadstead_archive_lag_seconds", "Age of the oldest entry that is not archived yet")?;
-        registry.register(Box::new(lag_seconds.clone()))?;
         Ok(Self {
-            position,
-            lag_seconds,
+            position: register(registry, position)?,
+            lag_seconds: register(registry, lag_seconds)?,
             segments: counter("roadstead_archive_segments_total", "Log segments written to the archive")?,
             snapshots: counter("roadstead_archive_snapshots_total", "Snapshots written to the archive")?,
             bytes: counter("roadstead_archive_bytes_total", "Bytes written to the archive")?,

@@ -67,7 +67,7 @@ async fn keep_reporting(app: &App) {
         // The node of an older version could not read the command.
         if app.index.level().await.is_ok_and(|level| level >= DRAFT_LEVEL) {
             let traffic = CacheTraffic { sent: total.0 - reported.0, fetched: total.1 - reported.1 };
-            let command = Command::Worker(Box::new(WorkerCommand::AddCacheTraffic(traffic)));
+            let command = Command::from(WorkerCommand::AddCacheTraffic(traffic));
             if !app.index.submit(None, command).await.is_err_and(|error| error.had_no_effect()) {
                 reported = total;
             }

@@ -147,7 +147,7 @@ impl PullCounter {
 async fn submit(index: &Index, unsent: &mut Vec<PullCount>) -> Result<(), IndexError> {
     while !unsent.is_empty() {
         let counts = unsent.split_off(unsent.len().saturating_sub(MAX_PULL_COUNTS));
-        let result = index.submit(None, Command::Worker(Box::new(WorkerCommand::AddPullCounts(counts.clone())))).await;
+        let result = index.submit(None, Command::from(WorkerCommand::AddPullCounts(counts.clone()))).await;
         if result.as_ref().is_err_and(IndexError::had_no_effect) {
             unsent.extend(counts);
         }

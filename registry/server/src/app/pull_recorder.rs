@@ -127,7 +127,7 @@ impl PullRecorder {
     async fn send_gap(index: &Index) -> Result<(), IndexError> {
         // The node of an older version could not read the command.
         if index.level().await? >= DRAFT_LEVEL {
-            index.submit(None, Command::Worker(Box::new(WorkerCommand::RecordUseGap { until: index.time() }))).await?;
+            index.submit(None, Command::from(WorkerCommand::RecordUseGap { until: index.time() })).await?;
             tracing::warn!("too many pulls have waited for the index; all images count as used until now");
         }
         Ok(())

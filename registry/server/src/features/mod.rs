@@ -38,8 +38,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::web;
-use crate::workers::WorkerContext;
+use crate::workers::{GAUGE_INTERVAL, repeat};
 use roadstead_config::Config;
+use roadstead_index::Index;
 
 /// The routes of the web UI.
 pub(crate) fn web_ui() -> &'static Router {
@@ -74,18 +75,38 @@ fn web_routes() -> Router {
     web::router(routes.into_iter().chain(of_stored).fold(Router::new(), Router::merge))
 }
 
-/// Starts the background work of the leader. It ends when `stop` is cancelled.
-pub fn start_workers(context: WorkerContext, config: &Config, stop: &CancellationToken) -> JoinHandle<()> {
-    let (config, stop) = (config.clone(), stop.clone());
-    tokio::spawn(async move {
-        let work = async {
-            tokio::join!(
-                retention::worker::run(&context, &config.retention),
-                webhooks::worker::run(&context, &config),
-                futures::future::join_all(stored::all().into_iter().map(|kind| (kind.work)(context.clone()))),
-                context.metrics.report(&context.index),
-            )
-        };
-        stop.run_until_cancelled(Box::pin(work)).await;
-    })
+/// The background work of the leader. Its metrics exist before it starts.
+#[derive(Debug)]
+pub struct Workers {
+    retention: retention::metrics::Metrics,
+    webhooks: webhooks::metrics::Metrics,
+    scans: scans::metrics::Metrics,
+}
+
+impl Workers {
+    pub fn new(registry: &prometheus::Registry) -> prometheus::Result<Self> {
+        Ok(Self {
+            retention: retention::metrics::Metrics::register(registry)?,
+            webhooks: webhooks::metrics::Metrics::register(registry)?,
+            scans: scans::metrics::Metrics::register(registry)?,
+        })
+    }
+
+    /// The work ends when `stop` is cancelled.
+    pub fn start(self, index: Index, config: &Config, stop: &CancellationToken) -> JoinHandle<()> {
+        let (config, stop) = (config.clone(), stop.clone());
+        tokio::spawn(async move {
+            let work = async {
+                tokio::join!(
+                    retention::worker::run(&index, &self.retention, &config.retention),
+                    webhooks::worker::run(&index, &self.webhooks, &config),
+                    futures::future::join_all(stored::all().into_iter().map(|kind| (kind.work)(index.clone()))),
+                    repeat(&index, GAUGE_INTERVAL, self.retention.clone()),
+                    repeat(&index, GAUGE_INTERVAL, self.webhooks.clone()),
+                    repeat(&index, GAUGE_INTERVAL, self.scans.clone()),
+                )
+            };
+            stop.run_until_cancelled(Box::pin(work)).await;
+        })
+    }
 }

@@ -19,11 +19,10 @@ use crate::app::pull_recorder::PullRecorder;
 use crate::app::request_metrics::HttpMetrics;
 use crate::cli::admin_socket::AdminSocket;
 use crate::cli::{data_dir, peers};
-use crate::features::start_workers;
+use crate::features::Workers;
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
 use crate::reclaim::{ReclaimMetrics, Reclaimer, gc_settings};
-use crate::workers::{WorkerContext, WorkerMetrics};
 use roadstead_config::Config;
 use roadstead_index::Index;
 use roadstead_index::archive::{self, ArchiveMetrics, Archiver};
@@ -49,7 +48,7 @@ pub(super) struct OpenRegistry {
 /// The background work of a process that has the index.
 pub(super) struct IndexWork {
     pub reclaimer: Reclaimer,
-    workers: WorkerContext,
+    workers: Workers,
     /// `None` if the index is not archived.
     archiver: Option<Archiver>,
 }
@@ -58,8 +57,9 @@ impl IndexWork {
     /// Returns the task of the archiver, and the other tasks.
     pub fn start(self, config: &Config, stop: &CancellationToken) -> (Option<JoinHandle<()>>, Vec<JoinHandle<()>>) {
         let archiving = self.archiver.map(|archiver| archiver.start(stop));
+        let index = self.reclaimer.index.clone();
         let mut tasks = self.reclaimer.start(config, stop);
-        tasks.push(start_workers(self.workers, config, stop));
+        tasks.push(self.workers.start(index, config, stop));
         (archiving, tasks)
     }
 }
@@ -69,7 +69,7 @@ pub(super) struct StoreParts {
     pub store: Arc<dyn Store>,
     pub reclaim_metrics: ReclaimMetrics,
     pub archive_metrics: ArchiveMetrics,
-    pub worker_metrics: WorkerMetrics,
+    pub workers: Workers,
 }
 
 impl StoreParts {
@@ -79,9 +79,9 @@ impl StoreParts {
             ReclaimMetrics::register(registry).context("could not set up the metrics of the garbage collector")?;
         let archive_metrics =
             ArchiveMetrics::register(registry).context("could not set up the metrics of the archive")?;
-        let worker_metrics = WorkerMetrics::register(registry).context("could not set up the metrics of retention")?;
+        let workers = Workers::new(registry).context("could not set up the metrics of background work")?;
         let store = roadstead_store::open::open(config, store_metrics).await.context("could not open the store")?;
-        Ok(Self { store, reclaim_metrics, archive_metrics, worker_metrics })
+        Ok(Self { store, reclaim_metrics, archive_metrics, workers })
     }
 
     pub fn into_work(self, config: &Config, index: &Index) -> IndexWork {
@@ -97,7 +97,7 @@ impl StoreParts {
         let archiver = config.is_archive_enabled().then(archiver);
         let archived = archiver.as_ref().map(Archiver::archived);
         let reclaimer = Reclaimer { index: index.clone(), store: self.store, metrics: self.reclaim_metrics, archived };
-        IndexWork { reclaimer, workers: WorkerContext { index: index.clone(), metrics: self.worker_metrics }, archiver }
+        IndexWork { reclaimer, workers: self.workers, archiver }
     }
 }
 

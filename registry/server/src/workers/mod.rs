@@ -1,36 +1,20 @@
-//! Runs the background work of the leader. [`crate::features::start_workers`] and [`crate::reclaim`] list that work.
+//! Runs the background work of the leader. [`crate::features::Workers`] and [`crate::reclaim`] list that work.
 //!
 //! A `Job` is repeated while this node leads, and `pace` limits its share of the time. `follower` is the job that delivers events. All
 //! keep their state in the index, so another leader goes on where this one stopped.
 
 pub(crate) mod follower;
-mod metrics;
 pub(crate) mod pace;
-mod scan_metrics;
 
 use std::time::Duration;
 
-pub use metrics::WorkerMetrics;
 use roadstead_config::telemetry::LogDedup;
-use roadstead_index::{Index, IndexError};
-use roadstead_protocol::command::{Command, Outcome};
-use roadstead_protocol::worker::WorkerCommand;
+use roadstead_index::Index;
 
 /// How often to look whether this node leads, and whether a definition has changed.
 pub(crate) const WORKER_POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-/// What the work needs.
-#[derive(Clone, Debug)]
-pub struct WorkerContext {
-    pub index: Index,
-    pub metrics: WorkerMetrics,
-}
-
-impl WorkerContext {
-    pub(crate) async fn submit(&self, who: Option<&str>, command: WorkerCommand) -> Result<Outcome, IndexError> {
-        self.index.submit(who, Command::Worker(Box::new(command))).await
-    }
-}
+/// How often the leader updates its gauges.
+pub(crate) const GAUGE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Work that only the leader does.
 pub(crate) trait Job {

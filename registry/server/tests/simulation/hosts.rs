@@ -13,11 +13,11 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use roadstead::app::App;
 use roadstead::app::request_metrics::HttpMetrics;
+use roadstead::features::Workers;
 use roadstead::features::mirrors::configured::ConfiguredMirrors;
 use roadstead::http::handle;
 use roadstead::listener::ClientConnection;
 use roadstead::reclaim::{self, ReclaimMetrics, Reclaimer};
-use roadstead::workers::{WorkerContext, WorkerMetrics};
 use roadstead_config::Config;
 use roadstead_index::clock::WallClock;
 use roadstead_index::free_space::FreeSpace;
@@ -123,8 +123,7 @@ pub async fn run_index_node(
     let config = node_config();
     let _tasks = reclaimer.start(&config, &CancellationToken::new());
     if has_workers {
-        let context = WorkerContext { index: index.clone(), metrics: WorkerMetrics::register(&metrics)? };
-        roadstead::features::start_workers(context, &config, &CancellationToken::new());
+        Workers::new(&metrics)?.start(index.clone(), &config, &CancellationToken::new());
     }
     let mut prepared = None;
     loop {

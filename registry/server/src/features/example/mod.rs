@@ -1,9 +1,9 @@
 //! The folder that you copy to make a new kind: what [`Example`] does with events. It is compiled only for tests.
 
 use super::stored::EventHandler;
-use crate::workers::WorkerContext;
 use crate::workers::follower::Undelivered;
 use roadstead_api::example::Example;
+use roadstead_index::Index;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::pattern::matches_glob;
 use roadstead_protocol::changes::{Event, EventChange};
@@ -15,14 +15,11 @@ impl EventHandler for Example {
         matches!(&event.change, EventChange::TagSet { tag, .. } if matches_glob(&self.tags, tag.as_str()))
     }
 
-    async fn handle(&self, context: &WorkerContext, event: &Event) -> Result<(), Undelivered> {
+    async fn handle(&self, index: &Index, event: &Event) -> Result<(), Undelivered> {
         let EventChange::TagSet { tag, .. } = &event.change else { return Ok(()) };
         let change =
             ResourceChange::Describe { repository: event.repository.clone(), text: format!("Newest release: {tag}") };
-        context
-            .index
-            .submit(Some("example"), Command::Access(Box::new(AccessChange::Resource(Box::new(change)))))
-            .await?;
+        index.submit(Some("example"), Command::Access(Box::new(AccessChange::Resource(Box::new(change))))).await?;
         Ok(())
     }
 }

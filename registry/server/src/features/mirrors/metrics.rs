@@ -8,6 +8,7 @@ use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
+use roadstead_config::telemetry::register;
 use roadstead_protocol::mirror::{GroupRoute, MirrorTraffic};
 
 /// How a request for a manifest or a blob was answered.
@@ -55,12 +56,10 @@ pub struct MirrorCounters {
 impl MirrorMetrics {
     pub(super) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let counter = |name: &str, help: &str, labels: &[&str]| {
-            let counter = IntCounterVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(counter.clone())).map(|()| counter)
+            register(registry, IntCounterVec::new(Opts::new(name, help), labels)?)
         };
         let gauge = |name: &str, help: &str, labels: &[&str]| {
-            let gauge = IntGaugeVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+            register(registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
         };
         Ok(Self {
             requests: counter(

@@ -2,6 +2,7 @@
 
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry};
 
+use roadstead_config::telemetry::register;
 use roadstead_protocol::replication::{Phase, ReplicationRecord};
 use roadstead_types::time::Time;
 
@@ -18,18 +19,15 @@ pub struct Metrics {
 
 impl Metrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let gauge = |name: &str, help: &str| {
-            let gauge = IntGaugeVec::new(Opts::new(name, help), &["replication"])?;
-            registry.register(Box::new(gauge.clone())).map(|()| gauge)
-        };
+        let gauge =
+            |name: &str, help: &str| register(registry, IntGaugeVec::new(Opts::new(name, help), &["replication"])?);
         let bytes = Opts::new(
             "roadstead_replication_bytes_total",
             "Bytes of blobs that this process has copied or passed through.",
         );
         let bytes = IntCounterVec::new(bytes, &["replication", "outcome"])?;
-        registry.register(Box::new(bytes.clone()))?;
         Ok(Self {
-            bytes,
+            bytes: register(registry, bytes)?,
             missing: gauge("roadstead_replication_missing_tags", "Tags that the last sync could not copy.")?,
             lag: gauge("roadstead_replication_lag_seconds", "Time since the target last had all that the source had.")?,
             diverged: gauge("roadstead_replication_diverged", "1 if a second site waits for an administrator.")?,

@@ -3,5 +3,6 @@
 mod api;
 pub(crate) mod cli;
 mod form;
+pub(crate) mod metrics;
 pub(crate) mod web;
 pub(crate) mod worker;

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::metrics::Metrics;
 use crate::app::pull_recorder::SEND_INTERVAL;
 use crate::workers::pace::Pace;
-use crate::workers::{Job, WORKER_POLL_INTERVAL, WorkerContext, repeat};
+use crate::workers::{Job, WORKER_POLL_INTERVAL, repeat};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
@@ -37,15 +38,15 @@ const REST_PER_PASS: u64 = 10;
 const CATCH_UP_TIME: Duration = SEND_INTERVAL.saturating_mul(3);
 
 /// Runs the passes while this node leads.
-pub(crate) async fn run(context: &WorkerContext, config: &roadstead_config::Retention) {
+pub(crate) async fn run(index: &Index, metrics: &Metrics, config: &roadstead_config::Retention) {
     let (now, interval) = (Instant::now(), config.interval_seconds.saturating_mul(1000));
     tokio::time::sleep(WORKER_POLL_INTERVAL).await; // a registry of one process elects itself first
-    let passes = Passes { context, interval, pace: Pace::new(now), last: None, caught_up: now };
-    repeat(&context.index, WORKER_POLL_INTERVAL, passes).await;
+    let passes = Passes { metrics, interval, pace: Pace::new(now), last: None, caught_up: now };
+    repeat(index, WORKER_POLL_INTERVAL, passes).await;
 }
 
 struct Passes<'p> {
-    context: &'p WorkerContext,
+    metrics: &'p Metrics,
     interval: u64,
     pace: Pace,
     /// The revision of the retention policies in the last pass, and when the next one is due.
@@ -75,7 +76,7 @@ impl Passes<'_> {
     async fn run_if_due(&mut self, index: &Index) -> Result<(), IndexError> {
         let revisions = index.query_allow_stale(GetRevisions).await?.answer;
         if revisions.level >= RETENTION_LEVEL && revisions.uses_known_since.is_none() {
-            self.context.submit(None, WorkerCommand::ResumeImageUsage).await?;
+            index.submit(None, WorkerCommand::ResumeImageUsage.into()).await?;
         }
         let began = index.time();
         if revisions.retentions == 0
@@ -84,7 +85,7 @@ impl Passes<'_> {
         {
             return Ok(());
         }
-        let mut pass = Pass { context: self.context, pace: &mut self.pace, next: began.after(self.interval) };
+        let mut pass = Pass { index, metrics: self.metrics, pace: &mut self.pace, next: began.after(self.interval) };
         pass.run().await?;
         let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
         self.last = Some((revisions.retentions, pass.next.max(rested).min(began.after(self.interval))));
@@ -121,7 +122,8 @@ impl Wanted {
 
 /// One walk over all repositories.
 struct Pass<'p> {
-    context: &'p WorkerContext,
+    index: &'p Index,
+    metrics: &'p Metrics,
     pace: &'p mut Pace,
     /// When the next one has something to do.
     next: Time,
@@ -129,11 +131,11 @@ struct Pass<'p> {
 
 impl Pass<'_> {
     fn visit_within(&mut self, milliseconds: u64) {
-        self.next = self.next.min(self.context.index.time().after(milliseconds));
+        self.next = self.next.min(self.index.time().after(milliseconds));
     }
 
     async fn run(&mut self) -> Result<(), IndexError> {
-        let (index, mut last) = (&self.context.index, None);
+        let (index, mut last) = (self.index, None);
         loop {
             let page =
                 self.pace.step(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
@@ -155,7 +157,7 @@ impl Pass<'_> {
             }
             last = page.items.last().filter(|_| page.more).map(ToString::to_string);
             if last.is_none() {
-                self.context.metrics.passes.inc();
+                self.metrics.passes.inc();
                 return Ok(());
             }
         }
@@ -173,7 +175,7 @@ impl Pass<'_> {
 
     /// The first page of a repository, or the one after `before`.
     async fn page(&mut self, repository: &RepositoryName, before: Option<&ScanPage>) -> Result<ScanPage, IndexError> {
-        let index = &self.context.index;
+        let index = self.index;
         let from = before.and_then(|before| before.next.clone()).unwrap_or(ScanCursor::Tags(None));
         let basis = before.map(|before| before.basis.clone());
         let scan = RetentionScan {
@@ -212,7 +214,8 @@ impl Pass<'_> {
             self.pace
                 .step(
                     |_| 0,
-                    self.context.submit(None, WorkerCommand::SetExceededLimit { repository, revision, exceeded_limit }),
+                    self.index
+                        .submit(None, WorkerCommand::SetExceededLimit { repository, revision, exceeded_limit }.into()),
                 )
                 .await?;
         }
@@ -238,17 +241,17 @@ impl Pass<'_> {
     }
 
     async fn apply(&mut self, apply: ApplyRetention) -> Result<(), IndexError> {
-        let (context, repository) = (self.context, apply.repository.clone());
+        let repository = apply.repository.clone();
         let records = apply.targets.len() * RECORDS_PER_TARGET;
         let outcome = self
             .pace
-            .step(|_| records, context.submit(Some(RETENTION_SUBJECT), WorkerCommand::ApplyRetention(apply)))
+            .step(|_| records, self.index.submit(Some(RETENTION_SUBJECT), WorkerCommand::ApplyRetention(apply).into()))
             .await?;
         if let Outcome::Changed(changed) = outcome
             && changed.tags + changed.manifests > 0
         {
-            context.metrics.deleted_tags.inc_by(changed.tags);
-            context.metrics.deleted_manifests.inc_by(changed.manifests);
+            self.metrics.deleted_tags.inc_by(changed.tags);
+            self.metrics.deleted_manifests.inc_by(changed.manifests);
             let (position, tags, manifests) = (changed.position, changed.tags, changed.manifests);
             tracing::info!(%repository, position, tags, manifests, "retention deleted tags or manifests");
         }

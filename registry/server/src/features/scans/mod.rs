@@ -5,5 +5,6 @@
 
 pub(crate) mod api;
 pub(crate) mod cli;
+pub(crate) mod metrics;
 pub mod scanner;
 pub(crate) mod web;

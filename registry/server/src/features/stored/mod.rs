@@ -14,10 +14,10 @@ use futures::future::BoxFuture;
 
 use crate::cli::Failure;
 use crate::web::documents;
-use crate::workers::WorkerContext;
 use crate::workers::follower::follow;
 use roadstead_api::StoredKinds;
 use roadstead_api::stored::{Stored, StoredKind};
+use roadstead_index::Index;
 use roadstead_types::time::Time;
 pub(crate) use worker::EventHandler;
 
@@ -31,7 +31,7 @@ pub(crate) trait StoredFeature: StoredKind + web::StoredPages {
         Ok(())
     }
 
-    fn work(_: WorkerContext) -> BoxFuture<'static, ()> {
+    fn work(_: Index) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
 }
@@ -52,8 +52,8 @@ impl MoreCommands for NoCommands {
 impl<K: EventHandler> StoredFeature for K {
     type Commands = NoCommands;
 
-    fn work(context: WorkerContext) -> BoxFuture<'static, ()> {
-        Box::pin(async move { follow::<worker::Worker<K>>(&context.index.clone(), context).await })
+    fn work(index: Index) -> BoxFuture<'static, ()> {
+        Box::pin(async move { follow::<worker::Worker<K>>(&index.clone(), index).await })
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Parts {
     pub command: clap::Command,
     pub run: fn(&ArgMatches) -> Result<(), Failure>,
     pub routes: fn() -> Router,
-    pub work: fn(WorkerContext) -> BoxFuture<'static, ()>,
+    pub work: fn(Index) -> BoxFuture<'static, ()>,
 }
 
 pub(crate) fn all() -> Vec<Parts> {

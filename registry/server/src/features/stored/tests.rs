@@ -13,7 +13,6 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{EventHandler, StoredFeature, api, cli};
 use crate::api::{ApiContext, RequestOrigin};
 use crate::workers::follower::Undelivered;
-use crate::workers::{WorkerContext, WorkerMetrics};
 use roadstead_api::example::Example;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{FollowerStatus, Stored, StoredKind, Title, grants};
@@ -31,7 +30,7 @@ use roadstead_types::digest::Digest;
 type Examples = Stored<Example>;
 
 struct Registry {
-    workers: WorkerContext,
+    index: Index,
     store: std::sync::Arc<dyn roadstead_store::Store>,
     config: Config,
     _directory: tempfile::TempDir,
@@ -42,18 +41,17 @@ impl Registry {
         let (directory, metrics) = (tempfile::tempdir().unwrap(), prometheus::Registry::new());
         let options = IndexOptions { directory: directory.path().join("index"), min_free_bytes: 0 };
         let index = Index::open(&options, IndexMetrics::register(&metrics).unwrap()).await.unwrap();
-        let workers = WorkerContext { index, metrics: WorkerMetrics::register(&metrics).unwrap() };
         let store = std::sync::Arc::new(FilesystemStore::open(&directory.path().join("store")).await.unwrap());
-        Self { workers, store, config: Config::default(), _directory: directory }
+        Self { index, store, config: Config::default(), _directory: directory }
     }
 
     fn api(&self) -> ApiContext<'_> {
-        let (index, by, everyone) = (&self.workers.index, RequestOrigin::HostAdministrator, AnonymousAccess::Nothing);
+        let (index, by, everyone) = (&self.index, RequestOrigin::HostAdministrator, AnonymousAccess::Nothing);
         ApiContext { index, store: &self.store, by, everyone, config: &self.config, area: None, reach: None, own: &[] }
     }
 
     fn work<K: EventHandler>(&self) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(tokio::spawn(K::work(self.workers.clone())))
+        AbortOnDropHandle::new(tokio::spawn(K::work(self.index.clone())))
     }
 
     async fn push(&self, repository: &str, tag: &str) {
@@ -73,7 +71,7 @@ impl Registry {
             condition: None,
             sparse: false,
         };
-        self.workers.index.submit(None, Command::PutManifest(Box::new(put))).await.unwrap();
+        self.index.submit(None, Command::PutManifest(Box::new(put))).await.unwrap();
     }
 
     async fn wait_for<K: EventHandler>(&self, condition: impl Fn(&FollowerStatus) -> bool) {
@@ -87,8 +85,8 @@ impl Registry {
     }
 
     async fn description(&self, repository: &str) -> String {
-        let query = GetNotes { repository: repository.parse().unwrap(), tag: None, now: self.workers.index.time() };
-        self.workers.index.query(query).await.unwrap().description
+        let query = GetNotes { repository: repository.parse().unwrap(), tag: None, now: self.index.time() };
+        self.index.query(query).await.unwrap().description
     }
 }
 
@@ -174,7 +172,7 @@ impl EventHandler for Flaky {
         matches!(event.change, EventChange::TagSet { .. })
     }
 
-    async fn handle(&self, _: &WorkerContext, event: &Event) -> Result<(), Undelivered> {
+    async fn handle(&self, _: &Index, event: &Event) -> Result<(), Undelivered> {
         let EventChange::TagSet { tag, .. } = &event.change else { return Ok(()) };
         if tag.as_str() == self.refused {
             return Err(IndexError::Refused { command: "test", refusal: Refusal::TagUnknown }.into());

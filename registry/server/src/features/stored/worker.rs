@@ -1,9 +1,8 @@
 //! The background work of stored resources: each is a follower of events.
 
-use crate::workers::WorkerContext;
 use crate::workers::follower::{Defined, Follower, Handled, Undelivered};
 use roadstead_api::stored::StoredKind;
-use roadstead_index::IndexError;
+use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::Event;
 use roadstead_protocol::resource::{ListStored, StoredRecord, stored_name};
@@ -17,11 +16,11 @@ pub(crate) trait EventHandler: StoredKind {
 
     fn wants(&self, event: &Event) -> bool;
     /// Must be safe to repeat. Later events of the repository wait until it has succeeded.
-    fn handle(&self, context: &WorkerContext, event: &Event) -> impl Future<Output = Result<(), Undelivered>> + Send;
+    fn handle(&self, index: &Index, event: &Event) -> impl Future<Output = Result<(), Undelivered>> + Send;
 }
 
 pub(super) struct Worker<K> {
-    context: WorkerContext,
+    index: Index,
     repositories: Vec<Pattern>,
     /// A newer version may have written a spec that this one cannot read. Its events then fail, and can be attempted again.
     spec: Result<K, String>,
@@ -29,20 +28,20 @@ pub(super) struct Worker<K> {
 
 impl<K: EventHandler> Follower for Worker<K> {
     const PLURAL: &str = K::PLURAL;
-    type Shared = WorkerContext;
+    type Shared = Index;
 
     fn revision(revisions: &Revisions) -> u64 {
         revisions.stored
     }
 
-    async fn list(context: &WorkerContext) -> Result<Vec<Defined<Self>>, IndexError> {
+    async fn list(index: &Index) -> Result<Vec<Defined<Self>>, IndexError> {
         let define = |(name, StoredRecord { resource, revision, state, .. }): (String, StoredRecord)| {
             let repositories = resource.grants.into_iter().map(|grant| grant.repositories).collect();
             let spec = serde_json::from_str(&resource.spec).map_err(|why| format!("could not read its spec: {why}"));
-            let follower = Self { context: context.clone(), repositories, spec };
+            let follower = Self { index: index.clone(), repositories, spec };
             Defined { name: stored_name(K::PLURAL, &name), revision, state, follower }
         };
-        Ok(context.index.query(ListStored { kind: K::PLURAL.to_owned() }).await?.into_iter().map(define).collect())
+        Ok(index.query(ListStored { kind: K::PLURAL.to_owned() }).await?.into_iter().map(define).collect())
     }
 
     fn repositories(&self) -> Vec<Pattern> {
@@ -58,6 +57,6 @@ impl<K: EventHandler> Follower for Worker<K> {
     }
 
     async fn handle(&self, event: &Event) -> Handled {
-        self.spec.as_ref().map_err(String::clone)?.handle(&self.context, event).await.map(|()| None)
+        self.spec.as_ref().map_err(String::clone)?.handle(&self.index, event).await.map(|()| None)
     }
 }

@@ -11,10 +11,10 @@ use sha2::Sha256;
 
 use super::explanation;
 use super::message::Message;
+use super::metrics::Metrics;
 use super::secrets::Secrets;
 use crate::login::secret_encryption::SecretCipher;
 use crate::upstream::transport::{Network, Transport};
-use crate::workers::WorkerContext;
 use crate::workers::follower::{Defined, Follower, Handled, Undelivered, follow};
 use roadstead_config::Config;
 use roadstead_index::{Index, IndexError};
@@ -34,19 +34,21 @@ const MAX_RETRY_AFTER_MS: u64 = 3_600_000;
 const MAX_TEST_SECONDS: u64 = 10;
 
 /// Sends events while this node leads.
-pub(crate) async fn run(context: &WorkerContext, config: &Config) {
+pub(crate) async fn run(index: &Index, metrics: &Metrics, config: &Config) {
     let dispatcher = Dispatcher {
-        context: context.clone(),
+        index: index.clone(),
+        metrics: metrics.clone(),
         config: config.webhooks.clone(),
         network: Arc::new(Network::for_webhooks(&config.webhooks)),
         cipher: SecretCipher::new(&config.access.encryption_keys),
     };
-    follow::<Receiver>(&context.index, Arc::new(dispatcher)).await;
+    follow::<Receiver>(index, Arc::new(dispatcher)).await;
 }
 
 /// What all webhooks share.
 struct Dispatcher {
-    context: WorkerContext,
+    index: Index,
+    metrics: Metrics,
     config: roadstead_config::Webhooks,
     network: Arc<Network>,
     cipher: SecretCipher,
@@ -131,7 +133,7 @@ impl Follower for Receiver {
             let follower = Self { dispatcher: Arc::clone(dispatcher), name: name.clone(), sender };
             Defined { name, revision, state, follower }
         };
-        Ok(dispatcher.context.index.query(ListWebhooks).await?.into_iter().map(define).collect())
+        Ok(dispatcher.index.query(ListWebhooks).await?.into_iter().map(define).collect())
     }
 
     fn repositories(&self) -> Vec<Pattern> {
@@ -147,9 +149,9 @@ impl Follower for Receiver {
     }
 
     async fn handle(&self, event: &Event) -> Handled {
-        let result = self.sender.attempt(&self.dispatcher.context.index, event, self.manifest(event).await).await;
+        let result = self.sender.attempt(&self.dispatcher.index, event, self.manifest(event).await).await;
         let label = if result.is_ok() { "delivered" } else { "failed" };
-        self.dispatcher.context.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
+        self.dispatcher.metrics.attempts.with_label_values(&[self.name.as_str(), label]).inc();
         result
     }
 }
@@ -161,7 +163,7 @@ impl Receiver {
         };
         let (repository, reference) = (event.repository.clone(), Reference::Digest(digest));
         let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: true };
-        let manifest = self.dispatcher.context.index.query_allow_stale(query).await.ok()?.answer.into_option()?;
+        let manifest = self.dispatcher.index.query_allow_stale(query).await.ok()?.answer.into_option()?;
         Some((manifest.media_type, manifest.size))
     }
 }

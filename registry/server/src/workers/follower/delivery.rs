@@ -244,7 +244,7 @@ impl<F: Follower> Delivery<F> {
         let (failed, resent, attempts) =
             (self.failed.clone(), self.resent.clone(), std::mem::take(&mut self.attempted));
         let deliveries = RecordDeliveries { name, revision, state, failed, resent, attempts };
-        self.index.submit(None, Command::Worker(Box::new(WorkerCommand::RecordDeliveries(deliveries)))).await?;
+        self.index.submit(None, Command::from(WorkerCommand::RecordDeliveries(deliveries))).await?;
         (self.recorded, self.recorded_at) = (self.state.clone(), self.index.time());
         (self.failed, self.resent) = (Vec::new(), Vec::new());
         Ok(())

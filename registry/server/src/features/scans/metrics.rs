@@ -3,14 +3,15 @@
 use prometheus::{IntGaugeVec, Opts, Registry};
 use strum::VariantArray;
 
-use super::Job;
+use crate::workers::Job;
+use roadstead_config::telemetry::register;
 use roadstead_index::Index;
 use roadstead_protocol::scan::ScanState;
 use roadstead_protocol::scan::queries::GetScanStatus;
 use roadstead_types::time::Time;
 
 #[derive(Clone, Debug)]
-pub struct ScanMetrics {
+pub(crate) struct Metrics {
     images: IntGaugeVec,
     /// The others have no labels. They are absent where they are unknown.
     stalled: IntGaugeVec,
@@ -20,11 +21,10 @@ pub struct ScanMetrics {
     found: IntGaugeVec,
 }
 
-impl ScanMetrics {
+impl Metrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let gauge = |name: &str, labels: &[&str], help: &str| {
-            let gauge = IntGaugeVec::new(Opts::new(name, help), labels)?;
-            registry.register(Box::new(gauge.clone())).map(|()| gauge)
+            register(registry, IntGaugeVec::new(Opts::new(name, help), labels)?)
         };
         Ok(Self {
             images: gauge("roadstead_scan_images", &["state"], "Platforms of images by the state of their scans")?,
@@ -49,7 +49,7 @@ impl ScanMetrics {
     }
 }
 
-impl Job for ScanMetrics {
+impl Job for Metrics {
     const NAME: &str = "updating the metrics of scans";
 
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
