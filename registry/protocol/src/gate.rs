@@ -8,9 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::access::caller::Caller;
-use crate::access::pattern::{Pattern, matches_glob};
+use crate::access::pattern::{Pattern, matches_any, matches_glob};
 use crate::command::Command;
-use crate::retention::matches_any;
 use crate::scan::queries::PlatformScan;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::Severity;

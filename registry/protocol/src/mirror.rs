@@ -12,7 +12,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::pattern::{Pattern, matches_glob};
+use crate::access::pattern::{Pattern, matches_any, matches_glob};
 pub use commands::{
     CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
 };
@@ -207,7 +207,7 @@ pub fn split_mirror(repository: &RepositoryName) -> Option<(&str, &str)> {
 }
 
 fn is_empty_or_matches(patterns: &[Pattern], repository: &str) -> bool {
-    patterns.is_empty() || crate::retention::matches_any(patterns, repository)
+    patterns.is_empty() || matches_any(patterns, repository)
 }
 
 impl Mirror {

@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::pattern::{Pattern, matches_glob};
+use crate::access::pattern::{Pattern, matches_any, matches_glob};
 use crate::mirror::MirrorSource;
-use crate::retention::matches_any;
 pub use inventory::{
     ATTACHMENT_PREFIX, Checkpoint, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope,
     ItemKey, ItemName, ListInventory, ListInventoryChanges,

@@ -10,11 +10,9 @@ mod replay;
 mod scan;
 mod version;
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
-use crate::access::pattern::{Pattern, PatternVariables};
+use crate::access::pattern::Pattern;
 use crate::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 pub use deletion_limit::{Allowance, ExceededLimit};
 pub use evaluate::{
@@ -105,12 +103,6 @@ pub enum Mode {
     Report,
     #[serde(alias = "remove")]
     Remove,
-}
-
-/// Whether one of some patterns without variables matches a repository.
-pub fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
-    let no_names = PatternVariables { user: None, groups: &BTreeSet::new() };
-    patterns.iter().any(|pattern| pattern.matches(repository, no_names))
 }
 
 impl Retention {

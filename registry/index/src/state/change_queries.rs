@@ -11,13 +11,13 @@ use super::{deleted, queries, tag_history};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, scan_prefix, scan_prefix_decoded, try_scan};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::{
     DeletedManifest, Event, EventChange, EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent,
     ListDeleted, ListEvents, ListTagsAt, TagsAt,
 };
 use roadstead_protocol::query::{Lookup, Page};
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
 
 /// Where the table of events begins and which epoch it is in.

@@ -24,8 +24,9 @@ use crate::db::records::{
     Records, RecordsError, Table, Transaction, encode, load, scan_named, scan_prefix, scan_prefix_decoded,
 };
 use roadstead_protocol::access::delegation::ObjectKind;
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
-use roadstead_protocol::retention::{Allowance, ExceededLimit, Mode, Retention, Rules, matches_any};
+use roadstead_protocol::retention::{Allowance, ExceededLimit, Mode, Retention, Rules};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;

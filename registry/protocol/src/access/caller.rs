@@ -7,9 +7,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::groups::Groups;
-use super::pattern::Pattern;
+use super::pattern::{Pattern, matches_any};
 use super::policy::{Grant, Verb};
-use crate::retention::matches_any;
 use roadstead_config::AnonymousAccess;
 use roadstead_types::time::Time;
 

@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::authorize::{Principal, Rules};
 use super::delegation::{ObjectName, Reach};
-use super::pattern::{Part, Pattern, matches_glob};
+use super::pattern::{Part, Pattern, matches_any, matches_glob};
 use super::policy::{Policy, Rule, Verb, Verbs};
-use crate::retention::matches_any;
 
 /// The repositories on which a caller has some verbs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -170,6 +170,12 @@ fn matches_component(part: &Part, component: &str, names: PatternVariables<'_>) 
     }
 }
 
+/// Whether one of some patterns without variables matches a repository.
+pub fn matches_any(patterns: &[Pattern], repository: &str) -> bool {
+    let no_names = PatternVariables { user: None, groups: &BTreeSet::new() };
+    patterns.iter().any(|pattern| pattern.matches(repository, no_names))
+}
+
 /// Whether `text` matches `pattern`, in which each `*` stands for any characters.
 pub fn matches_glob(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };

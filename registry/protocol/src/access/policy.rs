@@ -7,8 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::VariantArray;
 
-use super::pattern::{Pattern, matches_glob};
-use crate::retention::matches_any;
+use super::pattern::{Pattern, matches_any, matches_glob};
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::document::{Definition, Kind};
 

@@ -7,8 +7,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Count, Mode, Newest, Notice, OrderBy, RemoveRule, Retention, matches_any};
-use crate::access::pattern::matches_glob;
+use super::{Count, Mode, Newest, Notice, OrderBy, RemoveRule, Retention};
+use crate::access::pattern::{matches_any, matches_glob};
 use crate::feature_level::DRAFT_LEVEL;
 use crate::uses::end_of_day;
 use roadstead_types::digest::Digest;

@@ -14,9 +14,9 @@ use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthored, ListAuthorless, ObjectKind, ObjectName, WebhookReaches,
 };
 use roadstead_protocol::access::messages::{AccountKind, AuthorizedAnswer};
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::access::policy::{Grant, Rule, Verbs};
 use roadstead_protocol::resource::is_stored_name;
-use roadstead_protocol::retention::matches_any;
 use roadstead_protocol::webhook::ListWebhooks;
 
 impl Query for GetAuthors {

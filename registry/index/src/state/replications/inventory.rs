@@ -12,12 +12,12 @@ use crate::state::query::Query;
 use crate::state::tags::{self, TagRecord};
 use crate::state::{mirrors, settings};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::replication::{
     ATTACHMENT_PREFIX, Checkpoint, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope,
     ItemKey, ItemName, ListInventory, ListInventoryChanges, subject_of,
 };
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 

@@ -16,13 +16,12 @@ use super::retention::knowledge;
 use super::{Entry, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named};
-use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 

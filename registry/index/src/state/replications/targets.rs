@@ -6,11 +6,11 @@ use super::{all, awaits_sync};
 use crate::db::records::{Records, RecordsError};
 use crate::state::query::Query;
 use crate::state::{events, manifests, use_queries};
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
     ATTACHMENT_PREFIX, ListDifferences, MAX_DIFFERENCES, Replication, ReplicationRecord, Task,
 };
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;

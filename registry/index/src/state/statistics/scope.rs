@@ -9,9 +9,8 @@ use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, prefix_
 use crate::state::access::guard::{self, ResolvedCaller};
 use crate::state::queries::parse_key_text;
 use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
+use roadstead_protocol::access::pattern::{Pattern, PatternVariables, matches_any};
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::retention::matches_any;
 use roadstead_protocol::statistics::Scope;
 use roadstead_types::repository_name::RepositoryName;
 

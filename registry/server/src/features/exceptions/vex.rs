@@ -1,8 +1,7 @@
 //! Turns the statements of an OpenVEX document into exceptions. None is wider than its statement. Pure.
 
 use roadstead_api::exceptions::Exception;
-use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::retention::matches_any;
+use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_signatures::vex::{self, Product};
 
 /// Also returns the number of statements with another status. `repositories` are those of the command line.

@@ -17,8 +17,8 @@ use crate::upstream::content::Content;
 use crate::upstream::transport::Network;
 use crate::upstream::{REPLICATION_HEADER, Upstream, UpstreamError};
 use roadstead_index::Index;
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::replication::Replication;
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 

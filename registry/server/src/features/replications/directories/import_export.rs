@@ -22,9 +22,9 @@ use crate::cli::terminal::{count, print_line};
 use crate::display_size::display_size;
 use crate::upstream::api::DownloadedManifest;
 use roadstead_api::inventory::ImportExport;
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
 use roadstead_protocol::replication::{ExportedTags, InventoryItem, ItemKey, ItemName};
-use roadstead_protocol::retention::matches_any;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 

@@ -17,9 +17,10 @@ use crate::cli::api::{ApiClient, has_status};
 use crate::cli::terminal::escape_invisible;
 use crate::display_size::display_size;
 use roadstead_api::replications::{ImportTags, ImportedTag, TagImport};
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
 use roadstead_protocol::replication::Difference;
-use roadstead_protocol::retention::{attached_to, matches_any};
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::time::rfc3339;
 
 pub fn run(arguments: &ImportArgs, directory: &Path) -> Result<(), Failure> {

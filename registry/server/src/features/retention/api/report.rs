@@ -11,11 +11,12 @@ use crate::api::{ApiContext, RequestOrigin};
 use crate::api_error::{ApiError, bad_request};
 use roadstead_api::retention::{FreedByRetention, ReportItem, RetentionDecisionBody, RetentionReport};
 use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    ReplayRetention, Retention, RetentionDecision, RetentionScan, ScanBasis, ScanCursor, ScanPage, Target, matches_any,
+    ReplayRetention, Retention, RetentionDecision, RetentionScan, ScanBasis, ScanCursor, ScanPage, Target,
 };
 use roadstead_protocol::statistics::{Freed, GetFreed};
 use roadstead_types::reference::Reference;
