@@ -1,7 +1,7 @@
 //! The command that restores a lost index, ready to be run: it contains the program and the options of this process.
 //! Secrets in the options are hidden.
 
-use roadstead_config::secrets::redact_value;
+use roadstead_config::secrets::{HIDDEN_SECRET, redact_value};
 
 /// The command as text. `force` also replaces an index in the data directory.
 pub fn restore_command(force: bool) -> String {
@@ -17,7 +17,12 @@ fn build_command(arguments: &[String], force: bool) -> String {
     }
     // The second word is the command of this process. `restore` accepts all its options but `--scan`.
     words.extend(arguments.iter().skip(2).filter(|word| *word != "--scan").map(|word| quoted(&without_secret(word))));
-    words.join(" ")
+    let command = words.join(" ");
+    if command.contains(HIDDEN_SECRET) {
+        format!("replace each {HIDDEN_SECRET} with its secret, and run: {command}")
+    } else {
+        command
+    }
 }
 
 /// Hides in `KEY=VALUE` what `config show` hides.
@@ -62,6 +67,7 @@ mod tests {
         for (setting, end) in settings {
             let text = build_command(&["roadstead".into(), "serve".into(), setting], false);
             assert!(text.ends_with(end) && !text.contains("a=b"), "{text}");
+            assert!(text.starts_with("replace each *** with its secret"), "{text}");
         }
     }
 }
