@@ -205,15 +205,11 @@ impl Node {
         change_result(tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, changed).await)
     }
 
-    /// Transfers the leadership to the given voter, or to the one with most of the log. Returns when another node is
-    /// the leader.
+    /// Transfers the leadership to the given voter, or to the best one. Returns when another node is the leader.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<Option<NodeId>, NodeError> {
-        let (_, matched) = self.replication_progress();
         let voters: BTreeSet<_> =
             self.members().into_iter().filter(|member| member.voter).map(|member| member.id).collect();
-        let best =
-            matched.into_iter().filter(|(id, _)| *id != self.id() && voters.contains(id)).max_by_key(|(_, has)| *has);
-        let Some(to) = to.or(best.map(|(id, _)| id)) else { return Ok(None) };
+        let Some(to) = to.or_else(|| self.successor(&voters)) else { return Ok(None) };
         if to == self.id() {
             return Ok(Some(to)); // it is the leader already
         }
@@ -234,6 +230,18 @@ impl Node {
             .await
             .map_err(|_| NodeError::TransferTimedOut { node: to })?;
         Ok(self.health().leader)
+    }
+
+    /// The other voter with most of the log. Without writes, one that is down has as much as the others, so the latest
+    /// heartbeat decides among equals.
+    fn successor(&self, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let heartbeats = self.raft().metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
+        let answered_at = |id: &NodeId| heartbeats.get(id).copied().flatten().map(|time| *time);
+        replication_progress(self.raft())
+            .into_iter()
+            .filter(|(id, _)| *id != self.id() && voters.contains(id))
+            .max_by_key(|(id, matched)| (*matched, answered_at(id)))
+            .map(|(id, _)| id)
     }
 
     /// Whether a majority of the voters belongs to a different cluster than this node.

@@ -66,7 +66,7 @@ async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
     assert!(!cluster.log("index-3").contains("set aside"), "the node does not keep its data");
 
     // A leader below the minimum free space transfers its leadership.
-    cluster.admin_ok(&["transfer", "index-3"]);
+    cluster.transfer(&["index-3"]).await;
     let filler = fill(&cluster, "index-3", MIN_FREE_BYTES / 2);
     let manifest = image("before");
     eventually("the full leader transfers its leadership", async || cluster.leader().await != "index-3").await;
@@ -136,11 +136,7 @@ async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     cluster.use_binary(&faulty);
     cluster.start_with(&victim, &[("FAILPOINTS", "index::log::before_sync=100*off->pause")]);
     cluster.wait_until_caught_up(&victim).await;
-    eventually("the node is the leader", async || {
-        cluster.admin(&["transfer", &victim]);
-        cluster.leader().await == victim
-    })
-    .await;
+    cluster.transfer(&[&victim]).await;
     // Accepted writes are retried with the next leader, so most requests only take longer.
     let mut number = 0;
     eventually("the node logs that its disk hangs", async || {

@@ -28,11 +28,7 @@ async fn acknowledged_writes_survive_a_leader_that_lost_the_end_of_its_log() {
     // The disk hangs for a while, in which the followers accept new entries. Then the process crashes.
     cluster.start_with(&victim, &[("FAILPOINTS", "index::log::before_append=60*off->1*sleep(1500)->return")]);
     cluster.wait_until_caught_up(&victim).await;
-    eventually("the node is the leader", async || {
-        cluster.admin(&["transfer", &victim]);
-        cluster.leader().await == victim
-    })
-    .await;
+    cluster.transfer(&[&victim]).await;
 
     let died = AtomicBool::new(false);
     let writer = async |number: usize| {

@@ -52,7 +52,7 @@ async fn members_are_removed_and_added_one_by_one() {
     assert_eq!((&promoted["name"], &promoted["role"]), (&removed.as_str().into(), &"voter".into()));
     cluster.wait_until_caught_up("index-3").await;
     let leader = cluster.leader().await;
-    cluster.admin_ok(&["transfer", "index-3"]);
+    cluster.transfer(&["index-3"]).await;
     let now = cluster.leader().await;
     assert!(leader == "index-3" || now == "index-3", "{leader} {now}");
     let output = cluster.admin_ok(&["transfer", "index-3"]);
@@ -64,10 +64,31 @@ async fn members_are_removed_and_added_one_by_one() {
     for number in 0..40 {
         assert!(tag(&client, "a/b", &format!("t{number}")).await.is_some());
     }
-    for verb in ["init", "status", "snapshot", "raise", "transfer"] {
-        let output = cluster.admin_ok(&[verb, "--json"]);
-        let object: serde_json::Value = serde_json::from_str(&output).unwrap_or_else(|_| panic!("{verb}: {output}"));
-        assert!(object.is_object(), "{verb}: {output}");
+    let outputs = ["init", "status", "snapshot", "raise"].map(|verb| cluster.admin_ok(&[verb, "--json"]));
+    for output in outputs.into_iter().chain([cluster.transfer(&["--json"]).await]) {
+        assert!(serde_json::from_str::<serde_json::Value>(&output).is_ok_and(|json| json.is_object()), "{output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn an_idle_leader_does_not_transfer_to_a_voter_that_is_down() {
+    let cluster = Cluster::up(3, 1, &[]);
+    for down in ["index-2", "index-3"] {
+        cluster.transfer(&["index-1"]).await;
+        push(&cluster.client(0), "a", "latest", down).await;
+        cluster.wait_until_caught_up(down).await;
+        let status = cluster.status();
+        let member =
+            status["members"].as_array().unwrap().iter().find(|member| member["name"] == cluster.address(down));
+        let id = member.unwrap()["id"].to_string();
+        cluster.kill(down);
+        // A read needs a heartbeat that the other voter answers.
+        tag(&cluster.client(0), "a", "latest").await;
+        let output = text(&cluster.admin(&["transfer"]));
+        assert!(!output.contains(&format!("node {id} did not take over")), "{output}");
+        cluster.start(down);
+        cluster.wait_until_caught_up(down).await;
     }
 }
 

@@ -240,7 +240,7 @@ async fn a_new_leader_keeps_running_during_an_outage() {
         let tries = |name: &str| warnings.iter().map(|text| cluster.log(name).matches(text).count()).sum::<usize>();
         let earlier_tries: BTreeMap<_, _> = cluster.index.iter().map(|name| (name.clone(), tries(name))).collect();
         let before = cluster.leader().await;
-        cluster.admin_ok(&["transfer"]);
+        cluster.transfer(&[]).await;
         eventually("another node is the leader", async || cluster.leader().await != before).await;
         eventually("the leader has tried the store", async || {
             let leader = cluster.leader().await;

@@ -218,6 +218,20 @@ impl Cluster {
         leader_name.unwrap()
     }
 
+    /// Runs `index transfer` until it succeeds, and returns its stdout. An attempt fails if the successor is stalled for an
+    /// election timeout.
+    pub async fn transfer(&self, arguments: &[&str]) -> String {
+        let mut stdout = Vec::new();
+        within(WAIT_TIMEOUT, "the leadership is transferred", async || {
+            let output = self.admin(&[&["transfer"], arguments].concat());
+            eprintln!("{}", text(&output));
+            stdout = output.stdout;
+            output.status.success()
+        })
+        .await;
+        String::from_utf8(stdout).unwrap()
+    }
+
     /// Waits until a node that was started without data responds, so that it can be added.
     pub async fn wait_until_empty(&self, name: &str) {
         let address = self.address(name);
