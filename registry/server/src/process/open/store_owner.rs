@@ -42,8 +42,8 @@ pub(super) async fn refuse_lost_index(config: &Config, store: &dyn Store) -> any
         None => "it can only be recovered from a copy of that directory, since the store contains no archive".into(),
     };
     bail!(
-        "{name} belongs to cluster {cluster}, whose index is not in {} (server.data); check that the right volume is mounted there. If the \
-         index is lost, {way_out}. For a new registry, use another store",
+        "{name} belongs to cluster {cluster}, whose index is not in {} (server.data); check that the right volume is mounted there. For a \
+         new registry, use another store. If the index is lost, {way_out}",
         config.server.data.display()
     )
 }

@@ -59,9 +59,9 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         );
         if let Ok(Some(owner)) = roadstead_index::archive::owner::read_owner(parts.store.as_ref()).await {
             tracing::warn!(
-                cluster = owner.cluster,
-                "the store belongs to a cluster already. To add this node to it, run `roadstead index add`. If all index volumes of that \
+                "the store belongs to a cluster already ({}). To add this node to it, run `roadstead index add`. If all index volumes of that \
                  cluster are lost, restore its index here and do not run `roadstead index init`: {}",
+                owner.cluster,
                 crate::features::backups::restore::recommended_command::restore_command(false)
             );
         }

@@ -129,7 +129,7 @@ async fn an_existing_index_does_not_claim_an_unowned_store() {
 /// Runs the command that a message recommends, exactly as printed.
 async fn run_recommended_command(message: &str) -> String {
     let command = message.split_once("from the archive: ").unwrap_or_else(|| panic!("{message}")).1;
-    let command = command.lines().next().unwrap().split(". For a new").next().unwrap().to_owned();
+    let command = command.lines().next().unwrap().to_owned();
     let output =
         tokio::task::spawn_blocking(move || std::process::Command::new("sh").args(["-c", &command]).output().unwrap());
     let output = output.await.unwrap();

@@ -3,7 +3,8 @@
 
 use roadstead_config::secrets::{HIDDEN_SECRET, redact_value};
 
-/// The command as text. `force` also replaces an index in the data directory.
+/// The command as text. Users copy it to the end of the line, so nothing may follow it, not even a field of the log.
+/// `force` also replaces an index in the data directory.
 pub fn restore_command(force: bool) -> String {
     let arguments: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
     build_command(&arguments, force)
