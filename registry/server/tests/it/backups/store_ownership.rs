@@ -126,10 +126,11 @@ async fn an_existing_index_does_not_claim_an_unowned_store() {
     server.client().get("/v2/a/manifests/latest").await.expect(200);
 }
 
-/// Runs the command that a message recommends, exactly as printed.
+/// Runs the command that a message recommends, with the secret of the bucket filled in.
 async fn run_recommended_command(message: &str) -> String {
-    let command = message.split_once("from the archive: ").unwrap_or_else(|| panic!("{message}")).1;
-    let command = command.lines().next().unwrap().to_owned();
+    let command =
+        message.split_once("replace each *** with its secret, and run: ").unwrap_or_else(|| panic!("{message}")).1;
+    let command = command.lines().next().unwrap().replace("***", "testtest");
     let output =
         tokio::task::spawn_blocking(move || std::process::Command::new("sh").args(["-c", &command]).output().unwrap());
     let output = output.await.unwrap();
