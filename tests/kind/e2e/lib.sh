@@ -91,7 +91,9 @@ print_status() {
 }
 leader() { field "$1" .status.index.leader; }
 on_nodes() { for node in $(nodes); do docker exec "$node" "$@" || return 1; done; }
-registry_pods() { k get pods -l app.kubernetes.io/component=registry -o 'jsonpath={.items[*].metadata.name}'; }
+# Applies a jq filter to each Pod that is not terminating. After a rollout, old Pods stay for a while.
+live_pods() { k get pods --selector "$1" -o json | jq -r ".items[] | select(.metadata.deletionTimestamp == null) | $2"; } # SELECTOR FILTER
+registry_pods() { live_pods app.kubernetes.io/component=registry .metadata.name; }
 pod_metric() { # POD NAME
     kubectl get --raw "/api/v1/namespaces/$ns/pods/$1:5002/proxy/metrics" | awk -v name="$2" '$1 == name { printf "%d\n", $2 }'
 }

@@ -16,10 +16,8 @@ use crate::kubernetes::names::{
 
 /// The user ID in the container image.
 const USER_ID: i64 = 65532;
-/// The time limit for a shutdown: longer than `server.drain_seconds` and the removal of the endpoint together.
+/// The time limit for a shutdown: longer than `server.drain_seconds` and [`pre_stop_seconds`] together.
 const TERMINATION_GRACE_SECONDS: i64 = 60;
-/// How long it takes until no Kubernetes node sends new connections to a stopping pod.
-const ENDPOINT_REMOVAL_SECONDS: i64 = 5;
 
 /// Builds the pod template of a component, with its hash as an annotation.
 pub(super) fn template(context: &BuildContext<'_>, component: Component) -> Value {
@@ -135,8 +133,18 @@ fn container(
         "startupProbe": probe("/livez", 2, 300),
         "livenessProbe": probe("/livez", 10, 6),
         "readinessProbe": probe("/readyz", 2, 2),
-        "lifecycle": { "preStop": { "sleep": { "seconds": if component == Component::Index { 1 } else { ENDPOINT_REMOVAL_SECONDS } } } },
+        "lifecycle": { "preStop": { "sleep": { "seconds": pre_stop_seconds(component, revision) } } },
     })
+}
+
+/// How long a deleted pod still accepts connections. Kubernetes nodes route to it until their proxies have seen the deletion, which
+/// can take more than 5 s on a busy node. A single pod waits less, since its replacement starts only afterwards.
+fn pre_stop_seconds(component: Component, revision: Revision) -> i64 {
+    match (component, revision) {
+        (Component::Index, _) => 1,
+        (Component::Registry, Revision::Current) => 10,
+        _ => 5,
+    }
 }
 
 /// The volumes of a pod, and the mounts of its container.

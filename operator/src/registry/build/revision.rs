@@ -10,7 +10,7 @@ pub(super) enum Revision {
     /// Pods of the same template avoid each other's nodes, are evicted soon from unreachable nodes, and have their
     /// public URLs.
     Second,
-    /// Pods that serve clients have a disk for the cache.
+    /// Pods that serve clients have a disk for the cache, and registry pods serve longer after their deletion.
     Current,
 }
 
