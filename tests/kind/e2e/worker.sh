@@ -30,6 +30,8 @@ remove_namespace() {
 # The namespace controller looks again only after half of the Pods' grace period, or when the namespace changes.
 namespace_is_gone() {
     [ -n "$(kubectl get namespace "$ns" --ignore-not-found -o name || echo unknown)" ] || return 0
+    # The test is over, so its Pods need no orderly shutdown.
+    kubectl --namespace "$ns" delete pods --all --grace-period=1 --wait=false
     kubectl annotate namespace "$ns" --overwrite "waited=$SECONDS"
     sleep 3
     return 1
