@@ -85,7 +85,8 @@ impl Client {
     }
 
     pub fn with(base: &str, builder: reqwest::ClientBuilder) -> Self {
-        let http = builder.redirect(reqwest::redirect::Policy::none()).build().unwrap();
+        // Reading the CA certificates of the system would take longer than most requests.
+        let http = builder.tls_certs_only([]).redirect(reqwest::redirect::Policy::none()).build().unwrap();
         Self { base: base.to_owned(), http }
     }
 

@@ -113,7 +113,7 @@ impl Server {
 
     async fn wait_until_ready(&self) {
         let url = format!("{}/readyz", self.admin_url());
-        let client = reqwest::Client::new();
+        let client = plain_client();
         let what = fmt::from_fn(|f| write!(f, "the server is ready\n{}", self.log()));
         within(WAIT_TIMEOUT, what, async || {
             client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
@@ -174,7 +174,7 @@ impl Server {
 
     /// Sends a GET request to the admin listener, and returns the status and the body.
     pub async fn admin(&self, path: &str) -> (u16, String) {
-        let answer = reqwest::get(format!("{}{path}", self.admin_url())).await.unwrap();
+        let answer = plain_client().get(format!("{}{path}", self.admin_url())).send().await.unwrap();
         (answer.status().as_u16(), answer.text().await.unwrap())
     }
 
@@ -243,6 +243,11 @@ impl Drop for Server {
             let _ = process.child.wait();
         }
     }
+}
+
+/// A client without TLS, which is created faster since it reads no CA certificates.
+fn plain_client() -> reqwest::Client {
+    reqwest::Client::builder().tls_certs_only([]).build().unwrap()
 }
 
 /// The command `roadstead` without `ROADSTEAD_…` environment variables.
