@@ -96,16 +96,10 @@ impl Executor<'_> {
                 }
                 self.change(&MembershipChange::Remove { id: *id }).await
             }
-            Step::TransferLeadership { ordinal } => {
+            Step::TransferLeadership { .. } => {
                 let leader = self.view.leader().ok_or(StepError::NoLeader)?;
-                // Choose a healthy member that stays. The guards have checked that there is one.
-                let successor =
-                    leader.members.iter().filter(|member| member.voter && member.id != leader.id).find(|member| {
-                        let ordinal_of_member = self.view.ordinal_of(&member.name);
-                        ordinal_of_member.is_some_and(|other| other < self.view.wanted && other != *ordinal)
-                            && self.view.check_health(member).is_ok()
-                    });
-                let to: Option<u64> = successor.map(|member| member.id);
+                // The guards have checked that there is one.
+                let to = self.view.successor();
                 let _: Option<u64> = self.call(&leader.name, TRANSFER_LEADERSHIP_PATH, &to, NODE_CALL_TIMEOUT).await?;
                 Ok(())
             }

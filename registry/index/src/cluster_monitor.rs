@@ -3,6 +3,8 @@
 //! volume is an older copy; its next start sets the volume aside. A leader hands over the leadership when its volume is
 //! full or its disk hangs.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -49,15 +51,15 @@ pub async fn monitor_cluster(local: LocalIndex) {
             // An answer may be older than what this node sees while the answer is in transit.
             let seen = local.node().observed_progress().seen();
             let others = member_statuses(&local, &members).await;
-            local.space().record_majority(shortage_of_majority(&members, &others));
+            record_shortages(&local, &members, &others);
             if doubtful {
                 confirm_clock(&local, &members, &others);
             }
             if local.node().is_leader() {
                 if !local.has_space() {
-                    hand_over(&local, &members, &others, "too little is free on this node's volume").await;
+                    hand_over(&local, &others, "too little is free on this node's volume").await;
                 } else if stalled.is_some_and(|(_, since)| since.elapsed() > DISK_HANG_TIMEOUT) {
-                    hand_over(&local, &members, &others, "the disk of this node hangs").await;
+                    hand_over(&local, &others, "the disk of this node hangs").await;
                 }
             }
             let health = local.node().health();
@@ -97,28 +99,25 @@ fn is_voter(members: &[Member], id: u64) -> bool {
     members.iter().any(|member| member.id == id && member.voter)
 }
 
-fn shortage_of_majority(members: &[Member], others: &[NodeStatus]) -> Shortage {
-    let voters = others.iter().filter(|status| is_voter(members, status.id));
-    let reported = voters.map(|status| Shortage::new(status.has_space, !status.lacks_reserve)).collect();
-    Shortage::of_majority(reported, members.iter().filter(|member| member.voter).count())
+/// Records which of the other members are short of space.
+fn record_shortages(local: &LocalIndex, members: &[Member], others: &[NodeStatus]) {
+    let shortages: BTreeMap<_, _> =
+        others.iter().map(|status| (status.id, Shortage::new(status.has_space, !status.lacks_reserve))).collect();
+    let of_voters = shortages.iter().filter(|(id, _)| is_voter(members, **id)).map(|(_, shortage)| *shortage).collect();
+    let voters = members.iter().filter(|member| member.voter).count();
+    local.space().record_majority(Shortage::of_majority(of_voters, voters));
+    local.node().member_shortages().store(Arc::new(shortages));
 }
 
 /// Hands over the leadership to a voter with free space, so that the full volume or the disk of one node does not block
 /// all writes.
-async fn hand_over(local: &LocalIndex, members: &[Member], others: &[NodeStatus], why: &str) {
-    let (_, matched) = local.node().replication_progress();
-    let Some(successor) = successor(members, others, &matched) else { return };
+async fn hand_over(local: &LocalIndex, others: &[NodeStatus], why: &str) {
+    let with_space = |id| others.iter().find(|status| status.id == id && status.has_space);
+    let Some(successor) = local.node().successor(|id| with_space(id).is_some()).and_then(with_space) else { return };
     tracing::warn!(to = successor.name, "{why}: handing over the leadership");
     if let Err(error) = local.node().transfer_leadership(Some(successor.id)).await {
         tracing::warn!(%error, "could not hand over the leadership");
     }
-}
-
-/// Of the voters with free space, the one that has most of the log.
-fn successor<'a>(members: &[Member], others: &'a [NodeStatus], matched: &[(u64, u64)]) -> Option<&'a NodeStatus> {
-    let has = |id| matched.iter().find(|(other, _)| *other == id).map_or(0, |(_, has)| *has);
-    let able = others.iter().filter(|status| status.has_space && is_voter(members, status.id));
-    able.max_by_key(|status| has(status.id))
 }
 
 /// Confirms this node's clock, if the clocks of a majority of the voters agree on a time.

@@ -246,6 +246,15 @@ impl IndexState {
         self.member_of(ordinal).is_some_and(|member| member.voter && self.check_health(member).is_ok())
     }
 
+    /// The healthy voter that stays and is to lead next. One with free space is preferred, since a full leader refuses writes.
+    pub fn successor(&self) -> Option<u64> {
+        let leader = self.leader()?;
+        let stays = |pod: &&Pod| pod.ordinal < self.wanted && self.is_healthy_voter(pod.ordinal);
+        let others =
+            self.pods.iter().filter(stays).filter_map(Pod::node_status).filter(|status| status.id != leader.id);
+        others.min_by_key(|status| (!status.has_space, status.lacks_reserve)).map(|status| status.id)
+    }
+
     /// Whether a member has caught up, according to the leader.
     pub fn has_caught_up(&self, id: u64) -> bool {
         self.leader().is_some_and(|leader| {

@@ -8,7 +8,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{BasicNode, ChangeMembers};
 
 use super::compaction::replication_progress;
-use super::node::{Node, NodeError};
+use super::node::Node;
 use super::types::{NodeId, Types};
 use super::volume::write_identity;
 use crate::state;
@@ -203,45 +203,6 @@ impl Node {
         }
         let changed = self.raft().change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([id])), false);
         change_result(tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, changed).await)
-    }
-
-    /// Transfers the leadership to the given voter, or to the best one. Returns when another node is the leader.
-    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<Option<NodeId>, NodeError> {
-        let voters: BTreeSet<_> =
-            self.members().into_iter().filter(|member| member.voter).map(|member| member.id).collect();
-        let Some(to) = to.or_else(|| self.successor(&voters)) else { return Ok(None) };
-        if to == self.id() {
-            return Ok(Some(to)); // it is the leader already
-        }
-        // That node cannot take over, and openraft would reject proposals until the transfer has expired.
-        if !voters.contains(&to) {
-            return Err(NodeError::NoVoter { node: to });
-        }
-        let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
-        self.record_quorum_contact();
-        self.raft().trigger().transfer_leader(to).await.map_err(|error| stopped(&error))?;
-        let own_id = self.id();
-        self.raft()
-            .wait(Some(Duration::from_secs(2)))
-            .metrics(
-                move |metrics| metrics.current_leader.is_some_and(|leader| leader != own_id),
-                "another node is the leader",
-            )
-            .await
-            .map_err(|_| NodeError::TransferTimedOut { node: to })?;
-        Ok(self.health().leader)
-    }
-
-    /// The other voter with most of the log. Without writes, one that is down has as much as the others, so the latest
-    /// heartbeat decides among equals.
-    fn successor(&self, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let heartbeats = self.raft().metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
-        let answered_at = |id: &NodeId| heartbeats.get(id).copied().flatten().map(|time| *time);
-        replication_progress(self.raft())
-            .into_iter()
-            .filter(|(id, _)| *id != self.id() && voters.contains(id))
-            .max_by_key(|(id, matched)| (*matched, answered_at(id)))
-            .map(|(id, _)| id)
     }
 
     /// Whether a majority of the voters belongs to a different cluster than this node.

@@ -29,6 +29,7 @@ pub mod state_machine;
 mod state_report;
 #[cfg(test)]
 mod tests;
+mod transfer;
 pub mod types;
 pub mod volume;
 

@@ -1,5 +1,6 @@
 //! A cluster member: its identity, its log and its state on one volume, connected by openraft.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
@@ -27,6 +29,7 @@ use super::types::{NodeId, Raft, Types};
 pub use super::volume::VolumeIdentity;
 use super::volume::{lock_volume, read_or_create_identity, sync_directories};
 use crate::db::store::{StateStore, StateView, StoreError};
+use crate::free_space::Shortage;
 use crate::metrics::IndexMetrics;
 use crate::{atomic_file, blocking_threads, state};
 use roadstead_protocol::command::{Proposal, Reply};
@@ -135,6 +138,7 @@ struct Shared {
     states: StateDirs,
     generation: Generation,
     observed_progress: ObservedProgress,
+    member_shortages: ArcSwap<BTreeMap<NodeId, Shortage>>,
     snapshot_lock: SnapshotLock,
     began: Instant,
     /// When this node last heard from a leader, in milliseconds since `began`, plus one; 0 means never.
@@ -244,6 +248,7 @@ impl Node {
             snapshot_lock: SnapshotLock::default(),
             generation,
             observed_progress: ObservedProgress::default(),
+            member_shortages: ArcSwap::default(),
             began: Instant::now(),
             last_leader_contact: AtomicU64::new(0),
             freshness_mark: Mutex::default(),
@@ -401,6 +406,11 @@ impl Node {
     /// What this node has seen other members acknowledge.
     pub fn observed_progress(&self) -> &ObservedProgress {
         &self.shared.observed_progress
+    }
+
+    /// What the other members reported last about their free space.
+    pub(crate) fn member_shortages(&self) -> &ArcSwap<BTreeMap<NodeId, Shortage>> {
+        &self.shared.member_shortages
     }
 
     /// The progress of this node's volume. Only durable entries count: the others may be lost in a crash.

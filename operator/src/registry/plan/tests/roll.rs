@@ -15,6 +15,22 @@ fn the_leader_is_restarted_last() {
 }
 
 #[test]
+fn the_successor_is_a_healthy_voter_that_stays_and_has_most_free_space() {
+    let below_floor = |status: &mut NodeStatus| status.has_space = false;
+    let below_reserve = |status: &mut NodeStatus| (status.has_space, status.lacks_reserve) = (false, true);
+    for (what, index, expected) in [
+        ("all are healthy", index(3), Some(0)),
+        ("one is down", index(3).down(0), Some(1)),
+        ("one is full", index(3).node(0, below_floor), Some(1)),
+        ("both are full", index(3).node(0, below_reserve).node(1, below_floor), Some(1)),
+        ("the one with space leaves", index(3).wanted(1).node(0, below_floor), Some(0)),
+        ("none is healthy", index(3).behind(0).stopping(1), None),
+    ] {
+        assert_eq!(index.view().successor(), expected.map(id), "{what}");
+    }
+}
+
+#[test]
 fn the_leader_stays_until_clients_can_resolve_the_other_pods() {
     let just_started = |pod: &mut Pod| pod.has_new_address = true;
     check(vec![

@@ -124,6 +124,33 @@ async fn a_full_majority_refuses_writes_for_good_and_serves_pulls_under_a_new_le
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn a_leader_prefers_a_successor_with_free_space() {
+    let cluster = Cluster::up(3, 1, &[]);
+    // Below the floor and above the reserve, a follower keeps up with the log.
+    let volume = rustix::fs::statvfs(cluster.path()).unwrap();
+    let floor = (2 * volume.f_bavail * volume.f_frsize).to_string();
+    cluster.kill("index-3");
+    cluster.start_with("index-3", &[("ROADSTEAD_SERVER_MIN_FREE_BYTES", &floor)]);
+    cluster.wait_until_caught_up("index-3").await;
+    // A node asks the others for their free space when it starts.
+    cluster.kill("index-1");
+    cluster.start("index-1");
+    let earlier = cluster.log("index-1").len();
+    for _ in 0..6 {
+        cluster.transfer(&["index-1"]).await;
+        for follower in ["index-2", "index-3"] {
+            cluster.wait_until_caught_up(follower).await;
+        }
+        cluster.transfer(&[]).await;
+    }
+    let log = cluster.log("index-1").split_off(earlier);
+    let was_chosen =
+        |name| log.contains(&format!("transferring the leadership to node {}", member(&cluster, name)["id"]));
+    assert!(was_chosen("index-2") && !was_chosen("index-3"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn a_leader_with_a_hanging_disk_transfers_its_leadership() {
     let faulty = faulty_binary();
     let cluster = Cluster::up(3, 1, &[]);
