@@ -8,12 +8,7 @@ use roadstead_types::digest::{Algorithm, Digest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::support::wait::{WAIT_TIMEOUT, within};
-use crate::support::{Client, Registry};
-
-/// Test data that differs at every position.
-fn content(length: usize) -> Vec<u8> {
-    (0..length).map(|i| (i * 7 + i / 253) as u8).collect()
-}
+use crate::support::{Client, Registry, content};
 
 async fn pulled(registry: &Registry, name: &str, digest: &Digest) -> Vec<u8> {
     registry.get(&format!("/v2/{name}/blobs/{digest}")).await.expect(200).body

@@ -24,7 +24,7 @@ fn key(name: &str) -> ObjectKey {
 }
 
 fn content(length: usize) -> Bytes {
-    (0..length).map(|at| (at as u32).wrapping_mul(2_654_435_761).to_le_bytes()[3]).collect()
+    crate::support::content(length).into()
 }
 
 async fn s3(endpoint: &str, prefix: &str) -> Arc<dyn Store> {

@@ -15,8 +15,8 @@ use crate::support::wait::eventually;
 
 const MIB: usize = 1 << 20;
 
-fn content(salt: u32) -> Vec<u8> {
-    (0..3 * MIB + 11).map(|at| (at as u32 ^ salt).wrapping_mul(2_654_435_761).to_le_bytes()[3]).collect()
+fn content(seed: u64) -> Vec<u8> {
+    crate::support::noise(seed, 3 * MIB + 11)
 }
 
 /// The whole blob, and ranges in the first chunk, across a boundary, in the last chunk, and over several chunks.
@@ -73,8 +73,8 @@ async fn push_and_find_file(server: &Server, content: &[u8]) -> (Digest, PathBuf
 #[tokio::test(flavor = "multi_thread")]
 async fn a_byte_flipped_on_disk_is_never_served() {
     let server = Server::start().await;
-    for (salt, at) in [(1, 0), (2, 2 * MIB), (3, 3 * MIB + 10)] {
-        let content = content(salt);
+    for (seed, at) in [(1, 0), (2, 2 * MIB), (3, 3 * MIB + 10)] {
+        let content = content(seed);
         let (digest, file) = push_and_find_file(&server, &content).await;
         let mut bytes = content.clone();
         bytes[at] ^= 0x10;

@@ -6,15 +6,10 @@ use std::path::PathBuf;
 
 use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
-use crate::support::{Answer, digest_of};
+use crate::support::{Answer, digest_of, noise};
 use roadstead_types::digest::Digest;
 
 const MIB: usize = 1 << 20;
-
-/// Incompressible bytes that differ for each seed.
-fn content(seed: u8, bytes: usize) -> Vec<u8> {
-    (0..bytes).map(|at| ((at as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8 ^ seed).collect()
-}
 
 async fn try_push(server: &Server, content: &[u8]) -> Answer {
     let begun = server.client().request("POST", "/v2/full/blobs/uploads/").send().await;
@@ -49,7 +44,7 @@ async fn below_the_minimum_free_space_writes_are_rejected_and_deletes_succeed() 
     let filler = fill(&server, 8 << 20);
     eventually("the process is not ready", async || server.admin("/readyz").await.0 == 503).await;
 
-    eventually("writes are rejected", async || rejected_for_space(&try_push(&server, &content(1, 1000)).await)).await;
+    eventually("writes are rejected", async || rejected_for_space(&try_push(&server, &noise(1, 1000)).await)).await;
     assert!(rejected_for_space(&server.client().put_manifest("full", "v3", &manifest).await));
     server.client().get("/v2/full/manifests/v3").await.expect(404);
     server.client().get(&format!("/v2/full/manifests/{}", digest_of(&manifest))).await.expect(200);
@@ -58,7 +53,7 @@ async fn below_the_minimum_free_space_writes_are_rejected_and_deletes_succeed() 
 
     fs::remove_file(filler).unwrap();
     eventually("the process is ready again", async || server.admin("/readyz").await.0 == 200).await;
-    eventually("writes succeed again", async || try_push(&server, &content(1, 1000)).await.status == 201).await;
+    eventually("writes succeed again", async || try_push(&server, &noise(1, 1000)).await.status == 201).await;
     server.client().put_manifest("full", "v3", &manifest).await.expect(201);
 }
 
@@ -92,14 +87,14 @@ async fn below_the_reserve_deletes_are_rejected_until_space_is_free() {
 async fn a_blob_that_does_not_fit_is_rejected_and_removed() {
     let options = Options::set(&["server.min_free_bytes=8388608"]).on_a_volume(96);
     let mut server = Server::with(options).await;
-    let acknowledged = content(1, 8 * MIB);
+    let acknowledged = noise(1, 8 * MIB);
     try_push(&server, &acknowledged).await.expect(201);
     let free = || {
         let volume = rustix::fs::statvfs(server.inside(server.data())).unwrap();
         volume.f_bavail * volume.f_frsize
     };
     let before = free();
-    let large = content(2, 120 * MIB);
+    let large = noise(2, 120 * MIB);
     let answer = try_push(&server, &large).await;
     assert!(rejected_for_space(&answer), "{answer:?}");
     server.client().head(&format!("/v2/full/blobs/{}", Digest::of(&large))).await.expect(404);
@@ -107,7 +102,7 @@ async fn a_blob_that_does_not_fit_is_rejected_and_removed() {
 
     let pulled = server.client().get(&format!("/v2/full/blobs/{}", Digest::of(&acknowledged))).await.expect(200);
     assert_eq!(pulled.body, acknowledged);
-    let fits = content(3, 8 * MIB);
+    let fits = noise(3, 8 * MIB);
     try_push(&server, &fits).await.expect(201);
     assert!(server.terminate().await.success());
 }
@@ -121,7 +116,7 @@ async fn a_volume_filled_by_pushes_keeps_acknowledged_blobs_and_allows_deletes()
     let mut acknowledged = Vec::new();
     let mut refused = 0;
     for seed in 0..40 {
-        let content = content(seed, 6 * MIB);
+        let content = noise(seed, 6 * MIB);
         let answer = try_push(&server, &content).await;
         if answer.status == 201 {
             acknowledged.push(content);

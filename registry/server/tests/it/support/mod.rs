@@ -21,6 +21,7 @@ pub use client::{Answer, Client};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use aws_lc_rs::cipher::{AES_128, EncryptingKey, EncryptionContext, UnboundCipherKey};
 use memory::MemoryStore;
 use roadstead::app::App;
 use roadstead::app::audit_log::AuditLog;
@@ -115,6 +116,20 @@ impl Registry {
         let client = Client::new(&format!("http://{address}"));
         Self { address, store, index, client, server, _directory: directory }
     }
+}
+
+/// Incompressible bytes that differ for each seed. A debug build gets them much faster from a cipher than from a loop.
+pub fn noise(seed: u64, length: usize) -> Vec<u8> {
+    let key = UnboundCipherKey::new(&AES_128, &u128::from(seed).to_le_bytes()).unwrap();
+    let mut bytes = vec![0; length];
+    let start = EncryptionContext::Iv128([0; 16].into());
+    EncryptingKey::ctr(key).unwrap().less_safe_encrypt(&mut bytes, start).unwrap();
+    bytes
+}
+
+/// The content of a blob. A shorter one is the beginning of a longer one.
+pub fn content(length: usize) -> Vec<u8> {
+    noise(0, length)
 }
 
 /// The manifest of an image whose only layer is `content`.

@@ -112,11 +112,10 @@ impl Server {
     }
 
     async fn wait_until_ready(&self) {
-        let url = format!("{}/readyz", self.admin_url());
-        let client = plain_client();
+        let client = Client::new(self.admin_url());
         let what = fmt::from_fn(|f| write!(f, "the server is ready\n{}", self.log()));
         within(WAIT_TIMEOUT, what, async || {
-            client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success())
+            client.request("GET", "/readyz").try_send().await.is_ok_and(|answer| answer.status.is_success())
         })
         .await;
     }
@@ -174,8 +173,8 @@ impl Server {
 
     /// Sends a GET request to the admin listener, and returns the status and the body.
     pub async fn admin(&self, path: &str) -> (u16, String) {
-        let answer = plain_client().get(format!("{}{path}", self.admin_url())).send().await.unwrap();
-        (answer.status().as_u16(), answer.text().await.unwrap())
+        let answer = Client::new(self.admin_url()).get(path).await;
+        (answer.status.as_u16(), String::from_utf8(answer.body).unwrap())
     }
 
     /// The value of the first metric whose line starts with `name`, which can include labels.
@@ -243,11 +242,6 @@ impl Drop for Server {
             let _ = process.child.wait();
         }
     }
-}
-
-/// A client without TLS, which is created faster since it reads no CA certificates.
-fn plain_client() -> reqwest::Client {
-    reqwest::Client::builder().tls_certs_only([]).build().unwrap()
 }
 
 /// The command `roadstead` without `ROADSTEAD_…` environment variables.

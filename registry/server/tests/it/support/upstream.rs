@@ -138,14 +138,9 @@ pub struct FakeUpstream {
     pub other_host: String,
 }
 
-/// Bytes that differ at each position and for each seed.
+/// The content of a layer, which differs for each seed.
 pub fn content(seed: u64, size: usize) -> Bytes {
-    let mut bytes = Vec::with_capacity(size + 4096);
-    while bytes.len() < size {
-        let mark = (seed << 40 | bytes.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        bytes.extend_from_slice(&mark.to_le_bytes().repeat(511));
-    }
-    Bytes::from(bytes).slice(..size)
+    super::noise(seed, size).into()
 }
 
 async fn listen(state: &Shared, is_elsewhere: bool, tls: Option<TlsAcceptor>) -> String {
