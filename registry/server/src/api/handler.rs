@@ -1,6 +1,7 @@
 //! What a feature implements to serve an endpoint, or the four endpoints of a resource.
 
 use bytes::Bytes;
+use http::StatusCode;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
@@ -80,7 +81,11 @@ impl<R: ResourceHandler> Handler for Put<R> {
 
 impl<R: ResourceHandler> Handler for Delete<R> {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult {
-        R::remove(context, self.name).await
+        // The index names some kinds by their key, in a text that is replicated state.
+        R::remove(context, self.name.clone()).await.map_err(|error| match error.status {
+            StatusCode::NOT_FOUND => ApiError { message: R::unknown(&self.name).message, ..error },
+            _ => error,
+        })
     }
 }
 

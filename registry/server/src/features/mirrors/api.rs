@@ -10,7 +10,6 @@ use crate::upstream::transport::Network;
 use roadstead_api::mirrors::{CheckMirror, MirrorBody, MirrorCheck, Mirrors, NamedMirror};
 use roadstead_api::resource::ConnectionTest;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL};
 use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorManagedBy, split_mirror};
 use roadstead_protocol::query::GetStatus;
@@ -78,10 +77,6 @@ impl ResourceHandler for Mirrors {
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
         change(context, AccessChange::DeleteMirror { name, managed_by: MirrorManagedBy::Administrator }).await
-    }
-
-    fn unknown(name: &str) -> ApiError {
-        Refusal::MirrorUnknown { name: name.to_owned() }.into()
     }
 }
 

@@ -8,7 +8,6 @@ use report::Reporter;
 use roadstead_api::retention::{self as api, NamedRetention, RetentionBody, RetentionReport, Retentions, doubts};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_protocol::retention::{DAY_MS, ListRetentions, Mode, Retention, RetentionView};
@@ -64,10 +63,6 @@ impl ResourceHandler for Retentions {
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
         context.change_resource(ResourceChange::DeleteRetention { name }).await
-    }
-
-    fn unknown(name: &str) -> ApiError {
-        Refusal::RetentionUnknown { name: name.to_owned() }.into()
     }
 }
 

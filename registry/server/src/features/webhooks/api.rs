@@ -16,7 +16,6 @@ use roadstead_api::webhooks::{
 use roadstead_config::Config;
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::follower::{ListAttempts, ListFailures, Resend};
 use roadstead_protocol::resource::ResourceChange;
@@ -70,10 +69,6 @@ impl ResourceHandler for Webhooks {
 
     async fn remove(context: ApiContext<'_>, name: String) -> ApiResult {
         context.change_resource(ResourceChange::DeleteWebhook { name }).await
-    }
-
-    fn unknown(name: &str) -> ApiError {
-        Refusal::WebhookUnknown { name: name.to_owned() }.into()
     }
 }
 
