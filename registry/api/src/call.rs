@@ -1,7 +1,9 @@
 //! What clients send and receive. The transport is theirs: HTTP, or the RPC of administrators. Pure.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::endpoint::{Document, Endpoint, PREFIX};
 use crate::parameters::Parameters;
@@ -30,15 +32,28 @@ pub fn url(base: &str, call: &ApiCall) -> String {
     format!("{}{PREFIX}{}{query}", base.trim_end_matches('/'), call.path)
 }
 
-/// The message in the body of an error. `None` if it is not from a registry.
+/// The body of an error, as in the OCI distribution specification ("Error Codes").
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Errors {
+    pub errors: Vec<ErrorEntry>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ErrorEntry {
+    /// Such as `DENIED`.
+    #[serde(default)]
+    pub code: String,
+    /// What went wrong, and what to do next.
+    pub message: String,
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub detail: Value,
+}
+
+/// The error in a body. `None` if it is not from a registry.
+pub fn error(body: &[u8]) -> Option<ErrorEntry> {
+    serde_json::from_slice::<Errors>(body).ok()?.errors.into_iter().next()
+}
+
 pub fn error_message(body: &[u8]) -> Option<String> {
-    #[derive(Deserialize)]
-    struct Errors {
-        errors: Vec<Entry>,
-    }
-    #[derive(Deserialize)]
-    struct Entry {
-        message: String,
-    }
-    Some(serde_json::from_slice::<Errors>(body).ok()?.errors.into_iter().next()?.message)
+    Some(error(body)?.message)
 }

@@ -7,7 +7,7 @@ mod tests;
 
 use std::fmt;
 
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -75,6 +75,7 @@ pub struct MirrorBody {
     /// The addresses of the upstream, in the order in which they are tried. The default is the name. With `[]` the mirror has no upstream,
     /// and clients push its content.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "sources")]
+    #[schemars(schema_with = "schema_of_sources")]
     pub from: Option<Vec<SourceBody>>,
     /// Other names of the upstream in image names, such as `registry.example.com:5000`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -211,6 +212,11 @@ impl NamedMirror {
             limits: limits.map(|(url, seen)| LimitBody { url, remaining: seen.remaining, limit: seen.limit }).collect(),
         }
     }
+}
+
+fn schema_of_sources(generator: &mut SchemaGenerator) -> Schema {
+    let source = generator.subschema_for::<SourceBody>();
+    json_schema!({ "type": "array", "items": { "anyOf": [{ "type": "string" }, source] } })
 }
 
 fn sources<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<SourceBody>>, D::Error> {

@@ -5,6 +5,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 use crate::AllEndpoints;
+use crate::call::Errors;
 use crate::endpoint::{Document, Endpoint, One, PREFIX, Route, endpoints};
 use crate::parameters::ParameterInfo;
 
@@ -19,6 +20,8 @@ pub fn describe() -> Value {
         SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut description = Description { paths: Map::new(), schemas: settings.into_generator() };
     AllEndpoints::add_to(&mut description);
+    let meaning = "Any other error, such as 400 for invalid input, 401 without a login, 403 without the permission, or 503 without a quorum";
+    let error = json!({ "description": meaning, "content": description.content::<Errors>() });
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -29,7 +32,7 @@ pub fn describe() -> Value {
             "version": env!("CARGO_PKG_VERSION"),
         },
         "paths": description.paths,
-        "components": { "schemas": description.schemas.take_definitions(true) },
+        "components": { "schemas": description.schemas.take_definitions(true), "responses": { "Error": error } },
     })
 }
 
@@ -78,9 +81,11 @@ impl Description {
         if let Some(content) = response {
             operation["responses"][route.status.as_str()]["content"] = content;
         }
+        let errors = self.content::<Errors>();
         for (status, meaning) in route.refusals {
-            operation["responses"][status.to_string()] = json!({ "description": meaning });
+            operation["responses"][status.to_string()] = json!({ "description": meaning, "content": errors });
         }
+        operation["responses"]["default"] = json!({ "$ref": "#/components/responses/Error" });
         let path = self.paths.entry(format!("{PREFIX}{}", route.path)).or_insert(Value::Null);
         match &mut path[route.method.as_str().to_lowercase()] {
             free @ Value::Null => *free = operation,

@@ -2,8 +2,8 @@
 //! message that says what to do next. Causes for the log are separate, so that responses contain no internal details.
 
 use http::StatusCode;
-use serde::Serialize;
 
+use roadstead_api::call::{ErrorEntry, Errors};
 use roadstead_types::digest::DigestError;
 
 /// The error codes of the specification. No other code may be sent under `/v2/`.
@@ -107,23 +107,10 @@ impl ApiError {
     }
 }
 
-#[derive(Serialize)]
-struct Errors<'a> {
-    errors: [ErrorEntry<'a>; 1],
-}
-
-#[derive(Serialize)]
-struct ErrorEntry<'a> {
-    code: &'static str,
-    message: &'a str,
-    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
-    detail: &'a serde_json::Value,
-}
-
 /// An error in the format of the specification.
 pub fn error_json(error: &ApiError) -> Vec<u8> {
-    let entry = ErrorEntry { code: error.code.into_str(), message: &error.message, detail: &error.detail };
-    serde_json::to_vec(&Errors { errors: [entry] }).unwrap_or_default()
+    let (code, message, detail) = (error.code.into_str().to_owned(), error.message.clone(), error.detail.clone());
+    serde_json::to_vec(&Errors { errors: vec![ErrorEntry { code, message, detail }] }).unwrap_or_default()
 }
 
 /// The maximum number of `tag` parameters in one push.

@@ -20,6 +20,7 @@ use super::login::registries::{Registries, stored_credentials};
 use super::login::store::UserFile;
 use super::terminal::{Progress, escape_invisible};
 use super::{ConfigArgs, Failure, block_on};
+use crate::api_error::Code;
 use crate::origin::Origin;
 use remote::{Credentials, Remote, origin_of};
 use roadstead_api::call;
@@ -225,8 +226,11 @@ impl ApiClient {
             return Ok(bytes);
         }
         let hint = if let Self::Http(remote) = self { remote.hint(status) } else { String::new() };
-        let message = match call::error_message(&bytes) {
-            Some(message) => format!("{}{hint}", escape_invisible(&message)),
+        let message = match call::error(&bytes) {
+            Some(error) if matches!(status, 404 | 405) && error.code == Code::Unsupported.into_str() => {
+                format!("{} (the registry may be older than this command)", escape_invisible(&error.message))
+            }
+            Some(error) => format!("{}{hint}", escape_invisible(&error.message)),
             // The server may not be a registry, or may expect another protocol on this port.
             None => match std::str::from_utf8(&bytes).ok().and_then(|text| text.lines().next()) {
                 None if bytes.is_empty() => format!("{status} was answered without a reason; check the URL"),

@@ -9,7 +9,9 @@ use roadstead_types::digest::Digest;
 use serde_json::{Value, json};
 
 use super::{BOB, ROOT, Team, api};
+use crate::support::cli::run;
 use crate::support::cluster::text;
+use crate::support::receiver::{Receiver, Reply};
 use crate::support::server::roadstead;
 use crate::support::{Client, Registry, raw};
 
@@ -226,6 +228,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
             assert_eq!(parsed.name().strip_prefix("api_"), operation["operationId"].as_str());
             let (status, success) = operation["responses"].as_object().unwrap().iter().next().unwrap();
             assert_eq!(success["content"]["application/json"]["schema"].is_null(), status == "204", "{method} {path}");
+            assert_eq!(operation["responses"]["default"]["$ref"], "#/components/responses/Error", "{method} {path}");
             count += 1;
         }
     }
@@ -236,6 +239,42 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
         assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");
     }
     assert!(described["components"]["schemas"]["Rule"]["properties"]["deny"].is_object());
+    let upstreams = &described["components"]["schemas"]["MirrorBody"]["properties"]["from"];
+    assert_eq!(upstreams["items"]["anyOf"][0]["type"], "string");
+}
+
+#[tokio::test]
+async fn a_missing_document_is_reported_alike_for_all_kinds() {
+    let team = Team::start().await;
+    for (plural, noun) in [
+        ("policies", "policy"),
+        ("quotas", "quota"),
+        ("issuers", "issuer"),
+        ("mirrors", "mirror"),
+        ("retentions", "retention"),
+        ("webhooks", "webhook"),
+        ("replications", "replication"),
+        ("gates", "gate"),
+        ("exceptions", "exception"),
+    ] {
+        for method in ["GET", "DELETE"] {
+            let answer = api(&team.root, method, &format!("{plural}/no"), &NONE).await.expect(404);
+            assert_eq!(answer.json()["errors"][0]["message"], format!("there is no {noun} no"), "{method}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_the_registry_does_not_know_points_to_its_version() {
+    for (status, body, is_unknown) in [
+        (405, r#"{"errors":[{"code":"UNSUPPORTED","message":"method not allowed"}]}"#, true),
+        (404, r#"{"errors":[{"code":"UNSUPPORTED","message":"not found"}]}"#, true),
+        (404, r#"{"errors":[{"code":"NAME_UNKNOWN","message":"there is no quota team"}]}"#, false),
+    ] {
+        let older = Receiver::start(move |_| Reply::WithBody(status, body)).await;
+        let output = run(&["quota", "show", "team", "--url", &older.url], b"", &[]);
+        assert_eq!(output.text.contains("may be older than this command"), is_unknown, "{}", output.text);
+    }
 }
 
 #[tokio::test]

@@ -50,6 +50,7 @@ pub enum Reply {
     Endless,
     /// 403 with a body that repeats this text without end.
     Refusal(&'static str),
+    WithBody(u16, &'static str),
 }
 
 pub const OK: Reply = Reply::Status(200);
@@ -88,7 +89,7 @@ impl Receiver {
                 };
                 let mut response = Response::builder();
                 match reply {
-                    Reply::Status(status) => response = response.status(status),
+                    Reply::Status(status) | Reply::WithBody(status, _) => response = response.status(status),
                     Reply::WithHeader(status, name, value) => response = response.status(status).header(name, value),
                     Reply::Late(time) => tokio::time::sleep(time).await,
                     Reply::Refusal(_) => response = response.status(403),
@@ -96,10 +97,11 @@ impl Receiver {
                 }
                 let chunk: Option<&[u8]> = match reply {
                     Reply::Endless => Some(&[b'x'; 4096]),
-                    Reply::Refusal(text) => Some(text.as_bytes()),
+                    Reply::Refusal(text) | Reply::WithBody(_, text) => Some(text.as_bytes()),
                     _ => None,
                 };
-                let frames = stream::iter(chunk.map(Bytes::from_static).into_iter().cycle())
+                let times = if matches!(reply, Reply::WithBody(..)) { 1 } else { usize::MAX };
+                let frames = stream::iter(chunk.map(Bytes::from_static).into_iter().cycle().take(times))
                     .map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
                 Ok::<_, hyper::Error>(response.body(StreamBody::new(frames)).unwrap())
             }
