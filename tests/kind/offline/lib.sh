@@ -20,8 +20,10 @@ offline_pod_network() {
     local lines node cidr address other other_cidr
     # kube-controller-manager assigns the networks shortly after the nodes join.
     wait_for 120 all_nodes_have_cidrs
-    lines=$(kubectl get nodes -o json | jq -r '.items[] |
-        "\(.metadata.name) \(.spec.podCIDR) \(.status.addresses[] | select(.type == "InternalIP") | .address)"')
+    lines=$(kubectl get nodes -o json | jq -r '.items[] | "\(.metadata.name) \(.spec.podCIDR)"' | while read -r node cidr; do
+        # The Node object has the old address until its kubelet has started.
+        echo "$node $cidr $(docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' "$node")"
+    done)
     while read -r node cidr _; do
         {
             echo "own $cidr"
