@@ -34,6 +34,7 @@ use super::read_index::LEADER_CONTACT_MAX_AGE;
 use super::snapshot_transfer;
 use super::state_machine::StateSnapshot;
 use super::types::{Members, NodeId, StoredVote, Types, position_of};
+use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
 use roadstead_protocol::rpc::messages::{Fault, decode};
@@ -64,6 +65,7 @@ struct Shared {
     refused: Mutex<Option<Fault>>,
     /// Members that did not answer the last message.
     silent: Mutex<BTreeSet<NodeId>>,
+    full_members_log: LogDedup,
     /// Members at whose addresses a node of another cluster answers.
     foreign: Mutex<BTreeSet<NodeId>>,
     log_retention: LogRetention,
@@ -91,6 +93,7 @@ impl RaftNetwork {
             peers: Mutex::default(),
             refused: Mutex::default(),
             silent: Mutex::default(),
+            full_members_log: LogDedup::new(),
             foreign: Mutex::default(),
             log_retention: LogRetention::default(),
             quorum_age: QuorumAge::default(),
@@ -172,6 +175,12 @@ impl RaftNetwork {
                 }
                 drop(silent);
                 lock(&self.shared.foreign).remove(&target);
+            }
+            // A full member refuses entries, but still answers heartbeats.
+            Some(error) if error.fault() == Some(&Fault::Full) => {
+                if self.shared.full_members_log.is_due("full") {
+                    tracing::warn!(member = target, %error, "a member refuses entries");
+                }
             }
             Some(error) => {
                 if silent.insert(target) {

@@ -61,6 +61,8 @@ async fn a_node_with_a_full_disk_catches_up_once_space_is_free() {
     let leader = cluster.leader().await;
     assert_ne!(leader, "index-3");
     assert!(end("index-3") < end(&leader), "{}", cluster.status());
+    let log = cluster.log(&leader);
+    assert!((1..5).contains(&log.matches("a member refuses entries").count()), "logged once a minute: {log}");
     fs::remove_file(filler).unwrap();
     cluster.wait_until_caught_up("index-3").await;
     assert!(!cluster.log("index-3").contains("set aside"), "the node does not keep its data");
