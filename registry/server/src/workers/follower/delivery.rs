@@ -283,6 +283,7 @@ impl<F: Follower> Delivery<F> {
             }
             self.state.resend = Some(request).filter(|_| page.more);
         }
-        self.record().await
+        // The first poll records the rest. Waiting for that here would hold up all events while the disk is full.
+        Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{assert_has, cli, hook, json, push, start};
 use crate::support::receiver::{HANG, OK, Receiver, Reply};
-use crate::support::server::Server;
+use crate::support::server::{Options, Server};
 use crate::support::wait::{eventually, within};
 
 async fn wait_for_state(server: &Server, text: &str) {
@@ -67,6 +67,21 @@ async fn pending_events_survive_a_crash_and_delivered_ones_are_not_repeated() {
     let accepted = receiver.wait_for_accepted(5).await;
     assert_eq!(accepted.iter().filter(|subject| subject.starts_with("a:")).collect::<Vec<_>>(), ["a:1", "a:2"]);
     assert_eq!(receiver.attempts().iter().filter(|attempt| attempt.subject().starts_with("b:")).count(), 3);
+}
+
+#[tokio::test]
+async fn pending_events_are_sent_after_a_restart_on_a_full_disk() {
+    let mut server = start(&[]).await;
+    let receiver = Receiver::start(|_| Reply::Status(503)).await;
+    hook(&server, "hook", &receiver, "");
+    push(&server, "a:1 a:2").await;
+    wait_for_state(&server, "0 delivered, 2 pending").await;
+    server.kill();
+    receiver.answer(OK);
+    let settings = ["webhooks.private=127.0.0.1", &format!("server.min_free_bytes={}", 1_u64 << 60)];
+    let full = Server::unready(Options { data: Some(server.data().into()), ..Options::set(&settings) });
+    assert_eq!(receiver.wait_for_accepted(2).await, ["a:1", "a:2"]);
+    eventually("the progress is refused", async || full.log().contains("no space left for record_deliveries")).await;
 }
 
 #[tokio::test]
