@@ -69,31 +69,6 @@ pub struct Findings<'a> {
     pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
 }
 
-impl Default for Findings<'_> {
-    /// A reconciliation that found nothing wrong and changed nothing.
-    fn default() -> Self {
-        Self {
-            validation_errors: &[],
-            view: None,
-            plan: Plan::default(),
-            failed: None,
-            step_failed: None,
-            certificates: Ok(None),
-            unusable_trust: None,
-            certificates_in_use: Vec::new(),
-            has_trust: false,
-            may_configure_nodes: Ok(()),
-            missing_kinds: Vec::new(),
-            problems: Vec::new(),
-            recent_problems: Vec::new(),
-            is_changed: false,
-            waits_for_turn: None,
-            same_host: None,
-            scanners: None,
-        }
-    }
-}
-
 /// Builds the status of a Registry. The facts about its bootstrap stay as they were read: see
 /// [`RegistryStatus::without_bootstrap_facts`].
 pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, now: &Time) -> RegistryStatus {

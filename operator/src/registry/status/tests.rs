@@ -19,6 +19,31 @@ use crate::registry::validate::ValidationError;
 
 const NOW: i64 = 1_800_000_000;
 
+impl Default for Findings<'_> {
+    /// A reconciliation that found nothing wrong and changed nothing.
+    fn default() -> Self {
+        Self {
+            validation_errors: &[],
+            view: None,
+            plan: Plan::default(),
+            failed: None,
+            step_failed: None,
+            certificates: Ok(None),
+            unusable_trust: None,
+            certificates_in_use: Vec::new(),
+            has_trust: false,
+            may_configure_nodes: Ok(()),
+            missing_kinds: Vec::new(),
+            problems: Vec::new(),
+            recent_problems: Vec::new(),
+            is_changed: false,
+            waits_for_turn: None,
+            same_host: None,
+            scanners: None,
+        }
+    }
+}
+
 fn registry(spec: &Value) -> Registry {
     let mut value = json!({
         "apiVersion": "roadstead.dev/v1alpha1",
