@@ -17,7 +17,7 @@ mod upgrade;
 pub mod view;
 mod volumes;
 
-use guards::Refusal;
+use guards::{GuardResult, Refusal};
 pub use view::{Claim, IndexState, NodeReply, Pod};
 
 /// A change to the cluster. Each step is idempotent.
@@ -141,6 +141,16 @@ pub enum Next {
     },
     /// This part waits for something that completes by itself.
     Waiting(String),
+}
+
+impl Next {
+    /// The step, unless a guard refuses it. `action` names the step in the refusal.
+    fn guarded(guards: GuardResult, action: String, step: Step) -> Self {
+        match guards {
+            Ok(()) => Self::Step(step),
+            Err(refusal) => Self::Refused { action, refusal },
+        }
+    }
 }
 
 /// The next step, and everything that is refused or waited for.

@@ -15,10 +15,8 @@ pub(super) fn next(view: &IndexState) -> Next {
         let Some(unplaced) = pod.lost() else { continue };
         let Some(claim) = view.claim(pod.ordinal).filter(|claim| !claim.terminating) else { continue };
         let action = format!("delete the volume of index node {} ({})", pod.ordinal, unplaced.reason);
-        if let Err(refusal) = has_leader(view).and_then(|()| quorum_kept_without(view, pod.ordinal)) {
-            return Next::Refused { action, refusal };
-        }
-        return Next::Step(Step::delete_claim(claim, pod));
+        let result = has_leader(view).and_then(|()| quorum_kept_without(view, pod.ordinal));
+        return Next::guarded(result, action, Step::delete_claim(claim, pod));
     }
     for pod in wanted_pods().filter(|pod| !pod.terminating) {
         let Some(claim) = view.claim(pod.ordinal) else { continue };
@@ -45,10 +43,7 @@ pub(super) fn next(view: &IndexState) -> Next {
             .and_then(|()| volumes_are_ours(view.cluster.as_ref(), pod))
             .and_then(|()| volumes_are_of_this_epoch(view, pod))
             .and_then(|()| no_member_joining(view, Some(pod.ordinal)));
-        if let Err(refusal) = result {
-            return Next::Refused { action, refusal };
-        }
-        return Next::Step(Step::Add { ordinal: pod.ordinal });
+        return Next::guarded(result, action, Step::Add { ordinal: pod.ordinal });
     }
     Next::Done
 }

@@ -42,11 +42,7 @@ fn grow(view: &IndexState) -> Next {
                 "index node {ordinal} cannot join yet: its volume belongs to a member that left"
             ));
         }
-        let result = all_caught_up(view, Some(ordinal));
-        return match result {
-            Ok(()) => Next::Step(Step::Add { ordinal }),
-            Err(refusal) => Next::Refused { action, refusal },
-        };
+        return Next::guarded(all_caught_up(view, Some(ordinal)), action, Step::Add { ordinal });
     }
     Next::Done
 }

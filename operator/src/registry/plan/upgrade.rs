@@ -16,8 +16,5 @@ pub(super) fn next(view: &IndexState) -> Next {
         .and_then(|()| no_member_joining(view, None))
         .and_then(|()| all_caught_up(view, None))
         .and_then(|()| all_know_the_level(view, highest));
-    match result {
-        Ok(()) => Next::Step(Step::EnableLevel { level: highest }),
-        Err(refusal) => Next::Refused { action: format!("enable feature level {highest}"), refusal },
-    }
+    Next::guarded(result, format!("enable feature level {highest}"), Step::EnableLevel { level: highest })
 }

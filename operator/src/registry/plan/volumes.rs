@@ -30,10 +30,8 @@ fn too_small(view: &IndexState) -> Option<&Claim> {
 
 pub(super) fn grow(view: &IndexState) -> Next {
     let Some(claim) = too_small(view) else { return Next::Done };
-    match class_allows_expansion(claim) {
-        Ok(()) => Next::Step(Step::Expand { ordinal: claim.ordinal }),
-        Err(refusal) => Next::Refused { action: format!("expand the volume of index node {}", claim.ordinal), refusal },
-    }
+    let action = format!("expand the volume of index node {}", claim.ordinal);
+    Next::guarded(class_allows_expansion(claim), action, Step::Expand { ordinal: claim.ordinal })
 }
 
 /// Updates the volume claim template of the StatefulSet, which applies to new volumes.
@@ -41,10 +39,7 @@ pub(super) fn update_claim_template(view: &IndexState) -> Next {
     if too_small(view).is_some() || !view.set_differs() {
         return Next::Done;
     }
-    match volumes_never_shrink(view) {
-        Ok(()) => Next::Step(Step::RecreateStatefulSet),
-        Err(refusal) => Next::Refused { action: "shrink the volumes".into(), refusal },
-    }
+    Next::guarded(volumes_never_shrink(view), "shrink the volumes".into(), Step::RecreateStatefulSet)
 }
 
 pub(super) fn keep_class(view: &IndexState) -> Next {
