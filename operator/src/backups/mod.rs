@@ -94,6 +94,7 @@ async fn reconcile_object(watched: &Watched, operator: &Operator) -> Result<Acti
     };
     let now_seconds = Timestamp::now().as_second();
     let overdue = reconciliation.update_overdue_metric(now_seconds);
+    let (uid, now) = (backup.uid().unwrap_or_default(), now());
     let (min_delay, failure) = match result {
         Ok(wait) => (wait, None),
         Err(ReconcileError { reason, message, .. }) => {
@@ -102,15 +103,11 @@ async fn reconcile_object(watched: &Watched, operator: &Operator) -> Result<Acti
             let overdue_note = since.map_or_else(String::new, |since| format!("; a backup is overdue since {since}"));
             reconciliation.set_condition("False", reason, &format!("{message}{overdue_note}"));
             let retry_after = if reason == NAME_TAKEN { MAX_POLL_INTERVAL } else { FAILURE_RETRY_DELAY };
-            (retry_after, Some((reason, message)))
+            operator.warn_once(&backup, EVENT_ACTION, &[Problem::of_error(reason, &message)]).await;
+            (retry_after, Some(message))
         }
     };
-    let (uid, now) = (backup.uid().unwrap_or_default(), now());
-    if let Some((reason, message)) = &failure {
-        operator.warn_once(&backup, EVENT_ACTION, &[Problem::of_error(reason, message)]).await;
-    }
     reconciliation.write().await?;
-    let failure = failure.map(|(_, message)| message);
     Ok(Action::requeue(operator.backoff.delay(&uid, failure, min_delay, MAX_POLL_INTERVAL, now)))
 }
 

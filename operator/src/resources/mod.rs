@@ -280,6 +280,7 @@ async fn reconcile_object<K: AccessResource>(
             result
         }
     };
+    let (uid, now) = (object.uid().unwrap_or_default(), now());
     let (min_delay, failure) = match result {
         Ok(Reconciled { message, requeue_after }) => {
             reconciliation.set_conditions(Ok(&message));
@@ -287,15 +288,11 @@ async fn reconcile_object<K: AccessResource>(
         }
         Err(error) => {
             reconciliation.set_conditions(Err(&error));
-            (BLOCKED_RETRY, Some(error))
+            operator.warn_once(&object, EVENT_ACTION, &[Problem::of_error(error.reason, &error.message)]).await;
+            (BLOCKED_RETRY, Some(error.message))
         }
     };
-    let (uid, now) = (object.uid().unwrap_or_default(), now());
-    if let Some(ReconcileError { reason, message, .. }) = &failure {
-        operator.warn_once(&object, EVENT_ACTION, &[Problem::of_error(reason, message)]).await;
-    }
     reconciliation.write().await?;
-    let failure = failure.map(|error| error.message);
     Ok(Action::requeue(operator.backoff.delay(&uid, failure, min_delay, RESYNC_INTERVAL, now)))
 }
 
