@@ -76,20 +76,21 @@ async fn write_report<W: Write + Seek>(file: W, client: &Client, args: &ReportAr
     // All Secrets of the namespace, since those that users create do not have the operator's label.
     let secrets = Api::<Secret>::namespaced(client.clone(), &args.namespace).list(&ListParams::default()).await;
     let redact = Redact::with_secrets(secrets.iter().flat_map(|secrets| &secrets.items));
-    let mut report = ReportWriter { zip: ZipWriter::new(file), missing: Vec::new(), redact };
-    collect_all(&mut report, client, args).await?;
+    let mut report = ReportWriter { client, zip: ZipWriter::new(file), missing: Vec::new(), redact };
+    report.collect_all(args).await?;
     let missing = report.missing.join("\n");
     report.put("could-not-read.txt", if missing.is_empty() { "nothing\n" } else { &missing })?;
     report.zip.finish().context("could not finish the report")
 }
 
-struct ReportWriter<W: Write + Seek> {
+struct ReportWriter<'a, W: Write + Seek> {
+    client: &'a Client,
     zip: ZipWriter<W>,
     missing: Vec<String>,
     redact: Redact,
 }
 
-impl<W: Write + Seek> ReportWriter<W> {
+impl<W: Write + Seek> ReportWriter<'_, W> {
     /// Writes a file. All content passes through here, so that secrets in logs and objects are removed.
     fn put(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
         self.zip.start_file(name, SimpleFileOptions::default())?;
@@ -116,88 +117,79 @@ impl<W: Write + Seek> ReportWriter<W> {
         let list = api.list(selection).await;
         self.put_or_note(name, list.map(|list| to_json_lines(&list.items)))
     }
-}
 
-async fn collect_all<W: Write + Seek>(
-    report: &mut ReportWriter<W>,
-    client: &Client,
-    args: &ReportArgs,
-) -> anyhow::Result<()> {
-    let namespace = args.namespace.as_str();
-    let labeled = ListParams::default().labels(&format!("{REGISTRY_LABEL}={}", args.name));
-    let version = client.apiserver_version().await.map(|version| format!("{version:#?}\n"));
-    report.put_or_note("kubernetes-version.txt", version)?;
-    let registry = Api::<Registry>::namespaced(client.clone(), namespace).get(&args.name).await;
-    report.put_or_note("registry.json", registry.map(|registry| text(&registry)))?;
-    let all = ListParams::default();
-    let api = |kind| Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind);
-    for names in crd::all().into_iter().map(|definition| definition.spec.names) {
-        let Some(name) = names.plural.strip_prefix("registry") else { continue };
-        let kind = GroupVersionKind::gvk(crd::GROUP, "v1alpha1", &names.kind);
-        report
-            .list(&format!("{name}.json"), &api(ApiResource::from_gvk_with_plural(&kind, &names.plural)), &all)
+    async fn collect_all(&mut self, args: &ReportArgs) -> anyhow::Result<()> {
+        let (client, namespace) = (self.client, args.namespace.as_str());
+        let labeled = ListParams::default().labels(&format!("{REGISTRY_LABEL}={}", args.name));
+        let version = client.apiserver_version().await.map(|version| format!("{version:#?}\n"));
+        self.put_or_note("kubernetes-version.txt", version)?;
+        let registry = Api::<Registry>::namespaced(client.clone(), namespace).get(&args.name).await;
+        self.put_or_note("registry.json", registry.map(|registry| text(&registry)))?;
+        let all = ListParams::default();
+        let api = |kind| Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind);
+        for names in crd::all().into_iter().map(|definition| definition.spec.names) {
+            let Some(name) = names.plural.strip_prefix("registry") else { continue };
+            let kind = GroupVersionKind::gvk(crd::GROUP, "v1alpha1", &names.kind);
+            self.list(&format!("{name}.json"), &api(ApiResource::from_gvk_with_plural(&kind, &names.plural)), &all)
+                .await?;
+        }
+        self.list("nodes.json", &Api::<Node>::all(client.clone()), &all).await?;
+        self.list("events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
+        self.list("claims.json", &Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), &labeled)
             .await?;
-    }
-    report.list("nodes.json", &Api::<Node>::all(client.clone()), &all).await?;
-    report.list("events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
-    report.list("claims.json", &Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), &labeled).await?;
-    let secrets = Api::<Secret>::namespaced(client.clone(), namespace).list(&labeled).await;
-    report.put_or_note("secrets.json", secrets.map(|secrets| secrets.items.iter().map(describe_secret).collect()))?;
-    for kind in KINDS.into_iter().filter(|kind| kind.kind != "Secret") {
-        let list = api(kind.resource()).list(&labeled).await;
-        if kind.optional && matches!(&list, Err(kube::Error::Api(status)) if status.code == 404) {
-            continue; // the API is not installed
+        let secrets = Api::<Secret>::namespaced(client.clone(), namespace).list(&labeled).await;
+        self.put_or_note("secrets.json", secrets.map(|secrets| secrets.items.iter().map(describe_secret).collect()))?;
+        for kind in KINDS.into_iter().filter(|kind| kind.kind != "Secret") {
+            let list = api(kind.resource()).list(&labeled).await;
+            if kind.optional && matches!(&list, Err(kube::Error::Api(status)) if status.code == 404) {
+                continue; // the API is not installed
+            }
+            self.put_or_note(&format!("objects/{}.json", kind.plural), list.map(|list| to_json_lines(&list.items)))?;
         }
-        report.put_or_note(&format!("objects/{}.json", kind.plural), list.map(|list| to_json_lines(&list.items)))?;
-    }
-    collect_pods(report, client, namespace, &labeled, Some(5002)).await?;
-    let names = Names { name: args.name.clone(), namespace: namespace.into() };
-    let scanners = names.selector_text(Component::Scanner);
-    collect_pods(report, client, namespace, &ListParams::default().labels(&scanners), None).await?;
-    let operator = ListParams::default().labels(OPERATOR_SELECTOR);
-    collect_pods(report, client, &args.operator_namespace, &operator, Some(8080)).await?;
+        self.collect_pods(namespace, &labeled, Some(5002)).await?;
+        let names = Names { name: args.name.clone(), namespace: namespace.into() };
+        let scanners = names.selector_text(Component::Scanner);
+        self.collect_pods(namespace, &ListParams::default().labels(&scanners), None).await?;
+        let operator = ListParams::default().labels(OPERATOR_SELECTOR);
+        self.collect_pods(&args.operator_namespace, &operator, Some(8080)).await?;
 
-    // The agents of this registry and their reports.
-    let (namespace, labeled) = (&args.nodes_namespace, ListParams::default().labels(&objects::selector(&names)));
-    report.list("nodes/daemonsets.json", &Api::<DaemonSet>::namespaced(client.clone(), namespace), &labeled).await?;
-    report.list("nodes/configmaps.json", &Api::<ConfigMap>::namespaced(client.clone(), namespace), &labeled).await?;
-    report.list("nodes/events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
-    collect_pods(report, client, namespace, &labeled, None).await
-}
-
-/// Collects pods, their logs, and their health and metrics if they have a port for them.
-async fn collect_pods<W: Write + Seek>(
-    report: &mut ReportWriter<W>,
-    client: &Client,
-    namespace: &str,
-    selection: &ListParams,
-    port: Option<u16>,
-) -> anyhow::Result<()> {
-    let api = Api::<Pod>::namespaced(client.clone(), namespace);
-    let pods = match api.list(selection).await {
-        Ok(pods) => pods.items,
-        Err(error) => return report.put_or_note(&format!("pods in {namespace}"), Err(error)),
-    };
-    for pod in &pods {
-        let name = pod.name_any();
-        report.put(&format!("pods/{name}/pod.json"), &text(pod))?;
-        let current = LogParams { tail_lines: Some(MAX_LOG_LINES), timestamps: true, ..LogParams::default() };
-        report.put_or_note(&format!("pods/{name}/log.txt"), api.logs(&name, &current).await)?;
-        if restarts(pod) > 0 {
-            let previous = LogParams { previous: true, ..current };
-            report.put_or_note(&format!("pods/{name}/log-before.txt"), api.logs(&name, &previous).await)?;
-        }
-        let Some(port) = port else { continue };
-        for path in ["readyz", "metrics"] {
-            let request = http::Request::get(format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy/{path}"));
-            let response = match request.body(Vec::new()) {
-                Ok(request) => client.request_text(request).await,
-                Err(error) => Err(kube::Error::HttpError(error)),
-            };
-            report.put_or_note(&format!("pods/{name}/{path}.txt"), response)?;
-        }
+        // The agents of this registry and their reports.
+        let (namespace, labeled) = (&args.nodes_namespace, ListParams::default().labels(&objects::selector(&names)));
+        self.list("nodes/daemonsets.json", &Api::<DaemonSet>::namespaced(client.clone(), namespace), &labeled).await?;
+        self.list("nodes/configmaps.json", &Api::<ConfigMap>::namespaced(client.clone(), namespace), &labeled).await?;
+        self.list("nodes/events.json", &Api::<Event>::namespaced(client.clone(), namespace), &all).await?;
+        self.collect_pods(namespace, &labeled, None).await
     }
-    Ok(())
+
+    /// Collects pods, their logs, and their health and metrics if they have a port for them.
+    async fn collect_pods(&mut self, namespace: &str, selection: &ListParams, port: Option<u16>) -> anyhow::Result<()> {
+        let api = Api::<Pod>::namespaced(self.client.clone(), namespace);
+        let pods = match api.list(selection).await {
+            Ok(pods) => pods.items,
+            Err(error) => return self.put_or_note(&format!("pods in {namespace}"), Err(error)),
+        };
+        for pod in &pods {
+            let name = pod.name_any();
+            self.put(&format!("pods/{name}/pod.json"), &text(pod))?;
+            let current = LogParams { tail_lines: Some(MAX_LOG_LINES), timestamps: true, ..LogParams::default() };
+            self.put_or_note(&format!("pods/{name}/log.txt"), api.logs(&name, &current).await)?;
+            if restarts(pod) > 0 {
+                let previous = LogParams { previous: true, ..current };
+                self.put_or_note(&format!("pods/{name}/log-before.txt"), api.logs(&name, &previous).await)?;
+            }
+            let Some(port) = port else { continue };
+            for path in ["readyz", "metrics"] {
+                let request =
+                    http::Request::get(format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy/{path}"));
+                let response = match request.body(Vec::new()) {
+                    Ok(request) => self.client.request_text(request).await,
+                    Err(error) => Err(kube::Error::HttpError(error)),
+                };
+                self.put_or_note(&format!("pods/{name}/{path}.txt"), response)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 fn restarts(pod: &Pod) -> i32 {
