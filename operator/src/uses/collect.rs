@@ -13,15 +13,8 @@ use super::images::{Pod, UsedImages};
 
 const WORKLOAD_PAGE_SIZE: u32 = 200;
 
-/// Visits all objects of a kind that is known at compile time.
-async fn visit_all<K>(client: &Client, visit: impl FnMut(&K)) -> anyhow::Result<()>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    visit_kind(client, &(), visit).await
-}
-
-async fn visit_kind<K>(client: &Client, kind: &K::DynamicType, mut visit: impl FnMut(&K)) -> anyhow::Result<()>
+/// Visits all objects of a kind. `kind` is `()` if the type names it.
+async fn visit_all<K>(client: &Client, kind: &K::DynamicType, mut visit: impl FnMut(&K)) -> anyhow::Result<()>
 where
     K: Resource + Clone + Debug + DeserializeOwned,
 {
@@ -54,40 +47,40 @@ async fn discover(client: &Client, name: &str) -> anyhow::Result<ApiResource> {
 pub async fn collect(client: &Client, resources: &[String]) -> anyhow::Result<UsedImages> {
     let mut images = UsedImages::default();
     let pods = ApiResource::erase::<k8s_openapi::api::core::v1::Pod>(&());
-    visit_kind::<Pod>(client, &pods, |pod| images.add_pod(pod)).await?;
-    visit_all::<Deployment>(client, |workload| {
+    visit_all::<Pod>(client, &pods, |pod| images.add_pod(pod)).await?;
+    visit_all::<Deployment>(client, &(), |workload| {
         let spec = workload.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
         images.add_template("Deployment", &workload.metadata, spec);
     })
     .await?;
-    visit_all::<StatefulSet>(client, |workload| {
+    visit_all::<StatefulSet>(client, &(), |workload| {
         let spec = workload.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
         images.add_template("StatefulSet", &workload.metadata, spec);
     })
     .await?;
-    visit_all::<DaemonSet>(client, |workload| {
+    visit_all::<DaemonSet>(client, &(), |workload| {
         let spec = workload.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
         images.add_template("DaemonSet", &workload.metadata, spec);
     })
     .await?;
-    visit_all::<CronJob>(client, |workload| {
+    visit_all::<CronJob>(client, &(), |workload| {
         let template = workload.spec.as_ref().and_then(|spec| spec.job_template.spec.as_ref());
         images.add_template("CronJob", &workload.metadata, template.and_then(|job| job.template.spec.as_ref()));
     })
     .await?;
-    visit_all::<Job>(client, |workload| {
+    visit_all::<Job>(client, &(), |workload| {
         let spec =
             workload.spec.as_ref().filter(|_| !is_finished(workload)).and_then(|spec| spec.template.spec.as_ref());
         images.add_template("Job", &workload.metadata, spec);
     })
     .await?;
     // `kubectl rollout undo` starts the images of earlier revisions.
-    visit_all::<ReplicaSet>(client, |set| {
+    visit_all::<ReplicaSet>(client, &(), |set| {
         let spec = set.spec.as_ref().and_then(|spec| spec.template.as_ref()?.spec.as_ref());
         images.add_revision("ReplicaSet", &set.metadata, spec);
     })
     .await?;
-    visit_all::<ControllerRevision>(client, |revision| {
+    visit_all::<ControllerRevision>(client, &(), |revision| {
         let spec = revision.data.as_ref().and_then(|data| data.0.pointer("/spec/template/spec"));
         let spec = spec.and_then(|spec| serde_json::from_value(spec.clone()).ok());
         images.add_revision("ControllerRevision", &revision.metadata, spec.as_ref());
@@ -95,7 +88,7 @@ pub async fn collect(client: &Client, resources: &[String]) -> anyhow::Result<Us
     .await?;
     for name in resources.iter().filter(|name| !name.is_empty()) {
         let resource = discover(client, name).await?;
-        visit_kind::<DynamicObject>(client, &resource, |object| images.add_object(&resource.kind, object)).await?;
+        visit_all::<DynamicObject>(client, &resource, |object| images.add_object(&resource.kind, object)).await?;
     }
     Ok(images)
 }
