@@ -161,11 +161,10 @@ async fn configure_node(
     }
     let mut targets = Vec::new();
     if let Some(service) = &args.service {
-        let port = service.rsplit_once(':').map_or("443", |(_, port)| port);
         let addresses = tokio::net::lookup_host(service).await;
         let addresses = addresses
             .map_err(|error| anyhow::anyhow!("could not resolve {service} with the cluster's DNS: {error}"))?;
-        targets = addresses.map(|address| format!("https://{}:{port}", bracketed(address.ip()))).collect();
+        targets = addresses.map(|address| format!("https://{address}")).collect();
         targets.sort();
         targets.dedup();
         anyhow::ensure!(!targets.is_empty(), "the Service {service} has no IP address");
@@ -194,13 +193,6 @@ async fn configure_node(
     let ok = is_read && conflicts.is_empty();
     let messages: Vec<String> = conflicts.into_iter().chain([state]).chain(files.caveat(&targets)).collect();
     Ok(NodeReport { ok, message: messages.join("; "), trust })
-}
-
-fn bracketed(address: IpAddr) -> String {
-    match address {
-        IpAddr::V4(four) => four.to_string(),
-        IpAddr::V6(six) => format!("[{six}]"),
-    }
 }
 
 /// Whether the nodes are no longer configured for another Registry, `namespace/name`, under a host in this directory.
