@@ -26,6 +26,9 @@ const SCHEDULING_GRACE: Duration = Duration::from_secs(10);
 
 /// All problems, the most severe first.
 pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) -> Vec<Problem> {
+    let if_it_lasts = |grace_period: Duration, reason: &str, why: Option<String>| {
+        why.map(|why| Problem::of_reason(reason, why).with_grace_period(grace_period))
+    };
     let mut problems: Vec<Problem> =
         found.validation_errors.iter().map(|problem| Problem::new(problem.reason, problem.message.clone())).collect();
     problems.extend(found.view.and_then(lost_quorum));
@@ -33,24 +36,13 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
         Problem::without_numbers("StoreFails", "", why, format!("{pod} cannot use the object storage: {why}"))
             .with_grace_period(ELECTION_GRACE)
     }));
-    problems.extend(
-        rejected_pods(registry, observed)
-            .map(|why| Problem::of_reason("FailedCreate", why).with_grace_period(SCHEDULING_GRACE)),
-    );
-    problems.extend(
-        found
-            .view
-            .and_then(unhealthy_nodes)
-            .map(|why| Problem::of_reason("NodesUnwell", why).with_grace_period(RESTART_GRACE)),
-    );
+    problems.extend(if_it_lasts(SCHEDULING_GRACE, "FailedCreate", rejected_pods(registry, observed)));
+    problems.extend(if_it_lasts(RESTART_GRACE, "NodesUnwell", found.view.and_then(unhealthy_nodes)));
     problems.extend(
         missing_storage_class(observed)
             .map(|why| Problem::new("StorageClassMissing", why).with_grace_period(SCHEDULING_GRACE)),
     );
-    problems.extend(
-        missing_volume(observed)
-            .map(|why| Problem::of_reason("ProvisioningFailed", why).with_grace_period(SCHEDULING_GRACE)),
-    );
+    problems.extend(if_it_lasts(SCHEDULING_GRACE, "ProvisioningFailed", missing_volume(observed)));
     problems.extend(found.failed.iter().map(|why| Problem::of_error("ApplyFailed", why)));
     let certificates = found.certificates.as_ref().err();
     problems.extend(certificates.map(|why| Problem::of_error("CertificatesFailed", why)));
@@ -73,10 +65,7 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
     problems.extend(found.missing_kinds.iter().map(|why| Problem::new("KindMissing", why)));
     let killed = observed.pods.iter().filter_map(|pod| Some((pod.name_any(), killed_for_memory(pod, observed.at)?)));
     problems.extend(killed.take(1).map(|(pod, why)| Problem::of_reason("OOMKilled", format!("{pod}: {why}"))));
-    problems.extend(
-        unready_pods(registry, observed)
-            .map(|why| Problem::of_reason("PodsUnwell", why).with_grace_period(SCHEDULING_GRACE)),
-    );
+    problems.extend(if_it_lasts(SCHEDULING_GRACE, "PodsUnwell", unready_pods(registry, observed)));
     problems.extend(exposure::problems(registry, observed, found.same_host.as_deref()));
     problems
 }
