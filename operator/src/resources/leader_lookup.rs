@@ -58,29 +58,25 @@ impl AdminClientCache {
     }
 }
 
-/// Why a Registry has no connection, regardless of the state of its index. Pure.
-fn why_unavailable(registry: Option<&Registry>, namespace: &str, name: &str) -> Option<Unavailable> {
-    let gone = |why: String| Some(Unavailable::Gone(ReconcileError::new("RegistryMissing", why)));
-    let Some(registry) = registry else {
-        return gone(format!("there is no Registry {name} in the namespace {namespace}"));
-    };
+/// The Registry, or why it has no connection regardless of the state of its index. Pure.
+fn available(registry: Option<Registry>, namespace: &str, name: &str) -> Result<Registry, Unavailable> {
+    let gone = |why: String| Unavailable::Gone(ReconcileError::new("RegistryMissing", why));
+    let registry = registry.ok_or_else(|| gone(format!("there is no Registry {name} in the namespace {namespace}")))?;
     if registry.metadata.deletion_timestamp.is_some() {
-        return gone(format!("the Registry {name} is being deleted"));
+        return Err(gone(format!("the Registry {name} is being deleted")));
     }
     if registry.spec.is_single() {
         let message = format!(
             "the operator cannot manage the accounts of a Registry on storage.claim: use the CLI in its pod, \
              kubectl -n {namespace} exec -i {name}-0 -- roadstead user, robot or policy"
         );
-        return Some(Unavailable::Unsupported(ReconcileError::new("NotSupported", message)));
+        return Err(Unavailable::Unsupported(ReconcileError::new("NotSupported", message)));
     }
-    let is_paused = registry.spec.paused;
-    is_paused.then(|| {
-        Unavailable::Temporary(ReconcileError::new(
-            "Paused",
-            format!("changes are paused: spec.paused of the Registry {name} is set"),
-        ))
-    })
+    if registry.spec.paused {
+        let message = format!("changes are paused: spec.paused of the Registry {name} is set");
+        return Err(Unavailable::Temporary(ReconcileError::new("Paused", message)));
+    }
+    Ok(registry)
 }
 
 /// Connects to a registry.
@@ -94,10 +90,7 @@ pub async fn connect(
     let registry = Api::<Registry>::namespaced(operator.client.clone(), namespace).get_opt(name).await;
     let registry = registry
         .map_err(|error| Unavailable::Temporary(ReconcileError::api(&format!("read the Registry {name}"), &error)))?;
-    if let Some(unavailable) = why_unavailable(registry.as_ref(), namespace, name) {
-        return Err(unavailable);
-    }
-    let Some(registry) = registry else { return Err(not_ready("there is no Registry".into())) };
+    let registry = available(registry, namespace, name)?;
     let (uid, hostname) = (registry.uid().unwrap_or_default(), &registry.spec.hostname);
     let observed_generation = registry.status.as_ref().and_then(|status| status.observed_generation);
     let is_changing = observed_generation != registry.metadata.generation || registry.is_condition_true("Progressing");
@@ -150,11 +143,11 @@ mod tests {
             (Some(registry(&json!({}), &paused)), "Paused", false),
         ];
         for (registry, reason, is_final) in cases {
-            let unavailable = why_unavailable(registry.as_ref(), "ns", "images").unwrap();
+            let unavailable = available(registry, "ns", "images").unwrap_err();
             assert_eq!(!matches!(unavailable, Unavailable::Temporary(_)), is_final, "{unavailable:?}");
             assert_eq!(unavailable.into_error().reason, reason);
         }
-        assert_eq!(why_unavailable(Some(&registry(&json!({}), &s3)), "ns", "images"), None);
+        assert!(available(Some(registry(&json!({}), &s3)), "ns", "images").is_ok());
     }
 
     #[test]
