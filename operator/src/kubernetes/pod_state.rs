@@ -56,7 +56,7 @@ fn why_container_waits(pod: &Pod, container: &ContainerStatus) -> Option<String>
         // A crashing container runs for a moment between two failures: this must not change the message.
         let ends = !container.ready && container.restart_count >= MIN_CRASH_LOOP_RESTARTS;
         let ended = ended.filter(|ended| ends && ended.exit_code != 0)?;
-        return Some(termination_message(pod, container, ended).map_or_else(|| "CrashLoopBackOff".into(), crash_loop));
+        return Some(with_message("CrashLoopBackOff", termination_message(pod, container, ended)));
     };
     let reason = waiting.reason.clone().unwrap_or_default();
     // These reasons are part of every normal start.
@@ -65,14 +65,11 @@ fn why_container_waits(pod: &Pod, container: &ContainerStatus) -> Option<String>
     }
     let message =
         ended.and_then(|ended| termination_message(pod, container, ended)).or_else(|| waiting.message.clone());
-    Some(match message {
-        Some(message) => format!("{reason}: {message}"),
-        None => reason,
-    })
+    Some(with_message(&reason, message))
 }
 
-fn crash_loop(message: String) -> String {
-    format!("CrashLoopBackOff: {message}")
+fn with_message(reason: &str, message: Option<String>) -> String {
+    message.map_or_else(|| reason.to_owned(), |message| format!("{reason}: {message}"))
 }
 
 /// The last log message of a terminated container.

@@ -39,23 +39,17 @@ pub fn dialer(names: &Names, pods: &[Pod], identity: Arc<TlsIdentity>) -> Arc<dy
 
 pub async fn statuses(names: &Names, observed: &Observed, dialer: &Arc<dyn Dialer>) -> NodeStatuses {
     let requests = observed.pods_of(names, Component::Index).filter_map(|pod| {
-        let ordinal = ordinal(&names.index(), &pod.name_any())?;
+        // A pod with a higher ordinal has no certificate, and is not an index node.
+        let ordinal = ordinal(&names.index(), &pod.name_any()).filter(|ordinal| *ordinal < MAX_INDEX_NODES)?;
         let has_address = pod.status.as_ref().is_some_and(|status| status.pod_ip.is_some());
         let not_running = why_not_running(pod);
-        let why = (!has_address).then(|| not_running.clone().unwrap_or_else(|| "its pod does not run yet".into()));
-        // A pod with a higher ordinal has no certificate, and is not an index node.
-        if ordinal >= MAX_INDEX_NODES {
-            return None;
-        }
         let peer = Peer::with_answer_limit(&names.node(ordinal), Arc::clone(dialer), MAX_NODE_RESPONSE_BYTES);
         Some(async move {
-            let status = if let Some(why) = why {
-                Err(why)
-            } else {
-                let status = peer.call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_TIMEOUT).await;
-                status.map_err(|error| not_running.unwrap_or_else(|| stable_text(&error.to_string())))
-            };
-            (ordinal, status)
+            if !has_address {
+                return (ordinal, Err(not_running.unwrap_or_else(|| "its pod does not run yet".into())));
+            }
+            let status = peer.call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_TIMEOUT).await;
+            (ordinal, status.map_err(|error| not_running.unwrap_or_else(|| stable_text(&error.to_string()))))
         })
     });
     join_all(requests.collect::<Vec<_>>()).await.into_iter().collect()

@@ -71,14 +71,12 @@ pub fn mirrors_problem(ready: &str) -> Option<String> {
 
 /// Whether the object storage has rejected every write since the pod started.
 fn rejects_writes(metrics: &str) -> bool {
-    let writes = metrics.lines().filter_map(|line| line.strip_prefix(STORE_CALLS)?.split_once("} "));
-    let writes = writes.filter(|(labels, count)| {
-        let operation = label(labels, "operation");
-        *count != "0" && operation.is_some_and(|operation| ["create", "write", "finish"].contains(&operation.as_str()))
-    });
-    let results: Vec<_> = writes.map(|(labels, _)| (label(labels, "operation"), label(labels, "result"))).collect();
+    let calls = || metrics.lines().filter_map(|line| line.strip_prefix(STORE_CALLS)?.split_once("} "));
     let has = |operation: &str, result: &str| {
-        results.iter().any(|(found, outcome)| found.as_deref() == Some(operation) && outcome.as_deref() == Some(result))
+        calls().any(|(labels, count)| {
+            let is = |name: &str, value: &str| label(labels, name).as_deref() == Some(value);
+            count != "0" && is("operation", operation) && is("result", result)
+        })
     };
     !has("finish", "ok") && ["create", "write", "finish"].into_iter().any(|operation| has(operation, "unavailable"))
 }
