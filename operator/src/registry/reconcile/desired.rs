@@ -10,8 +10,7 @@ use super::constraints::Constraints;
 use super::validated::Validated;
 use crate::crd::Registry;
 use crate::kubernetes::object::Object;
-use crate::registry::build::{ObservedState, OperatorConfig, PlanDecisions, build, index_stateful_set, template_hash};
-use crate::registry::observe::index_nodes::NodeStatuses;
+use crate::registry::build::{ObservedState, PlanDecisions, build, index_stateful_set, template_hash};
 use crate::registry::plan::{self, IndexState, Plan, inputs};
 use crate::registry::secret_refs;
 
@@ -26,6 +25,8 @@ pub(super) struct Desired {
 }
 
 impl Desired {
+    /// The objects and the input of the plan depend on each other: the plan compares pods with the pod template, and
+    /// the number of index pods depends on the members.
     pub fn new(
         registry: &Registry,
         validated: Validated,
@@ -33,43 +34,31 @@ impl Desired {
         constraints: Constraints,
         now: Timestamp,
     ) -> Self {
-        let (objects, view) = desired_objects(registry, &constraints.settings, &validated, &index.statuses, now);
+        let (observed, certificates, settings) = (&validated.observed, &validated.certificates, &constraints.settings);
+        let mut decisions = PlanDecisions {
+            index_pods: registry.spec.index.replicas.max(1) as u32,
+            clients_trust: certificates.clients_trust.clone(),
+            is_bootstrapped: false,
+            restores: false,
+            set_volume: inputs::stateful_set(registry, observed).as_ref().and_then(inputs::volume_template),
+            keys: secret_refs::checksums(registry, &observed.secrets),
+            observed: ObservedState::of(registry, observed),
+        };
+        let view = if registry.spec.is_single() {
+            inputs::volumes(registry, observed)
+        } else {
+            let set = index_stateful_set(registry, settings, &decisions);
+            let template = template_hash(&set.value).unwrap_or_default();
+            let view = inputs::view(registry, observed, &index.statuses, template, now);
+            decisions.index_pods = plan::index_replicas(&view);
+            // From then on there are pods that serve clients, also while the index does not answer.
+            decisions.is_bootstrapped = view.is_bootstrapped;
+            decisions.restores = !view.is_bootstrapped && !view.skips_backup;
+            view
+        };
+        let mut objects = certificates.objects.clone();
+        objects.extend(build(registry, settings, &decisions));
         let plan = if registry.spec.is_single() { plan::plan_single(&view) } else { plan::plan(&view) };
         Self { validated, constraints, dialer: index.dialer, objects, view, plan }
     }
-}
-
-/// The objects and the input of the plan. Each depends on the other: the plan compares pods with the pod template, and
-/// the number of index pods depends on the members.
-fn desired_objects(
-    registry: &Registry,
-    settings: &OperatorConfig,
-    Validated { observed, certificates, .. }: &Validated,
-    statuses: &NodeStatuses,
-    now: Timestamp,
-) -> (Vec<Object>, IndexState) {
-    let mut decisions = PlanDecisions {
-        index_pods: registry.spec.index.replicas.max(1) as u32,
-        clients_trust: certificates.clients_trust.clone(),
-        is_bootstrapped: false,
-        restores: false,
-        set_volume: inputs::stateful_set(registry, observed).as_ref().and_then(inputs::volume_template),
-        keys: secret_refs::checksums(registry, &observed.secrets),
-        observed: ObservedState::of(registry, observed),
-    };
-    let view = if registry.spec.is_single() {
-        inputs::volumes(registry, observed)
-    } else {
-        let set = index_stateful_set(registry, settings, &decisions);
-        let template = template_hash(&set.value).unwrap_or_default();
-        let view = inputs::view(registry, observed, statuses, template, now);
-        decisions.index_pods = plan::index_replicas(&view);
-        // From then on there are pods that serve clients, also while the index does not answer.
-        decisions.is_bootstrapped = view.is_bootstrapped;
-        decisions.restores = !view.is_bootstrapped && !view.skips_backup;
-        view
-    };
-    let mut objects = certificates.objects.clone();
-    objects.extend(build(registry, settings, &decisions));
-    (objects, view)
 }
