@@ -346,16 +346,11 @@ fn list(words: &[impl AsRef<str>]) -> String {
 }
 
 fn wrapped(text: &str) -> Vec<String> {
-    let mut lines = vec![String::new()];
+    let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
-        let is_full =
-            lines.last().is_some_and(|line| !line.is_empty() && line.len() + word.len() + 3 > MAX_COMMENT_WIDTH);
-        if is_full {
-            lines.push(String::new());
-        }
-        if let Some(line) = lines.last_mut() {
-            line.push_str(if line.is_empty() { "" } else { " " });
-            line.push_str(word);
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() + 3 <= MAX_COMMENT_WIDTH => line.extend([" ", word]),
+            _ => lines.push(word.to_owned()),
         }
     }
     lines
