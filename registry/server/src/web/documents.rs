@@ -58,7 +58,6 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
 
     fn list_page(context: &PageContext, objects: Vec<Self::Object>) -> PageResult {
         let frame = Frame::new(context);
-        let t = frame.language.texts();
         let ListParameters { q, from } = context.parameters()?;
         let (is_long, wanted) = (objects.len() > PAGE_ROWS, q.trim().to_lowercase());
         let mut rest = objects
@@ -74,7 +73,6 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
             path: Self::PLURAL,
             rows,
             editor: editor::of_preset::<Self>(context, &frame)?,
-            t,
             frame,
         })
     }
@@ -89,7 +87,7 @@ pub trait ResourcePages: ResourceHandler + Resource<Spec: Definition> {
             let editor = editor::of_spec::<Self>(&frame, &name, &spec)?;
             let delete_address = format!("/-/{}/delete", Self::PLURAL);
             let delete_hint = Self::delete_hint(t);
-            page(&DocumentPage { frame, t, delete_address, delete_hint, name, details, editor })
+            page(&DocumentPage { frame, delete_address, delete_hint, name, details, editor })
         }
     }
 
@@ -194,7 +192,6 @@ struct ListParameters {
 #[template(path = "documents.html")]
 struct DocumentsPage {
     frame: Frame,
-    t: &'static Texts,
     title: &'static str,
     path: &'static str,
     /// Each name with its problem and its description.
@@ -209,7 +206,6 @@ struct DocumentsPage {
 #[template(path = "document.html")]
 struct DocumentPage {
     frame: Frame,
-    t: &'static Texts,
     delete_address: String,
     delete_hint: &'static str,
     name: String,
@@ -221,7 +217,6 @@ struct DocumentPage {
 #[template(path = "unsaved_document.html")]
 struct UnsavedPage<'p> {
     frame: Frame,
-    t: &'static Texts,
     title: &'static str,
     name: &'p str,
     problem: &'p str,
@@ -292,9 +287,8 @@ impl DocumentForm {
 
     fn unsaved_page<R: ResourcePages>(&self, context: &PageContext, trial: &str, problem: &str) -> PageResult {
         let frame = Frame { address: format!("/-/{}", R::PLURAL), ..Frame::new(context) };
-        let (t, title, editor) =
-            (frame.language.texts(), R::title(frame.language), editor::of_form::<R>(frame.language, self, problem)?);
-        page(&UnsavedPage { frame, t, title, name: &self.name, problem, trial, editor })
+        let (title, editor) = (R::title(frame.language), editor::of_form::<R>(frame.language, self, problem)?);
+        page(&UnsavedPage { frame, title, name: &self.name, problem, trial, editor })
     }
 
     /// Leads to the page of the document.

@@ -7,7 +7,6 @@ use axum::extract::Path;
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd, html};
 
 use super::frame::Frame;
-use super::texts::Texts;
 use super::{PageExtension, PageResult, not_found, page};
 
 /// A page of the manual.
@@ -93,11 +92,10 @@ impl Guide {
 #[template(path = "help.html")]
 struct HelpPage {
     frame: Frame,
-    t: &'static Texts,
     guide: &'static Guide,
 }
 
 pub async fn show(context: PageExtension, Path(path): Path<String>) -> PageResult {
     let (guide, frame) = (guides().find(|guide| guide.path == path).ok_or_else(not_found)?, Frame::new(&context));
-    page(&HelpPage { t: frame.language.texts(), guide, frame })
+    page(&HelpPage { guide, frame })
 }

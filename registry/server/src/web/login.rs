@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::cookies::{self, PENDING_LOGIN_COOKIE, cookie, set_cookie};
 use super::forms::{go_to, own_path};
 use super::frame::Frame;
-use super::texts::{Texts, fill};
+use super::texts::fill;
 use super::{PageContext, PageExtension, PageResult, page};
 use roadstead_api::accounts::{CreateFirstAdmin, FirstAdminBody};
 use roadstead_core::api_error::ApiError;
@@ -51,7 +51,6 @@ fn with_next(path: &str, next: &str) -> String {
 #[template(path = "login.html")]
 struct LoginPage {
     frame: Frame,
-    t: &'static Texts,
     next: String,
     /// The addresses of the providers, with their names.
     providers: Vec<(String, String)>,
@@ -85,7 +84,6 @@ async fn login_page(context: &PageContext, next: String, error: Option<&'static 
         is_private: context.page.origin.is_private(),
         is_new: first.administrators == 0,
         next,
-        t,
         frame,
     })
 }

@@ -314,7 +314,6 @@ fn compress(content: &[u8]) -> std::io::Result<Bytes> {
 #[template(path = "error.html")]
 struct ErrorPage {
     pub(crate) frame: Frame,
-    pub(crate) t: &'static Texts,
     pub(crate) heading: &'static str,
     pub(crate) message: String,
     /// Where the reader can log in.
@@ -336,8 +335,7 @@ fn error_page(context: &PageContext, error: &ApiError) -> Result<axum::response:
         tracing::warn!(status = status.as_u16(), error = format!("{cause:#}"), "could not show a page");
     }
     let login = (heading == t.login_required).then(|| login::address(&frame.address));
-    let html =
-        ErrorPage { frame, t, heading, message, login }.render().map_err(|error| internal_error().cause(error))?;
+    let html = ErrorPage { frame, heading, message, login }.render().map_err(|error| internal_error().cause(error))?;
     Ok((status, Html(html)).into_response())
 }
 

@@ -20,7 +20,6 @@ pub struct Question {
 #[template(path = "question.html")]
 struct QuestionPage<'a> {
     frame: Frame,
-    t: &'static Texts,
     question: &'a Question,
     fields: &'a [(&'a str, &'a str)],
 }
@@ -73,7 +72,6 @@ impl Question {
         if self.lines.is_empty() || self.answer() == confirmed {
             return None;
         }
-        let frame = Frame::new(context);
-        Some(page(&QuestionPage { t: frame.language.texts(), frame, question: self, fields }))
+        Some(page(&QuestionPage { frame: Frame::new(context), question: self, fields }))
     }
 }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame, query};
-use crate::web::texts::{Texts, fill};
+use crate::web::texts::fill;
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
 use own_account::{TokenForm, grants_text, show_token};
 use roadstead_api::accounts::{
@@ -56,7 +56,6 @@ fn routes_of(kind: AccountKind) -> Router {
 #[template(path = "accounts/accounts.html")]
 struct AccountsPage {
     frame: Frame,
-    t: &'static Texts,
     title: &'static str,
     /// `users` or `robots`.
     kind: &'static str,
@@ -101,7 +100,7 @@ async fn list(
     let t = frame.language.texts();
     let is_user = kind == AccountKind::User;
     let title = if is_user { t.users } else { t.robots };
-    page(&AccountsPage { title, kind: plural(kind), is_user, rows: accounts, next, t, frame })
+    page(&AccountsPage { title, kind: plural(kind), is_user, rows: accounts, next, frame })
 }
 
 async fn end_session(
@@ -117,7 +116,6 @@ async fn end_session(
 #[template(path = "accounts/account_details.html")]
 struct AccountDetailsPage {
     frame: Frame,
-    t: &'static Texts,
     kind: &'static str,
     is_user: bool,
     account: Account,
@@ -140,8 +138,6 @@ async fn details(context: &PageContext, kind: AccountKind, name: String) -> Page
     } else {
         Vec::new()
     };
-    let frame = Frame::new(context);
-    let t = frame.language.texts();
     for token in &mut tokens {
         token.expires = token.expires.take().into_iter().chain(account.expires.clone()).min();
     }
@@ -155,8 +151,7 @@ async fn details(context: &PageContext, kind: AccountKind, name: String) -> Page
         tokens,
         action: format!("/-/{}/{}/tokens/delete", plural(kind), account.name),
         account,
-        t,
-        frame,
+        frame: Frame::new(context),
     })
 }
 
@@ -280,14 +275,12 @@ async fn create_robot_token(
 #[template(path = "accounts/groups.html")]
 struct GroupsPage {
     frame: Frame,
-    t: &'static Texts,
     groups: Vec<Group>,
 }
 
 async fn groups(context: PageExtension) -> PageResult {
     let groups = context.call(ListGroups {}).await?.groups;
-    let frame = Frame::new(&context);
-    page(&GroupsPage { t: frame.language.texts(), groups, frame })
+    page(&GroupsPage { groups, frame: Frame::new(&context) })
 }
 
 #[derive(Deserialize)]

@@ -39,7 +39,6 @@ struct AuditParameters {
 #[template(path = "audit/audit.html")]
 struct AuditPage {
     frame: Frame,
-    t: &'static Texts,
     filter: AuditParameters,
     rows: Vec<AuditRecord>,
     next: Option<String>,
@@ -58,8 +57,6 @@ async fn list(context: PageExtension, Query(parameters): Query<AuditParameters>)
         .map_err(|_| invalid_field("this is not the name of a repository"))?;
     let wanted = ListAudit { order, limit: Limit(PAGE_ROWS), repository: name, who: given(who).map(str::to_owned) };
     let found = context.call(wanted).await?;
-    let frame = Frame::new(&context);
-    let t = frame.language.texts();
     let next = found.next.map(|next| {
         query([
             ("repository", repository),
@@ -69,7 +66,7 @@ async fn list(context: PageExtension, Query(parameters): Query<AuditParameters>)
             ("before", &next.to_string()),
         ])
     });
-    page(&AuditPage { rows: found.records, filter: parameters, next, t, frame })
+    page(&AuditPage { rows: found.records, filter: parameters, next, frame: Frame::new(&context) })
 }
 
 impl Texts {

@@ -41,7 +41,6 @@ pub struct ChangeParameters {
 #[template(path = "events/changes.html")]
 struct ChangesPage {
     frame: Frame,
-    t: &'static Texts,
     repository: Option<String>,
     /// The address and the title of the list without and with events about security, and whether it is shown.
     choices: [(String, &'static str, bool); 2],
@@ -108,7 +107,7 @@ pub async fn list(context: PageExtension, Query(query): Query<ChangeParameters>)
     let next = next.map(|next| link(query.security, &next.to_string()));
     let choices = [(false, t.security.only_tags), (true, t.security.with_events)]
         .map(|(security, title)| (link(security, ""), title, security == query.security));
-    page(&ChangesPage { t, repository: name.map(str::to_owned), choices, rows, next, frame })
+    page(&ChangesPage { repository: name.map(str::to_owned), choices, rows, next, frame })
 }
 
 /// Whether the reader can revert changes in a repository. The index decides again.
@@ -220,7 +219,6 @@ fn cause_text(t: &Texts, cause: Option<String>, who: Option<&str>) -> Option<Str
 #[template(path = "events/history.html")]
 struct HistoryPage {
     frame: Frame,
-    t: &'static Texts,
     name: String,
     tag: String,
     repository_address: String,
@@ -271,7 +269,6 @@ pub async fn history(context: PageExtension, Path(text): Path<String>) -> PageRe
         repository_address: repository_address(&repository),
         name: repository.to_string(),
         tag: tag.to_string(),
-        t,
         frame,
     })
 }

@@ -37,12 +37,7 @@ impl ResourcePages for Mirrors {
 
     fn list_page(context: &PageContext, mirrors: Vec<NamedMirror>) -> PageResult {
         let frame = Frame::new(context);
-        page(&MirrorsPage {
-            t: frame.language.texts(),
-            mirrors,
-            editor: editor::of_preset::<Self>(context, &frame)?,
-            frame,
-        })
+        page(&MirrorsPage { mirrors, editor: editor::of_preset::<Self>(context, &frame)?, frame })
     }
 
     async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
@@ -61,7 +56,6 @@ impl ResourcePages for Mirrors {
 #[template(path = "mirrors/mirrors.html")]
 struct MirrorsPage {
     frame: Frame,
-    t: &'static Texts,
     mirrors: Vec<NamedMirror>,
     editor: String,
 }

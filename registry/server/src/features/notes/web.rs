@@ -56,7 +56,6 @@ impl ShownNotes {
 #[template(path = "notes/notes.html")]
 struct NotesPage {
     frame: Frame,
-    t: &'static Texts,
     name: String,
     notes: NotesBody,
 }
@@ -65,7 +64,7 @@ async fn form(context: PageExtension, Path(text): Path<String>) -> PageResult {
     let repository: RepositoryName = parse_address(&text)?;
     let frame = Frame::in_repository(&context, &repository).await?;
     let notes = context.call(GetNotes { image: ImageName { repository, tag: None, digest: None } }).await?;
-    page(&NotesPage { t: frame.language.texts(), name: text, notes, frame })
+    page(&NotesPage { name: text, notes, frame })
 }
 
 async fn save(context: PageExtension, Path(text): Path<String>, Form(mut change): Form<NoteChange>) -> PageResult {

@@ -6,7 +6,6 @@ use axum::routing::get;
 use roadstead_api::overview::describe;
 
 use crate::web::frame::Frame;
-use crate::web::texts::Texts;
 use crate::web::{PageExtension, PageResult, page};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview};
 use roadstead_api::text::Translated;
@@ -34,7 +33,6 @@ struct Line {
 #[template(path = "overview/overview.html")]
 struct OverviewPage {
     frame: Frame,
-    t: &'static Texts,
     sections: Vec<(&'static str, Vec<Line>)>,
 }
 
@@ -56,5 +54,5 @@ async fn show(context: PageExtension) -> PageResult {
             findings.iter().map(|finding| line(describe(finding).0, Some(finding))).collect(),
         ));
     }
-    page(&OverviewPage { frame, t, sections })
+    page(&OverviewPage { frame, sections })
 }

@@ -7,7 +7,6 @@ use serde::Deserialize;
 
 use crate::web::forms::{given, go_to, invalid_field};
 use crate::web::frame::{Done, Frame};
-use crate::web::texts::Texts;
 use crate::web::{PageError, PageExtension, PageResult, page};
 use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas, Share};
 use roadstead_api::resource::Resource;
@@ -36,7 +35,6 @@ pub struct QuotaRow {
 #[template(path = "quotas/quotas.html")]
 struct QuotasPage {
     frame: Frame,
-    t: &'static Texts,
     rows: Vec<QuotaRow>,
 }
 
@@ -62,8 +60,7 @@ pub fn rows_of(mut quota: NamedQuota) -> Vec<QuotaRow> {
 
 async fn quotas(context: PageExtension) -> PageResult {
     let quotas = context.call(Quotas::list()).await?.0;
-    let frame = Frame::new(&context);
-    page(&QuotasPage { t: frame.language.texts(), rows: quotas.into_iter().flat_map(rows_of).collect(), frame })
+    page(&QuotasPage { rows: quotas.into_iter().flat_map(rows_of).collect(), frame: Frame::new(&context) })
 }
 
 #[derive(Deserialize)]

@@ -57,7 +57,7 @@ impl ResourcePages for Retentions {
         let frame = Frame::new(context);
         let t = context.texts();
         let editor = editor::of_spec::<Self>(&frame, &named.name, &named.definition)?;
-        page(&RetentionPage { frame, t, retention: named, editor, report: render_report(t, report, false)? })
+        page(&RetentionPage { frame, retention: named, editor, report: render_report(t, report, false)? })
     }
 }
 
@@ -65,7 +65,6 @@ impl ResourcePages for Retentions {
 #[template(path = "retention/retention.html")]
 struct RetentionPage {
     frame: Frame,
-    t: &'static Texts,
     retention: NamedRetention,
     editor: String,
     report: String,

@@ -10,7 +10,6 @@ use super::api::date;
 use super::plot::Plot;
 use crate::web::forms::given;
 use crate::web::frame::{Frame, query};
-use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page, parse_address};
 use roadstead_api::parameters::Limit;
 use roadstead_api::statistics::{
@@ -39,7 +38,6 @@ struct UsageParameters {
 #[template(path = "statistics/usage.html")]
 struct UsagePage<'p> {
     frame: Frame,
-    t: &'static Texts,
     pattern: &'p str,
     days: u64,
     sort: &'static str,
@@ -107,7 +105,6 @@ async fn show(context: PageExtension, path: Option<Path<String>>, Query(wanted):
     let plots = [pulls, Plot::new(t.size_by_day, &dates, |date| Some(on(date)?.bytes), display_size)];
     page(&UsagePage {
         frame,
-        t,
         pattern: text,
         days: length,
         sort: order.into_str(),

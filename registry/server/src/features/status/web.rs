@@ -5,7 +5,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 
 use crate::web::frame::{Frame, Moment};
-use crate::web::texts::{Texts, fill};
+use crate::web::texts::fill;
 use crate::web::{PageExtension, PageResult, page};
 use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
 use roadstead_config::{Config, StorageKind};
@@ -34,7 +34,6 @@ struct BackupRow {
 #[template(path = "status/registry.html")]
 struct RegistryPage {
     frame: Frame,
-    t: &'static Texts,
     /// Names and values.
     facts: Vec<(&'static str, String)>,
     nodes: Vec<NodeRow>,
@@ -86,7 +85,6 @@ async fn show(Extension(context): PageExtension) -> PageResult {
         facts,
         nodes: status.nodes.into_iter().map(node).collect(),
         backups: status.backups.into_iter().map(backup).collect(),
-        t,
         frame,
     })
 }

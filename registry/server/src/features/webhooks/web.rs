@@ -9,7 +9,7 @@ use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame};
-use crate::web::texts::{Language, Texts};
+use crate::web::texts::Language;
 use crate::web::{PageContext, PageError, PageExtension, PageResult, if_enabled, page};
 use roadstead_api::text::Translated;
 use roadstead_api::text::translated;
@@ -49,7 +49,7 @@ impl ResourcePages for Webhooks {
             if_enabled(context.call(ListDeliveries { name: webhook.name.clone() }).await.map(|list| list.deliveries))?;
         let frame = Frame::new(context);
         let editor = editor::of_spec::<Self>(&frame, &webhook.name, &webhook.definition)?;
-        page(&WebhookPage { t: frame.language.texts(), webhook, editor, deliveries, failures, frame })
+        page(&WebhookPage { webhook, editor, deliveries, failures, frame })
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
@@ -63,7 +63,6 @@ impl ResourcePages for Webhooks {
 #[template(path = "webhooks/webhook.html")]
 struct WebhookPage {
     frame: Frame,
-    t: &'static Texts,
     webhook: NamedWebhook,
     editor: String,
     deliveries: Vec<DeliveryBody>,

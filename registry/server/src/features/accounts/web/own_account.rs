@@ -9,7 +9,6 @@ use super::{IdForm, read_grants};
 use crate::api::{ApiContext, Handler, forbidden};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame, Moment};
-use crate::web::texts::Texts;
 use crate::web::{PageContext, PageError, PageExtension, PageResult, login, page};
 use roadstead_api::accounts::{NewPassword, SetPassword};
 use roadstead_api::grants::GrantBody;
@@ -43,7 +42,6 @@ pub fn grants_text(grants: &[GrantBody], separator: &str) -> String {
 #[template(path = "accounts/account.html")]
 struct AccountPage {
     frame: Frame,
-    t: &'static Texts,
     subject: String,
     groups: String,
     /// `None` for people whom the registry knows only while they are logged in.
@@ -98,9 +96,7 @@ async fn show(context: PageExtension) -> PageResult {
     let subject = reader.session.identity.subject.clone();
     let list = ListSessions { subject: subject.clone(), at: index.time() };
     let sessions = index.query(list).await?;
-    let frame = Frame::new(&context);
     page(&AccountPage {
-        t: frame.language.texts(),
         subject,
         groups: reader.session.identity.groups.iter().cloned().collect::<Vec<_>>().join(", "),
         tokens: tokens.map(|all| all.into_iter().map(Token::from).collect()),
@@ -109,7 +105,7 @@ async fn show(context: PageExtension) -> PageResult {
         login: login::address("/-/account"),
         sessions: sessions.into_iter().map(SessionBody::from).collect(),
         this_session: reader.session.id,
-        frame,
+        frame: Frame::new(&context),
     })
 }
 
@@ -167,7 +163,6 @@ impl TokenForm {
 #[template(path = "accounts/token.html")]
 struct TokenPage {
     frame: Frame,
-    t: &'static Texts,
     account: String,
     token: String,
     /// Empty if the token has all permissions of its account.
@@ -191,7 +186,6 @@ pub fn show_token(
     // Any name can be given for an OIDC user.
     let name = if issued.account.contains(':') { "token" } else { &issued.account };
     page(&TokenPage {
-        t: frame.language.texts(),
         login: format!("docker login {} --username {name}", frame.host),
         ci_login: format!("echo \"$TOKEN\" | docker login {} --username {name} --password-stdin", frame.host),
         account: issued.account.clone(),

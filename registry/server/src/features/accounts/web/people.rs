@@ -8,7 +8,6 @@ use serde::Deserialize;
 
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame, query};
-use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page};
 use roadstead_api::parameters::Limit;
 use roadstead_api::people::{
@@ -26,7 +25,6 @@ pub fn routes() -> Router {
 #[template(path = "accounts/people.html")]
 struct ExternalUsersPage {
     frame: Frame,
-    t: &'static Texts,
     rows: Vec<ExternalUserBody>,
     next: Option<String>,
     /// Whose sessions are shown.
@@ -51,8 +49,7 @@ async fn list(context: PageExtension, Query(parameters): Query<ExternalUserParam
     if !subject.is_empty() {
         sessions = context.call(ListSessions { subject: Some(subject.clone()) }).await?.sessions;
     }
-    let frame = Frame::new(&context);
-    page(&ExternalUsersPage { t: frame.language.texts(), rows: found.people, next, sessions, subject, frame })
+    page(&ExternalUsersPage { rows: found.people, next, sessions, subject, frame: Frame::new(&context) })
 }
 
 async fn delete(context: PageExtension, Form(form): Form<ExternalUserParameters>) -> PageResult {

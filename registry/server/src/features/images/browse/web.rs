@@ -149,7 +149,6 @@ pub async fn image(
 #[template(path = "images/browse/search.html")]
 struct SearchPage {
     frame: Frame,
-    t: &'static Texts,
     rows: Vec<SearchRow>,
     next: Option<String>,
 }
@@ -177,5 +176,5 @@ pub async fn search(context: PageExtension, Query(query): Query<ListParameters>)
         return Ok(Redirect::to(&only.address).into_response());
     }
     frame.search.clone_from(&query.q);
-    page(&SearchPage { t: frame.language.texts(), next: query.next(found.next), rows, frame })
+    page(&SearchPage { next: query.next(found.next), rows, frame })
 }

@@ -16,7 +16,6 @@ use crate::features::images::browse::web::use_lines;
 use crate::web::forms::{given, go_to, typed_image};
 use crate::web::frame::{Done, Frame, address, repository_address};
 use crate::web::questions::Question;
-use crate::web::texts::Texts;
 use crate::web::{PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves, Undo, UndoBody};
 use roadstead_api::preview::{PlannedChange, PreviewChange, first_names};
@@ -58,7 +57,6 @@ fn notice(done: Done, image: &str, result: ApiResult<Changes>) -> Result<Option<
 #[template(path = "images/changes/delete.html")]
 struct DeletePage {
     frame: Frame,
-    t: &'static Texts,
     image: String,
     address: String,
     is_tag: bool,
@@ -96,7 +94,6 @@ pub async fn confirm_deletion(context: PageExtension, Path(text): Path<String>) 
         freed: preview.freed.map(display_freed),
         tags,
         question,
-        t,
         address: address(&name),
         image: name.to_string(),
         is_tag,

@@ -9,7 +9,6 @@ use serde::Deserialize;
 use crate::features::scans::web::findings_table;
 use crate::web::forms::{Fields, given, go_to, typed_image};
 use crate::web::frame::{Frame, query};
-use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::comparison::{CompareImages, ComparedLayer, Comparison, LayerChange};
 use roadstead_api::scans::FindingBody;
@@ -34,7 +33,6 @@ struct Images {
 #[template(path = "images/comparison/comparison.html")]
 struct ComparisonPage {
     frame: Frame,
-    t: &'static Texts,
     images: Images,
     problem: Option<String>,
     found: Option<Comparison>,
@@ -45,10 +43,11 @@ struct ComparisonPage {
 impl ComparisonPage {
     /// What happened to a layer, its size, and its content.
     fn cells(&self, ComparedLayer { change, layer }: &ComparedLayer) -> (&'static str, String, String) {
+        let t = self.frame.language.texts();
         let change = match change {
-            LayerChange::Same => self.t.layer_same,
-            LayerChange::Removed => self.t.layer_removed,
-            LayerChange::Added => self.t.layer_added,
+            LayerChange::Same => t.layer_same,
+            LayerChange::Removed => t.layer_removed,
+            LayerChange::Added => t.layer_added,
         };
         (
             change,
@@ -89,7 +88,7 @@ async fn compare(context: PageExtension, Query(images): Query<Images>) -> PageRe
         }
     }
     let findings = findings(&frame, found.as_ref())?;
-    page(&ComparisonPage { t: frame.language.texts(), frame, images, problem, found, findings })
+    page(&ComparisonPage { frame, images, problem, found, findings })
 }
 
 /// Compares the last selected row of a table with the first, which is the newer one. Images are named by their highest versions.

@@ -9,7 +9,6 @@ use http::StatusCode;
 use crate::features::images::changes::web::changes;
 use crate::web::forms::{Fields, go_to};
 use crate::web::frame::{Done, Frame, query, repository_address};
-use crate::web::texts::Texts;
 use crate::web::{PageExtension, PageResult, page, parse_address};
 use roadstead_api::parameters::Only;
 use roadstead_api::selection::{DeleteSelection, PreviewSelection, Selection, SelectionPreview, Spared};
@@ -25,7 +24,6 @@ pub fn routes() -> Router {
 #[template(path = "images/selection/preview.html")]
 struct PreviewPage {
     frame: Frame,
-    t: &'static Texts,
     preview: SelectionPreview,
     freed: String,
     untagged: bool,
@@ -38,10 +36,11 @@ struct PreviewPage {
 
 impl PreviewPage {
     fn reason(&self, spared: &Spared) -> &'static str {
+        let t = self.frame.language.texts();
         match spared.reason {
-            SpareReason::Running => self.t.spared_running,
-            SpareReason::WriteOnce => self.t.spared_write_once,
-            SpareReason::Unknown => self.t.uses_incomplete,
+            SpareReason::Running => t.spared_running,
+            SpareReason::WriteOnce => t.spared_write_once,
+            SpareReason::Unknown => t.uses_incomplete,
         }
     }
 }
@@ -60,7 +59,7 @@ fn selection(form: &Fields) -> Selection {
 async fn delete(context: PageExtension, Path(name): Path<String>, Form(form): Form<Fields>) -> PageResult {
     let (repository, selection): (RepositoryName, _) = (parse_address(&name)?, selection(&form));
     let mut frame = Frame::in_repository(&context, &repository).await?;
-    let (t, untagged, has_changed) = (frame.language.texts(), selection.untagged, selection.expect.is_some());
+    let (untagged, has_changed) = (selection.untagged, selection.expect.is_some());
     let back = repository_address(&repository)
         + &query([("q", form.one("q")), ("untagged", if untagged { "true" } else { "" })]);
     if selection.expect.is_some() {
@@ -72,14 +71,5 @@ async fn delete(context: PageExtension, Path(name): Path<String>, Form(form): Fo
     let preview = context.send(PreviewSelection { repository }, selection).await?;
     let fields = form.0.into_iter().filter(|(name, _)| name != "expect").collect();
     frame.address.clone_from(&back);
-    page(&PreviewPage {
-        frame,
-        t,
-        freed: display_size(preview.freed_bytes),
-        preview,
-        untagged,
-        has_changed,
-        fields,
-        back,
-    })
+    page(&PreviewPage { frame, freed: display_size(preview.freed_bytes), preview, untagged, has_changed, fields, back })
 }

@@ -105,7 +105,6 @@ struct AccessAnswer {
 #[template(path = "policies/access.html")]
 struct AccessPage {
     frame: Frame,
-    t: &'static Texts,
     title: String,
     repositories: String,
     /// The repository, if there is only one.
@@ -216,7 +215,6 @@ async fn access_page(context: &PageContext, text: &str, subject: String, decisio
         verbs: Verb::VARIANTS.iter().copied().map(|verb| (verb.into_str(), t.verb_name(verb))).collect(),
         rows,
         decision,
-        t,
         frame,
     })
 }

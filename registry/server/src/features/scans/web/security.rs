@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::{Badge, if_available, is_advisory};
 use crate::web::forms::given;
 use crate::web::frame::{Frame, Moment, address, query};
-use crate::web::texts::{Texts, fill};
+use crate::web::texts::fill;
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page};
 use roadstead_api::parameters::Limit;
 use roadstead_api::preview::first_names;
@@ -44,7 +44,6 @@ enum Found {
 #[template(path = "scans/security.html")]
 struct SecurityPage {
     frame: Frame,
-    t: &'static Texts,
     search: Search,
     /// `None` below the feature level of scans.
     status: Option<ScanStatus>,
@@ -102,7 +101,7 @@ impl SecurityPage {
 
     /// The title of each, its value, and its parts.
     fn figures(&self, ScanStatus { images, coverage, .. }: &ScanStatus) -> Vec<(&'static str, String, String)> {
-        let t = &self.t.security;
+        let t = &self.frame.language.texts().security;
         let states = images.iter().filter(|(state, count)| **state != ScanState::Scanned && **count > 0);
         let states: Vec<_> = states.map(|(state, count)| format!("{}: {count}", t.of_state(*state))).collect();
         let unscanned = format!("{}{}", coverage.unscanned, if coverage.partial { "+" } else { "" });
@@ -140,6 +139,6 @@ pub async fn show(Extension(context): PageExtension, Query(search): Query<Search
         Ok(_) => Ok(None),
         Err(problem) => Err(problem.clone()),
     };
-    let (t, problem) = (frame.language.texts(), found.as_ref().err().cloned());
-    page(&SecurityPage { frame, t, search, status: status.ok(), problem, found: found.ok().flatten() })
+    let problem = found.as_ref().err().cloned();
+    page(&SecurityPage { frame, search, status: status.ok(), problem, found: found.ok().flatten() })
 }

@@ -34,7 +34,6 @@ const SHOWN_VERSIONS: usize = 10;
 #[template(path = "images/browse/image.html")]
 struct ImagePage<'p> {
     frame: Frame,
-    t: &'static Texts,
     name: &'p ImageName,
     wanted: &'p TabQuery,
     /// The content of the open tab. `None` for the overview.
@@ -75,6 +74,10 @@ fn kind_of(image: &ImageBody) -> ImageKind {
 }
 
 impl ImagePage<'_> {
+    fn texts(&self) -> &'static Texts {
+        self.frame.language.texts()
+    }
+
     fn is_container(&self) -> bool {
         kind_of(&self.image) == ImageKind::Image
     }
@@ -86,14 +89,14 @@ impl ImagePage<'_> {
     /// What it is, its size, and the image to which it is attached.
     fn facts(&self) -> (String, String, Option<String>) {
         (
-            kind(self.t, &self.image.summary),
+            kind(self.texts(), &self.image.summary),
             display_size(self.image.summary.size),
             self.image.subject.as_deref().map(short),
         )
     }
 
     fn scan(&self) -> Vec<Badge> {
-        self.image.summary.scan.iter().flat_map(|scan| Badge::of_scan(self.t, scan)).collect()
+        self.image.summary.scan.iter().flat_map(|scan| Badge::of_scan(self.texts(), scan)).collect()
     }
 
     fn commands(&self) -> Vec<String> {
@@ -112,7 +115,7 @@ impl ImagePage<'_> {
 
     /// The address and the title of each, and whether it is open.
     fn tabs(&self) -> Vec<(String, &'static str, bool)> {
-        let (t, open) = (self.t, if self.tab.is_some() { self.wanted.tab.as_str() } else { "" });
+        let (t, open) = (self.texts(), if self.tab.is_some() { self.wanted.tab.as_str() } else { "" });
         let all = [
             ("", t.overview),
             ("values", t.values),
@@ -160,7 +163,7 @@ impl ImagePage<'_> {
     fn attachment(&self, attached: &AttachmentBody) -> (String, String) {
         let kind = attached.artifact_type.as_deref().filter(|kind| !kind.is_empty());
         (
-            kind.map_or_else(|| short(&attached.digest), |kind| artifact_name(self.t, kind)),
+            kind.map_or_else(|| short(&attached.digest), |kind| artifact_name(self.texts(), kind)),
             attached.download_size.map(display_size).unwrap_or_default(),
         )
     }
@@ -236,7 +239,6 @@ pub async fn show(context: &PageContext, name: &ImageName, wanted: &TabQuery) ->
         pulled: usage.pulled.map(Moment::from),
         built: image.selected.as_ref().and_then(build_time).map(Moment::from),
         frame,
-        t,
         name,
         wanted,
         tab,

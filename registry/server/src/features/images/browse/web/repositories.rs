@@ -6,7 +6,6 @@ use axum::extract::{Path, Query};
 use super::team::{Panel, panels};
 use super::{ListParameters, kind_name};
 use crate::web::frame::{Frame, repository_address};
-use crate::web::texts::Texts;
 use crate::web::{PageContext, PageExtension, PageResult, markdown, page, parse_address};
 use roadstead_api::browse::{ListQuery, RepositoryBody};
 use roadstead_api::image_kind::ImageKind;
@@ -22,7 +21,6 @@ use roadstead_types::repository_name::RepositoryName;
 #[template(path = "images/browse/repositories.html")]
 struct RepositoriesPage<'p> {
     frame: Frame,
-    t: &'static Texts,
     team: Option<&'p str>,
     filter: &'p str,
     by_name: bool,
@@ -82,7 +80,6 @@ pub async fn show(context: &PageContext, team: Option<&RepositoryName>, query: &
     let image = format!("{}/{}alpine", frame.host, team.map(|team| format!("{team}/")).unwrap_or_default());
     let panels = if let Some(team) = team { panels(context, t, team).await? } else { Vec::new() };
     page(&RepositoriesPage {
-        t,
         team: team.map(RepositoryName::as_str),
         first_push: [
             "docker pull alpine".to_owned(),

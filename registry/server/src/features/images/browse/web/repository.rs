@@ -10,7 +10,7 @@ use crate::features::images::changes::web::deleted;
 use crate::features::notes::web::ShownNotes;
 use crate::features::scans::web::Badge;
 use crate::web::frame::{Frame, query, repository_address};
-use crate::web::texts::{Texts, fill};
+use crate::web::texts::fill;
 use crate::web::{PAGE_ROWS, PageContext, PageResult, page};
 use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};
 use roadstead_api::parameters::Limit;
@@ -24,7 +24,6 @@ use roadstead_types::image_name::ImageName;
 #[template(path = "images/browse/repository.html")]
 struct RepositoryPage<'p> {
     frame: Frame,
-    t: &'static Texts,
     name: String,
     address: String,
     filter: &'p str,
@@ -100,7 +99,6 @@ pub async fn show(context: &PageContext, image: &ImageName, parameters: &ListPar
     let rows: Vec<_> = rows.collect();
     let latest = found.images.iter().find(|image| image.tags.iter().any(|tag| tag.name == "latest"));
     page(&RepositoryPage {
-        t,
         name: name.to_string(),
         address: repository_address(name),
         filter: parameters.q.trim(),

@@ -8,7 +8,6 @@ use serde::Deserialize;
 
 use crate::features::events::web::person;
 use crate::web::frame::{Frame, Moment, query, repository_address};
-use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageError, PageExtension, PageResult, page, parse_address};
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::history::{DeletedManifestBody, ListDeleted};
@@ -28,7 +27,6 @@ const MAX_NAMES_PER_ROW: usize = 3;
 #[template(path = "images/changes/deleted.html")]
 struct DeletedPage {
     frame: Frame,
-    t: &'static Texts,
     name: String,
     repository_address: String,
     rows: Vec<DeletedRow>,
@@ -125,5 +123,5 @@ pub async fn list(
     };
     let rows: Vec<_> = newest.by_ref().take(PAGE_ROWS).map(row).collect();
     let next = newest.next().and(rows.last()).map(|last| query([("before", &last.position.to_string())]));
-    page(&DeletedPage { t, rows, next, repository_address: repository_address(&name), name: name.to_string(), frame })
+    page(&DeletedPage { rows, next, repository_address: repository_address(&name), name: name.to_string(), frame })
 }

@@ -11,7 +11,6 @@ use crate::api::Handler;
 use crate::web::forms::{go_to, invalid_field, time_field, typed_image};
 use crate::web::frame::{Done, Frame, query, repository_address};
 use crate::web::questions::Question;
-use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageExtension, PageResult, page, parse_address};
 use roadstead_api::history::{ListTagsAt, PastTag};
 use roadstead_api::images::{MoveTags, TagMoveBody, TagMoves};
@@ -29,12 +28,10 @@ pub fn routes() -> Router {
 #[template(path = "images/changes/promote.html")]
 struct PromotePage {
     frame: Frame,
-    t: &'static Texts,
 }
 
 async fn promote_form(context: PageExtension) -> PageResult {
-    let frame = Frame::new(&context);
-    page(&PromotePage { t: frame.language.texts(), frame })
+    page(&PromotePage { frame: Frame::new(&context) })
 }
 
 #[derive(Deserialize)]
@@ -73,7 +70,6 @@ async fn promote(context: PageExtension, Form(form): Form<PromoteForm>) -> PageR
 #[template(path = "images/changes/past.html")]
 struct PastPage {
     frame: Frame,
-    t: &'static Texts,
     name: String,
     repository_address: String,
     at: String,
@@ -101,7 +97,6 @@ async fn past(
         context.call(ListTagsAt { repository: name.clone(), at: moment, last, limit: Limit(PAGE_ROWS) }).await?;
     let frame = Frame::in_repository(&context, &name).await?;
     page(&PastPage {
-        t: frame.language.texts(),
         rows: found.tags,
         next: found.next.map(|last| query([("at", &at), ("last", &last)])),
         repository_address: repository_address(&name),
