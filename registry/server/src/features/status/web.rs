@@ -4,10 +4,10 @@ use askama::Template;
 use axum::routing::get;
 use axum::{Extension, Router};
 
-use crate::web::frame::{Frame, Moment};
+use crate::web::frame::Frame;
 use crate::web::texts::fill;
 use crate::web::{PageExtension, PageResult, page};
-use roadstead_api::status::{BackupBody, GetStatus, NodeBody};
+use roadstead_api::status::{GetStatus, NodeBody, StatusBody};
 use roadstead_config::{Config, StorageKind};
 use roadstead_store::disk_space::free_bytes;
 use roadstead_types::display::display_size;
@@ -16,30 +16,25 @@ pub fn routes() -> Router {
     Router::new().route("/-/registry", get(show))
 }
 
-struct NodeRow {
-    name: String,
-    is_leader: bool,
-    state: String,
-    version: String,
-    problem: Option<String>,
-}
-
-struct BackupRow {
-    name: String,
-    created: Moment,
-    expires: Option<Moment>,
-}
-
 #[derive(Template)]
 #[template(path = "status/registry.html")]
 struct RegistryPage {
     frame: Frame,
     /// Names and values.
     facts: Vec<(&'static str, String)>,
-    nodes: Vec<NodeRow>,
-    backups: Vec<BackupRow>,
-    version: String,
-    level: u32,
+    status: StatusBody,
+}
+
+impl RegistryPage {
+    /// Why a node is not up to date.
+    fn lag(&self, node: &NodeBody) -> Option<String> {
+        let t = self.frame.language.texts();
+        match node.behind {
+            None => Some(t.unreachable.to_owned()),
+            Some(0) => None,
+            Some(entries) => Some(fill(t.behind, &entries.to_string())),
+        }
+    }
 }
 
 /// The free space of a store that is a directory. Buckets have no limit.
@@ -63,28 +58,5 @@ async fn show(Extension(context): PageExtension) -> PageResult {
         (t.set_aside, display_size(storage.deleted_bytes)),
         (t.reclaimed, fill(t.objects, &storage.reclaimable_objects.to_string())),
     ];
-    let node = |node: NodeBody| NodeRow {
-        state: match node.behind {
-            None => t.unreachable.to_owned(),
-            Some(0) => String::new(),
-            Some(entries) => fill(t.behind, &entries.to_string()),
-        },
-        name: node.name,
-        is_leader: node.leader,
-        version: node.version.unwrap_or_default(),
-        problem: node.problem,
-    };
-    let backup = |backup: BackupBody| BackupRow {
-        name: backup.name,
-        created: backup.created.into(),
-        expires: backup.expires.map(Moment::from),
-    };
-    page(&RegistryPage {
-        version: status.version,
-        level: status.level,
-        facts,
-        nodes: status.nodes.into_iter().map(node).collect(),
-        backups: status.backups.into_iter().map(backup).collect(),
-        frame,
-    })
+    page(&RegistryPage { frame, facts, status })
 }
