@@ -23,7 +23,8 @@ use roadstead_types::repository_name::RepositoryName;
 pub use slash_redirect::corrected_path;
 
 /// What a client requests.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Action {
     /// `GET` or `POST /token`: the token service, which is not part of the distribution specification.
     IssueToken { post: bool },
@@ -153,30 +154,13 @@ impl Action {
         build(method, &route, &parameters)
     }
 
-    /// The name in metrics, logs and audit.
+    /// The name in metrics, logs and audit. Most are the name of the variant, so renaming one changes them.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::IssueToken { .. } => "issue_token",
             Self::Administer(operation) => operation.name(),
-            Self::OpenPage(_) => "open_page",
-            Self::CheckVersion => "check_version",
-            Self::ListRepositories { .. } => "list_repositories",
-            Self::GetBlob { head: false, .. } => "get_blob",
             Self::GetBlob { head: true, .. } => "head_blob",
-            Self::DeleteBlob { .. } => "delete_blob",
-            Self::StartUpload { .. } => "start_upload",
-            Self::UploadStatus { .. } => "upload_status",
-            Self::AppendUpload { .. } => "append_upload",
-            Self::FinishUpload { .. } => "finish_upload",
-            Self::CancelUpload { .. } => "cancel_upload",
-            Self::GetManifest { head: false, .. } => "get_manifest",
             Self::GetManifest { head: true, .. } => "head_manifest",
-            Self::PutManifest { .. } => "put_manifest",
-            Self::DeleteManifest { .. } => "delete_manifest",
-            Self::DeleteTag { .. } => "delete_tag",
-            Self::ListTags { .. } => "list_tags",
-            Self::TagHistory { .. } => "tag_history",
-            Self::ListReferrers { .. } => "list_referrers",
+            _ => self.into(),
         }
     }
 
