@@ -21,7 +21,7 @@ pub use handler::{ApiResult, Handler, ResourceHandler};
 use roadstead_api::endpoint::Permission;
 use roadstead_config::AnonymousAccess;
 use roadstead_core::admission::Admission;
-use roadstead_core::api_error::{ApiError, Code, bad_request};
+use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden};
 use roadstead_core::request_context::{RequestContext, denied};
 use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
@@ -337,10 +337,6 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
 
 pub(crate) fn missing(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
-}
-
-pub(crate) fn forbidden(message: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message)
 }
 
 pub(crate) fn conflict(message: impl Into<String>) -> ApiError {

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use http::header::{LINK, WWW_AUTHENTICATE};
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
 
 use super::action::Action;
 use super::mirror_names::canonical;
 use super::permission::{RequiredPermission, required_permission};
+use crate::api::missing;
 use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
-use roadstead_core::api_error::{ActionError, ApiError, Code, forbidden};
+use roadstead_core::api_error::{ActionError, ApiError, forbidden};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::mirror::GroupRoute;
 use roadstead_types::repository_name::{NameError, RepositoryName};
@@ -46,7 +47,7 @@ impl GroupRequest {
         let (asked, route) = (asked.clone(), group.defined.mirror.route(asked));
         group.counters.count_routed(route);
         let text = "no route of this group matches the repository; ask a registry administrator to add one";
-        let route = route.ok_or_else(|| ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, text))?;
+        let route = route.ok_or_else(|| missing(text))?;
         let name = routed(mirrors, route, &asked).map_err(ActionError::from)?;
         if let Some(repository) = action.repository_mut() {
             repository.clone_from(&name);

@@ -16,9 +16,10 @@ use http::{HeaderMap, StatusCode};
 use super::action::Action;
 use super::groups::GroupRequest;
 use super::permission::{RequiredPermission, required_permission};
+use crate::api::missing;
 use crate::features::mirrors::definitions::{ActiveMirror, ActiveMirrors};
 use roadstead_api::origin::{Host, Origin};
-use roadstead_core::api_error::{ActionError, ApiError, Code, forbidden};
+use roadstead_core::api_error::{ActionError, ApiError, forbidden};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::mirror::{DOCKER_HUB_ALIASES, DefinedMirror, split_mirror};
@@ -70,10 +71,6 @@ fn namespace<'m>(mirrors: &'m ActiveMirrors, text: &str, server: &roadstead_conf
         None if has_own_name => Namespace::Own,
         None => Namespace::Unknown,
     }
-}
-
-fn not_mirrored(text: String) -> ApiError {
-    ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, text)
 }
 
 /// The name of a repository of a mirror. The name of the mirror is not added twice.
@@ -154,10 +151,9 @@ pub fn resolve(
                 (target.mirror, target.namespace) = (Some(Arc::clone(named)), Some(text.into_owned()));
             }
             Namespace::Mirror(_) | Namespace::Unknown => {
-                return Err(not_mirrored(
+                return Err(missing(
                     "the registry in the parameter ns is not mirrored at this address; ask a registry administrator to add it as a \
-                     mirror, to the aliases of one, or to server.public_url"
-                        .into(),
+                     mirror, to the aliases of one, or to server.public_url",
                 ));
             }
         }
@@ -175,7 +171,7 @@ fn check(defined: &DefinedMirror, repository: &RepositoryName, verb: Verb) -> Re
     let (mirror, path) = (&defined.mirror, split_mirror(repository).map_or("", |(_, path)| path));
     match verb {
         Verb::Push if mirror.has_upstream() => Err(Refusal::Mirrored { mirror: defined.name.clone() }.into()),
-        Verb::Pull if mirror.has_upstream() && !mirror.includes(path) => Err(not_mirrored(format!(
+        Verb::Pull if mirror.has_upstream() && !mirror.includes(path) => Err(missing(format!(
             "the mirror {} does not include this repository; ask a registry administrator to add it",
             defined.name
         ))),

@@ -9,9 +9,10 @@ use http::{Method, Response, StatusCode};
 use super::action::{Action, PageRequest};
 use super::response::{self, HandlerResult};
 use super::{HandlerContext, access, blobs, conditions, gated, manifests, mirrored, pagination, referrers, tags};
+use crate::api::conflict;
 use crate::features::mirrors::blobs::BlobBody;
 use crate::features::replications::{CopyError, ReplicatedRepository, own_mark};
-use roadstead_core::api_error::{ApiError, Code, forbidden, internal_error};
+use roadstead_core::api_error::{ApiError, forbidden, internal_error};
 use roadstead_core::error_mapping;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::mirror::{GetRestriction, split_mirror};
@@ -35,7 +36,7 @@ pub fn refuse_own(call: &HandlerContext, sender: &HeaderValue) -> Result<(), Api
         return Ok(());
     }
     let text = "this address leads to the registry of the replication itself; give the source a host name of its own";
-    Err(ApiError::new(StatusCode::CONFLICT, Code::Denied, text))
+    Err(conflict(text))
 }
 
 /// A replication cannot read a restricted repository, since its copy would not be restricted. `HEAD` stays open, for pushing.

@@ -37,12 +37,12 @@ use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tower::ServiceExt;
 
-use crate::api::{ApiContext, Handler, forbidden};
+use crate::api::{ApiContext, Handler};
 pub use cookies::session as session_cookie;
 use cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
 use roadstead_api::origin::Origin;
-use roadstead_core::api_error::{ActionError, ApiError, internal_error};
+use roadstead_core::api_error::{ActionError, ApiError, forbidden, internal_error};
 use roadstead_core::push::receive::RequestBody;
 use roadstead_core::request_context::RequestContext;
 use roadstead_index::IndexError;

@@ -6,13 +6,13 @@ mod sessions;
 mod tokens;
 
 use crate::api::open_registry::has_administrator;
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, forbidden, missing};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use roadstead_api::accounts::{
     self as api, Account, ChangeAccountFields, FirstAdminBody, FirstOffer, NewAccount, NewPassword,
 };
 use roadstead_api::grants::grants;
 use roadstead_api::parameters::Limit;
-use roadstead_core::api_error::{ApiError, bad_request, internal_error};
+use roadstead_core::api_error::{ApiError, bad_request, forbidden, internal_error};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::messages::{
     AccessChange, AccountExpiry, AccountKind, AccountView, GetAccount, GetCredentials, GetFirstAdministratorStatus,

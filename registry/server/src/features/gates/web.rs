@@ -18,7 +18,7 @@ use roadstead_api::gates::{CheckImage, Gate, GateReport, GateResult, ReportGate,
 use roadstead_api::stored::{Named, StoredKind};
 use roadstead_api::text::Translated;
 use roadstead_api::text::translated;
-use roadstead_core::api_error::{ApiError, Code};
+use roadstead_core::api_error::{ApiError, forbidden};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::changes::EventOrder;
 use roadstead_protocol::gate::{GateMode, SecurityEventKind};
@@ -226,5 +226,5 @@ pub async fn last_refusal(context: &PageContext, image: &ImageName) -> Option<Ap
     let events = context.api().events(&query).await.ok()?.items;
     let last = events.into_iter().find(|event| event.digest.as_ref() == Some(&digest))?;
     let refusal = last.security.filter(|_| last.kind == SecurityEventKind::GateRefused.into_str())?;
-    Some(ApiError::new(StatusCode::FORBIDDEN, Code::Denied, format!("{image} {}", refusal.message)))
+    Some(forbidden(format!("{image} {}", refusal.message)))
 }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::api::handler::read;
-use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler, check_name, forbidden};
+use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler, check_name};
 use roadstead_api::policies::{self as api, NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
-use roadstead_core::api_error::{ApiError, bad_request};
+use roadstead_core::api_error::{ApiError, bad_request, forbidden};
 use roadstead_protocol::access::messages::{AccessChange, Explain, GetAccount, ListIssuers, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};

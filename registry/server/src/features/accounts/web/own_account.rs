@@ -6,7 +6,7 @@ use axum::{Form, Router};
 use serde::Deserialize;
 
 use super::{IdForm, read_grants};
-use crate::api::{ApiContext, Handler, forbidden};
+use crate::api::{ApiContext, Handler};
 use crate::web::forms::go_to;
 use crate::web::frame::{Done, Frame, Moment};
 use crate::web::{PageContext, PageError, PageExtension, PageResult, login, page};
@@ -14,7 +14,7 @@ use roadstead_api::accounts::{NewPassword, SetPassword};
 use roadstead_api::grants::GrantBody;
 use roadstead_api::people::SessionBody;
 use roadstead_api::tokens::{CreateToken, DeleteToken, IssuedToken, NewToken, Token};
-use roadstead_core::api_error::ApiError;
+use roadstead_core::api_error::{ApiError, forbidden};
 use roadstead_core::login::authenticate::session::RECENT_LOGIN_MS;
 use roadstead_core::request_context::{RequestContext, denied};
 use roadstead_protocol::access::caller::Denial;

@@ -12,12 +12,12 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::Instant;
 
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, forbidden, missing, parse};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing, parse};
 use crate::features::images::browse::api::reference_of;
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::images::{self as api, Changes, TagMoveBody, TagMoves, UndoBody};
 use roadstead_api::origin::Origin;
-use roadstead_core::api_error::{ApiError, Code, bad_request};
+use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden};
 use roadstead_core::request_context::denied;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Denial;

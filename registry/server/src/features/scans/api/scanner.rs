@@ -6,14 +6,14 @@ use bytes::Bytes;
 use http::StatusCode;
 
 use super::{compute, unreadable};
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, conflict, missing};
 use roadstead_api::scanner::{
     self as api, Claimed, Content, InventoryState, InventoryStep, MAX_PART_BYTES, PullToken, ReadImage, Requeued,
     RunningImages, SbomPage, ScanResult, ScanTask,
 };
 use roadstead_config::AnonymousAccess;
 use roadstead_core::admission::inventory::read_segments;
-use roadstead_core::api_error::{ApiError, Code, bad_request, internal_error};
+use roadstead_core::api_error::{bad_request, internal_error};
 use roadstead_core::login::bearer_token::{Claims, TokenScope};
 use roadstead_core::push::upload::{new_key, object_key};
 use roadstead_index::IndexError;
@@ -51,7 +51,7 @@ impl ApiContext<'_> {
         }
         Err(match error {
             IndexError::Refused { refusal: Refusal::Outdated, .. } => {
-                ApiError::new(StatusCode::CONFLICT, Code::Denied, "the lease has ended, or another scanner has it")
+                conflict("the lease has ended, or another scanner has it")
             }
             error => error.into(),
         })
