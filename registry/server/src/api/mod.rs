@@ -335,6 +335,11 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     check_new_name(what, name).map_err(bad_request)
 }
 
+/// Refuses a request that has problems, and names them all.
+pub(crate) fn refuse_problems(problems: &[String]) -> ApiResult {
+    if problems.is_empty() { Ok(()) } else { Err(bad_request(problems.join("; "))) }
+}
+
 pub(crate) fn missing(message: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
 }

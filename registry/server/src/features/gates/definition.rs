@@ -1,9 +1,8 @@
 //! Checks the definition of a gate against the registry: whether it can do what it says here, and at this feature level.
 
-use crate::api::{ApiContext, ApiResult};
+use crate::api::{ApiContext, ApiResult, refuse_problems};
 use roadstead_api::gates::{Gate, Signer};
 use roadstead_core::admission::rules::CompiledGate;
-use roadstead_core::api_error::bad_request;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
 /// What the index takes below [`DRAFT_LEVEL`].
@@ -35,8 +34,7 @@ async fn has_only_mirrors(context: ApiContext<'_>, gate: &Gate) -> bool {
 }
 
 pub async fn refuse_flaws(context: ApiContext<'_>, gate: &Gate) -> ApiResult {
-    let flaws = flaws(context, gate).await;
-    if flaws.is_empty() { Ok(()) } else { Err(bad_request(flaws.join("; "))) }
+    refuse_problems(&flaws(context, gate).await)
 }
 
 /// Processes of 0.3 admit nothing while a gate is stored that they cannot read.

@@ -1,6 +1,6 @@
 //! API operations on trusted issuers of tokens, such as OpenID providers and CI systems.
 
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, refuse_problems};
 use roadstead_api::issuers::{self as api, Issuers, NamedIssuer};
 use roadstead_config::input::pem;
 use roadstead_core::api_error::bad_request;
@@ -19,10 +19,7 @@ impl ResourceHandler for Issuers {
             *ca = pem::inline_certificates(ca).map_err(|reason| bad_request(format!("ca: {reason}")))?;
         }
         let before = context.index.query(ListIssuers).await?.into_iter().find(|view| view.name == name);
-        let problems = issuer_name_problems(&issuer, before.as_ref().map(|view| &view.issuer));
-        if !problems.is_empty() {
-            return Err(bad_request(problems.join("; ")));
-        }
+        refuse_problems(&issuer_name_problems(&issuer, before.as_ref().map(|view| &view.issuer)))?;
         context.change(AccessChange::PutIssuer { name: name.to_owned(), issuer }).await?;
         Self::find(context, name).await
     }

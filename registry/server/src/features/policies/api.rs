@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::api::handler::read;
-use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler, check_name};
+use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler, check_name, refuse_problems};
 use roadstead_api::policies::{self as api, NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, bad_request, forbidden};
@@ -60,7 +60,7 @@ impl ResourceHandler for Policies {
 async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, ApiError> {
     let issuers = context.index.query(ListIssuers).await?;
     let issuer_groups = assigned_groups(issuers.iter().map(|view| &view.issuer));
-    check_names(policy, &issuer_groups)?;
+    refuse_problems(&policy_name_problems(policy, &issuer_groups))?;
     let subjects: BTreeSet<_> =
         policy.rules.iter().flat_map(|rule| &rule.subjects).map(SubjectPattern::as_str).collect();
     let unknown = unknown_subjects(&subjects, |kind| issuers.iter().any(|issuer| issuer.name == kind)).map(|subject| {
@@ -85,11 +85,6 @@ pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<Strin
     };
     context.change_if_current(AccessChange::EditPolicy(Box::new(edit))).await?;
     Ok(warnings)
-}
-
-fn check_names(policy: &Policy, issuer_groups: &BTreeSet<String>) -> Result<(), ApiError> {
-    let problems = policy_name_problems(policy, issuer_groups);
-    if problems.is_empty() { Ok(()) } else { Err(bad_request(problems.join("; "))) }
 }
 
 /// Subjects whose prefix is unknown: probably a typo, or their issuer does not exist yet.
