@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::definition;
-use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api::{ApiContext, ApiResult, Handler};
 use roadstead_api::gates::{self as api, Check, Gate, GateReport, ReportedTag, Signers};
 use roadstead_core::admission::Subject;
 use roadstead_core::admission::evaluation::one_line;
@@ -12,7 +12,7 @@ use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::gate::GateMode;
-use roadstead_protocol::query::{GetManifest, ListRepositories, ListTags};
+use roadstead_protocol::query::{ListRepositories, ListTags};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
@@ -26,9 +26,7 @@ impl ApiContext<'_> {
     /// The digest of an image that its repository has, and the caller can pull.
     async fn existing(&self, image: &ImageName) -> ApiResult<Digest> {
         self.check_level(RELEASE_0_3_LEVEL).await?;
-        let (repository, reference) = (image.repository.clone(), Reference::Digest(self.resolve(image).await?));
-        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
-        Ok(self.query(query).await?.into_option().ok_or_else(|| missing(format!("there is no image {image}")))?.digest)
+        self.stored_digest(image, Reference::Digest(self.resolve(image).await?)).await
     }
 }
 
@@ -95,8 +93,9 @@ impl Handler for api::ReportGate {
                 for tag in context.index.query(query).await?.into_iter().flat_map(|page| page.items) {
                     let is_guarded = gate.scope.pulls || (!is_pull && gate.scope.guards(repository, &tag));
                     let image = ImageName { repository: repository.clone(), tag: Some(tag.clone()), digest: None };
+                    // A tag may have been deleted after it was listed.
                     if is_guarded
-                        && let Some(digest) = context.resolve(&image).await.map(Some).or_else(ignore_missing)?
+                        && let Some(digest) = context.current(&image).await?
                         && let subject =
                             (Subject { is_pull, is_awaited: false, ..Subject::new(repository.clone(), digest) })
                         && !context.admission().is_exempt(&subject, Some(&tag)).await?
@@ -129,11 +128,6 @@ impl Handler for api::ReportGate {
             }
         }
     }
-}
-
-/// For a tag that was deleted after it was listed.
-fn ignore_missing(error: roadstead_core::api_error::ApiError) -> ApiResult<Option<Digest>> {
-    if error.status == http::StatusCode::NOT_FOUND { Ok(None) } else { Err(error) }
 }
 
 impl Handler for api::GetSigners {

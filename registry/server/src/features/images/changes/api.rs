@@ -74,17 +74,15 @@ impl ApiContext<'_> {
         if let Reference::Digest(digest) = reference {
             return Ok(digest);
         }
-        let query = GetManifest {
-            repository: image.repository.clone(),
-            reference,
-            bytes: false,
-            cached_digest: None,
-            allow_stale: false,
-        };
-        match self.query(query).await? {
-            Lookup::Here(manifest) => Ok(manifest.digest),
-            Lookup::Nothing | Lookup::NoRepository => Err(missing(format!("there is no image {image}"))),
-        }
+        self.stored_digest(image, reference).await
+    }
+
+    /// The digest of a manifest in the repository of `image`, which the error names.
+    pub(crate) async fn stored_digest(&self, image: &ImageName, reference: Reference) -> ApiResult<Digest> {
+        let repository = image.repository.clone();
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        let found = self.query(query).await?.into_option();
+        Ok(found.ok_or_else(|| missing(format!("there is no image {image}")))?.digest)
     }
 
     /// Where the tag of a move points before it.

@@ -85,7 +85,7 @@ impl ApiContext<'_> {
     }
 
     /// Where a tag points. `None` if it does not exist.
-    async fn current(&self, tag: &ImageName) -> Result<Option<Digest>, ApiError> {
+    pub(crate) async fn current(&self, tag: &ImageName) -> Result<Option<Digest>, ApiError> {
         match self.resolve(tag).await {
             Err(error) if error.status == StatusCode::NOT_FOUND => Ok(None),
             found => found.map(Some),
