@@ -21,7 +21,7 @@ pub use handler::{ApiResult, Handler, ResourceHandler};
 use roadstead_api::endpoint::Permission;
 use roadstead_config::AnonymousAccess;
 use roadstead_core::admission::Admission;
-use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden};
+use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden, internal_error};
 use roadstead_core::request_context::{RequestContext, denied};
 use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
@@ -329,6 +329,11 @@ impl AccountPages {
         (self.last, self.is_done) = (page.items.last().map(|account| account.name.clone()), !page.more);
         Ok(Some(page.items))
     }
+}
+
+/// Runs work that would block the runtime.
+pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
 }
 
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {

@@ -6,7 +6,7 @@ mod sessions;
 mod tokens;
 
 use crate::api::open_registry::has_administrator;
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, compute, missing};
 use roadstead_api::accounts::{
     self as api, Account, ChangeAccountFields, FirstAdminBody, FirstOffer, NewAccount, NewPassword,
 };
@@ -230,9 +230,7 @@ async fn run_hash(
 ) -> ApiResult<PasswordHash> {
     let hashed = match context.by {
         RequestOrigin::Client(request) => request.app.auth.run_password_hash(request.client_address(), hash).await?,
-        RequestOrigin::HostAdministrator => {
-            tokio::task::spawn_blocking(hash).await.map_err(|error| internal_error().cause(error))?
-        }
+        RequestOrigin::HostAdministrator => compute(hash).await?,
     };
     hashed.map_err(|error| match error {
         SecretError::Length | SecretError::Bcrypt => bad_request(error.to_string()),

@@ -6,13 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::web::gate_patterns;
-use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api::{ApiContext, ApiResult, Handler, compute};
 use roadstead_api::exceptions::{CheckExceptions, ExceptionChecks, ExceptionNames, GetPublicUrls, PublicUrls};
 use roadstead_core::admission::exceptions::sboms::Needs;
 use roadstead_core::admission::exceptions::{CompiledException, Exceptions};
 use roadstead_core::admission::inventory::Findings;
 use roadstead_core::admission::rules::Rules;
-use roadstead_core::api_error::internal_error;
 use roadstead_core::request_context::denied;
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
@@ -194,7 +193,7 @@ impl Search<'_> {
             }
             all
         };
-        tokio::task::spawn_blocking(search).await.map_err(|error| internal_error().cause(error))
+        compute(search).await
     }
 
     fn match_at(

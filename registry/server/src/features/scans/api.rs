@@ -7,7 +7,7 @@ mod wanted;
 use roadstead_api::scans::is_platform;
 use serde_json::value::RawValue;
 
-use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api::{ApiContext, ApiResult, Handler, compute, missing};
 use roadstead_api::scans::{
     self as api, Coverage, FindingBody, ImageFindings, PlatformFindings, Sbom, ScanProblem, ScanStatus, ScanSummaryBody,
 };
@@ -143,10 +143,6 @@ fn advice(status: &queries::ScanStatus, level: u32) -> Vec<String> {
 fn reason(scan: &PlatformScan) -> Option<String> {
     let assessed = || scan.counts.and_then(|_| scan.assessment.clone().unwrap_or_else(Assessment::outdated).reason);
     scan.reason.clone().or_else(assessed)
-}
-
-async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
 }
 
 /// The error for an object that the store does not return.

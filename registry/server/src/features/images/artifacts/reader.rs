@@ -10,8 +10,8 @@ use futures::TryStreamExt;
 use http::StatusCode;
 use tokio::time::timeout;
 
-use crate::api::{ApiContext, ApiResult};
-use roadstead_core::api_error::{ApiError, Code, internal_error};
+use crate::api::{ApiContext, ApiResult, compute};
+use roadstead_core::api_error::{ApiError, Code};
 use roadstead_core::fair_semaphore::{FairPermit, FairSemaphore, client_network};
 use roadstead_protocol::query::{GetBlob, GetManifest};
 use roadstead_store::blob_reader;
@@ -163,6 +163,6 @@ impl<'r> Reader<'r> {
     /// Works on another thread. That goes on when the client leaves, so it holds the permit too.
     pub async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
         let permit = Arc::clone(&self.permit);
-        tokio::task::spawn_blocking(move || (work(), permit).0).await.map_err(|error| internal_error().cause(error))
+        compute(move || (work(), permit).0).await
     }
 }

@@ -5,9 +5,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Overall;
 use super::wanted::{Match, Wanted};
-use super::{Overall, compute};
-use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api::{ApiContext, ApiResult, Handler, compute};
 use roadstead_api::scans::{
     self as api, Affected, AffectedImage, AffectedPackage, RunningAdvisory, RunningFindings, SimilarPackage,
 };

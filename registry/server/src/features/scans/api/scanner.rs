@@ -5,8 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::StatusCode;
 
-use super::{compute, unreadable};
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, conflict, missing};
+use super::unreadable;
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, compute, conflict, missing};
 use roadstead_api::scanner::{
     self as api, Claimed, Content, InventoryState, InventoryStep, MAX_PART_BYTES, PullToken, ReadImage, Requeued,
     RunningImages, SbomPage, ScanResult, ScanTask,
