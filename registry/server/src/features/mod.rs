@@ -35,6 +35,8 @@ use tokio_util::sync::CancellationToken;
 use crate::web;
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::mirrors::Mirrors;
 use roadstead_api::stored::Stored;
 use roadstead_config::Config;
 use roadstead_core::workers::{GAUGE_INTERVAL, repeat};
@@ -55,8 +57,6 @@ fn web_routes() -> Router {
         images::comparison::web::routes(),
         events::web::routes(),
         images::changes::web::routes(),
-        issuers::web::routes(),
-        mirrors::web::routes(),
         notes::web::routes(),
         overview::web::routes(),
         policies::web::routes(),
@@ -68,6 +68,8 @@ fn web_routes() -> Router {
         statistics::web::routes(),
         status::web::routes(),
         webhooks::web::routes(),
+        web::documents::routes::<Issuers>(),
+        web::documents::routes::<Mirrors>(),
         web::documents::routes::<Stored<Exception>>(),
         web::documents::routes::<Stored<Gate>>(),
     ];

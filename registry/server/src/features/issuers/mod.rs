@@ -2,4 +2,4 @@
 
 mod api;
 mod form;
-pub(crate) mod web;
+mod web;

@@ -1,15 +1,9 @@
 //! The pages of trusted issuers.
 
-use axum::Router;
-
+use crate::web::documents::ResourcePages;
 use crate::web::documents::fields::{Field, Preset};
-use crate::web::documents::{self, ResourcePages};
 use crate::web::texts::Language;
 use roadstead_api::issuers::{Issuers, NamedIssuer};
-
-pub fn routes() -> Router {
-    documents::routes::<Issuers>()
-}
 
 impl ResourcePages for Issuers {
     const PRESETS: &[Preset] = super::form::PRESETS;

@@ -27,7 +27,7 @@ mod sources;
 mod transfer;
 mod unlisted;
 mod upstream_body;
-pub(crate) mod web;
+mod web;
 
 use std::sync::Arc;
 use std::time::Duration;

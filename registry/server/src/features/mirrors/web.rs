@@ -1,7 +1,6 @@
 //! The pages of mirrors. Their list shows the usage.
 
 use askama::Template;
-use axum::Router;
 
 use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
@@ -13,10 +12,6 @@ use roadstead_api::mirrors::{CheckMirror, Mirrors, NamedMirror};
 use roadstead_api::text::Translated;
 use roadstead_api::text::translated;
 use roadstead_types::display::display_size;
-
-pub fn routes() -> Router {
-    documents::routes::<Mirrors>()
-}
 
 impl ResourcePages for Mirrors {
     const PRESETS: &[Preset] = super::form::PRESETS;

@@ -27,9 +27,7 @@ pub(crate) trait StoredPages: StoredKind {
         async { Err(not_found()) }
     }
 
-    fn details(_: &PageContext, _: &Named<Self>) -> impl Future<Output = Result<String, PageError>> + Send {
-        async { Ok(String::new()) }
-    }
+    fn details(context: &PageContext, named: &Named<Self>) -> impl Future<Output = Result<String, PageError>> + Send;
 }
 
 #[derive(Template)]
