@@ -10,7 +10,7 @@ use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
 use super::action::Action;
-use super::dns_rebinding::{self, CredentialState, HostDecision};
+use super::dns_rebinding;
 use super::permission::{RequiredPermission, required_permission};
 use crate::web::session_cookie;
 use roadstead_api::origin::Origin;
@@ -52,26 +52,17 @@ pub async fn identify(
 ) -> Result<Authentication, AuthError> {
     let connection = &source.connection;
     let everyone = app.config.access.anonymous_access();
-    let authenticated = app.auth.authenticate(&app.index, credentials, everyone, connection.peer.ip()).await;
+    let mut identified = app.auth.authenticate(&app.index, credentials, everyone, connection.peer.ip()).await?;
     // Credentials in the request take precedence over the client certificate.
     let certificate = connection.certificate.as_ref().filter(|_| matches!(credentials, Credentials::None));
-    let login = match &authenticated {
-        Err(AuthError::Wrong) => CredentialState::Wrong,
-        Ok(authenticated) if authenticated.caller.subject.is_none() && certificate.is_none() => CredentialState::None,
-        _ => CredentialState::Right,
-    };
-    let decision = dns_rebinding::check_host(login, app.config.access.anonymous.is_some(), source.is_host_ours);
-    if decision == HostDecision::Unauthorized {
-        return Err(AuthError::Wrong);
-    }
-    let mut identified = authenticated?;
-    if decision == HostDecision::WithoutDefault {
+    let is_identified = identified.caller.subject.is_some() || certificate.is_some();
+    if dns_rebinding::loses_default(is_identified, app.config.access.anonymous.is_some(), source.is_host_ours) {
         identified.caller.everyone = AnonymousAccess::Nothing;
     }
     if let Some(name) = certificate {
         identified.caller.subject = Some(format!("certificate:{name}"));
     }
-    if identified.caller.subject.is_some() {
+    if is_identified {
         connection.is_known.store(true, Ordering::Relaxed);
     }
     Ok(identified)
