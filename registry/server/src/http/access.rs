@@ -5,14 +5,14 @@
 
 use std::sync::atomic::Ordering;
 
-use http::header::{AUTHORIZATION, HeaderName, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
 use super::action::Action;
 use super::dns_rebinding;
 use super::permission::{RequiredPermission, required_permission};
-use crate::web::session_cookie;
+use crate::web::{FETCH_SITE, session_cookie};
 use roadstead_api::origin::Origin;
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, forbidden};
@@ -41,8 +41,6 @@ pub(super) fn session_of(action: &Action, headers: &HeaderMap, source: &RequestS
 /// The maximum number of attempts to authorize a request when the cached result of a password check is out of date each
 /// time.
 pub const MAX_AUTH_ATTEMPTS: u32 = 3;
-
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Identifies the caller of a request.
 pub async fn identify(

@@ -57,7 +57,7 @@ const MAX_FORM_BYTES: usize = 64 << 10;
 /// Shorter pages are not compressed.
 const MIN_COMPRESSED_BYTES: usize = 1 << 10;
 
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+pub const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// The headers of each page. Nothing is loaded from elsewhere, and no other page can contain this one.
 const PAGE_HEADERS: [(&str, &str); 4] = [
