@@ -21,7 +21,7 @@ pub use handler::{ApiResult, Handler, ResourceHandler};
 use roadstead_api::endpoint::Permission;
 use roadstead_config::AnonymousAccess;
 use roadstead_core::admission::Admission;
-use roadstead_core::api_error::{ApiError, Code, bad_request};
+use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden, internal_error};
 use roadstead_core::request_context::{RequestContext, denied};
 use roadstead_index::state::query::RepositoryQuery;
 use roadstead_index::{Index, IndexError};
@@ -331,16 +331,22 @@ impl AccountPages {
     }
 }
 
+/// Runs work that would block the runtime.
+pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> ApiResult<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| internal_error().cause(error))
+}
+
 pub(crate) fn check_name(what: &str, name: &str) -> Result<(), ApiError> {
     check_new_name(what, name).map_err(bad_request)
 }
 
-pub(crate) fn missing(message: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
+/// Refuses a request that has problems, and names them all.
+pub(crate) fn refuse_problems(problems: &[String]) -> ApiResult {
+    if problems.is_empty() { Ok(()) } else { Err(bad_request(problems.join("; "))) }
 }
 
-pub(crate) fn forbidden(message: impl Into<String>) -> ApiError {
-    ApiError::new(StatusCode::FORBIDDEN, Code::Denied, message)
+pub(crate) fn missing(message: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, Code::NameUnknown, message)
 }
 
 pub(crate) fn conflict(message: impl Into<String>) -> ApiError {

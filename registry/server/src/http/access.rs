@@ -5,14 +5,14 @@
 
 use std::sync::atomic::Ordering;
 
-use http::header::{AUTHORIZATION, HeaderName, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use http::{HeaderMap, StatusCode};
 
 use super::RequestSource;
 use super::action::Action;
-use super::dns_rebinding::{self, CredentialState, HostDecision};
+use super::dns_rebinding;
 use super::permission::{RequiredPermission, required_permission};
-use crate::web::session_cookie;
+use crate::web::{FETCH_SITE, session_cookie};
 use roadstead_api::origin::Origin;
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, forbidden};
@@ -42,8 +42,6 @@ pub(super) fn session_of(action: &Action, headers: &HeaderMap, source: &RequestS
 /// time.
 pub const MAX_AUTH_ATTEMPTS: u32 = 3;
 
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-
 /// Identifies the caller of a request.
 pub async fn identify(
     app: &App,
@@ -52,26 +50,17 @@ pub async fn identify(
 ) -> Result<Authentication, AuthError> {
     let connection = &source.connection;
     let everyone = app.config.access.anonymous_access();
-    let authenticated = app.auth.authenticate(&app.index, credentials, everyone, connection.peer.ip()).await;
+    let mut identified = app.auth.authenticate(&app.index, credentials, everyone, connection.peer.ip()).await?;
     // Credentials in the request take precedence over the client certificate.
     let certificate = connection.certificate.as_ref().filter(|_| matches!(credentials, Credentials::None));
-    let login = match &authenticated {
-        Err(AuthError::Wrong) => CredentialState::Wrong,
-        Ok(authenticated) if authenticated.caller.subject.is_none() && certificate.is_none() => CredentialState::None,
-        _ => CredentialState::Right,
-    };
-    let decision = dns_rebinding::check_host(login, app.config.access.anonymous.is_some(), source.is_host_ours);
-    if decision == HostDecision::Unauthorized {
-        return Err(AuthError::Wrong);
-    }
-    let mut identified = authenticated?;
-    if decision == HostDecision::WithoutDefault {
+    let is_identified = identified.caller.subject.is_some() || certificate.is_some();
+    if dns_rebinding::loses_default(is_identified, app.config.access.anonymous.is_some(), source.is_host_ours) {
         identified.caller.everyone = AnonymousAccess::Nothing;
     }
     if let Some(name) = certificate {
         identified.caller.subject = Some(format!("certificate:{name}"));
     }
-    if identified.caller.subject.is_some() {
+    if is_identified {
         connection.is_known.store(true, Ordering::Relaxed);
     }
     Ok(identified)

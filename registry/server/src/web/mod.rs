@@ -37,12 +37,12 @@ use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tower::ServiceExt;
 
-use crate::api::{ApiContext, Handler, forbidden};
+use crate::api::{ApiContext, Handler};
 pub use cookies::session as session_cookie;
 use cookies::{LANGUAGE_COOKIE, NOTICE_COOKIE, cookie, set_cookie};
 use frame::Frame;
 use roadstead_api::origin::Origin;
-use roadstead_core::api_error::{ActionError, ApiError, internal_error};
+use roadstead_core::api_error::{ActionError, ApiError, forbidden, internal_error};
 use roadstead_core::push::receive::RequestBody;
 use roadstead_core::request_context::RequestContext;
 use roadstead_index::IndexError;
@@ -57,7 +57,7 @@ const MAX_FORM_BYTES: usize = 64 << 10;
 /// Shorter pages are not compressed.
 const MIN_COMPRESSED_BYTES: usize = 1 << 10;
 
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+pub const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// The headers of each page. Nothing is loaded from elsewhere, and no other page can contain this one.
 const PAGE_HEADERS: [(&str, &str); 4] = [
@@ -314,7 +314,6 @@ fn compress(content: &[u8]) -> std::io::Result<Bytes> {
 #[template(path = "error.html")]
 struct ErrorPage {
     pub(crate) frame: Frame,
-    pub(crate) t: &'static Texts,
     pub(crate) heading: &'static str,
     pub(crate) message: String,
     /// Where the reader can log in.
@@ -336,8 +335,7 @@ fn error_page(context: &PageContext, error: &ApiError) -> Result<axum::response:
         tracing::warn!(status = status.as_u16(), error = format!("{cause:#}"), "could not show a page");
     }
     let login = (heading == t.login_required).then(|| login::address(&frame.address));
-    let html =
-        ErrorPage { frame, t, heading, message, login }.render().map_err(|error| internal_error().cause(error))?;
+    let html = ErrorPage { frame, heading, message, login }.render().map_err(|error| internal_error().cause(error))?;
     Ok((status, Html(html)).into_response())
 }
 

@@ -1,7 +1,6 @@
 //! The pages of mirrors. Their list shows the usage.
 
 use askama::Template;
-use axum::Router;
 
 use crate::web::documents::fields::{Field, Preset};
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
@@ -13,10 +12,6 @@ use roadstead_api::mirrors::{CheckMirror, Mirrors, NamedMirror};
 use roadstead_api::text::Translated;
 use roadstead_api::text::translated;
 use roadstead_types::display::display_size;
-
-pub fn routes() -> Router {
-    documents::routes::<Mirrors>()
-}
 
 impl ResourcePages for Mirrors {
     const PRESETS: &[Preset] = super::form::PRESETS;
@@ -37,12 +32,7 @@ impl ResourcePages for Mirrors {
 
     fn list_page(context: &PageContext, mirrors: Vec<NamedMirror>) -> PageResult {
         let frame = Frame::new(context);
-        page(&MirrorsPage {
-            t: frame.language.texts(),
-            mirrors,
-            editor: editor::of_preset::<Self>(context, &frame)?,
-            frame,
-        })
+        page(&MirrorsPage { mirrors, editor: editor::of_preset::<Self>(context, &frame)?, frame })
     }
 
     async fn try_out(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
@@ -61,7 +51,6 @@ impl ResourcePages for Mirrors {
 #[template(path = "mirrors/mirrors.html")]
 struct MirrorsPage {
     frame: Frame,
-    t: &'static Texts,
     mirrors: Vec<NamedMirror>,
     editor: String,
 }

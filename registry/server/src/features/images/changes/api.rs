@@ -12,12 +12,12 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::time::Instant;
 
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, forbidden, missing, parse};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing, parse};
 use crate::features::images::browse::api::reference_of;
 use roadstead_api::events::{EventBody, EventQuery};
 use roadstead_api::images::{self as api, Changes, TagMoveBody, TagMoves, UndoBody};
 use roadstead_api::origin::Origin;
-use roadstead_core::api_error::{ApiError, Code, bad_request};
+use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden};
 use roadstead_core::request_context::denied;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Denial;
@@ -74,17 +74,15 @@ impl ApiContext<'_> {
         if let Reference::Digest(digest) = reference {
             return Ok(digest);
         }
-        let query = GetManifest {
-            repository: image.repository.clone(),
-            reference,
-            bytes: false,
-            cached_digest: None,
-            allow_stale: false,
-        };
-        match self.query(query).await? {
-            Lookup::Here(manifest) => Ok(manifest.digest),
-            Lookup::Nothing | Lookup::NoRepository => Err(missing(format!("there is no image {image}"))),
-        }
+        self.stored_digest(image, reference).await
+    }
+
+    /// The digest of a manifest in the repository of `image`, which the error names.
+    pub(crate) async fn stored_digest(&self, image: &ImageName, reference: Reference) -> ApiResult<Digest> {
+        let repository = image.repository.clone();
+        let query = GetManifest { repository, reference, bytes: false, cached_digest: None, allow_stale: false };
+        let found = self.query(query).await?.into_option();
+        Ok(found.ok_or_else(|| missing(format!("there is no image {image}")))?.digest)
     }
 
     /// Where the tag of a move points before it.
