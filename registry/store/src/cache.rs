@@ -131,7 +131,7 @@ impl BlobCache {
         for id in shared.memory.ids().filter(is_purged) {
             shared.memory.remove(&id);
         }
-        shared.metrics.memory_bytes().set(shared.memory.weight() as i64);
+        shared.metrics.memory_bytes.set(shared.memory.weight() as i64);
         if let Some(disk) = &shared.disk {
             disk.tier().ids().filter(is_purged).for_each(|id| disk.remove(&id));
         }
@@ -156,7 +156,7 @@ impl Shared {
     fn keep_in_memory(&self, id: ChunkId, bytes: Bytes, blob: BlobSize) {
         let weight = bytes.len() as u64;
         self.memory.insert(id, bytes, weight, blob);
-        self.metrics.memory_bytes().set(self.memory.weight() as i64);
+        self.metrics.memory_bytes.set(self.memory.weight() as i64);
     }
 }
 

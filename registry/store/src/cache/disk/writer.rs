@@ -81,7 +81,7 @@ impl Writer<'_> {
         if let Job::Write { id, .. } = job {
             lock(&files.queued).remove(id);
         }
-        files.metrics.disk_bytes().set(files.tier.weight() as i64);
+        files.metrics.disk_bytes.set(files.tier.weight() as i64);
     }
 
     fn try_work(&mut self, job: &Job) -> io::Result<()> {

@@ -21,7 +21,7 @@ fn bytes(directory: &Path) -> u64 {
 
 /// Waits until the disk has exactly this blob.
 async fn written(world: &World, directory: &Path, blob: &Blob) {
-    let counted = || world.metrics.disk_bytes().get() as u64 > blob.len();
+    let counted = || world.metrics.disk_bytes.get() as u64 > blob.len();
     until("the blob is on the disk", || bytes(directory) == blob.len() && counted()).await;
 }
 
@@ -48,7 +48,7 @@ async fn the_disk_is_used_again_after_a_restart_and_torn_or_changed_files_are_re
     fs::write(&files[1], b"").unwrap();
     fs::File::options().write(true).open(&files[2]).unwrap().set_len(CHUNK / 2).unwrap();
     let world = World::on(bucket, on_disk(directory.path(), 64)).await;
-    until("the files are listed", || world.metrics.disk_bytes().get() > 0).await;
+    until("the files are listed", || world.metrics.disk_bytes.get() > 0).await;
     world.pull(&blob).await;
     assert_eq!((world.metrics.damaged.get(), world.metrics.fetched.get() / CHUNK), (3, 3));
     written(&world, directory.path(), &blob).await;
@@ -85,7 +85,7 @@ async fn the_chunks_of_a_large_blob_are_intact_on_the_disk() {
     until("the chunks are on the disk", || bytes(directory.path()) == 3 * CHUNK + 77).await;
 
     let world = World::on(close(world, directory.path()).await, on_disk(directory.path(), 64)).await;
-    until("the files are listed", || world.metrics.disk_bytes().get() > 0).await;
+    until("the files are listed", || world.metrics.disk_bytes.get() > 0).await;
     world.try_read(&blob, end).await.unwrap();
     assert_eq!((world.metrics.damaged.get(), world.metrics.fetched.get()), (0, 0));
 }

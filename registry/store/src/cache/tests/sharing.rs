@@ -118,7 +118,7 @@ async fn a_huge_blob_does_not_evict_what_is_used_however_often_it_is_pulled() {
             tokio::join!(world.pull(&huge), late);
         }
         assert_eq!(world.cost(&base).await, 0, "after {huge_chunks} chunks");
-        assert!(world.metrics.memory_bytes().get() <= 32 << 20);
+        assert!(world.metrics.memory_bytes.get() <= 32 << 20);
     }
 }
 
