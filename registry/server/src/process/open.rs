@@ -157,8 +157,7 @@ async fn app(
 ) -> anyhow::Result<Arc<App>> {
     let auth = Authenticator::new(&config.access).context("could not set up authentication")?;
     let audit = audit(&config)?;
-    let cache_metrics =
-        CacheMetrics::register(registry).context("could not set up the metrics of the cache")?.with_empty_tiers();
+    let cache_metrics = CacheMetrics::register(registry).context("could not set up the metrics of the cache")?;
     let cache = roadstead_store::open::open_cache(&config, Arc::clone(&store), cache_metrics).await;
     let (pulls, pull_counts) = (PullRecorder::default(), PullCounter::default());
     Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls, pull_counts, drain }))
