@@ -31,7 +31,7 @@ async fn s3(endpoint: &str) -> Arc<dyn Store> {
         secret_access_key: Some("testtest".into()),
         ..roadstead_config::S3::default()
     };
-    Arc::new(S3::new(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await)
+    Arc::new(S3::open(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await.unwrap())
 }
 
 fn days_ago(days: u64) -> Time {

@@ -76,7 +76,7 @@ async fn the_report_has_the_error_code_of_the_object_storage() {
             secret_access_key: Some(secret.into()),
             ..roadstead_config::S3::default()
         };
-        let store = S3::new(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await;
+        let store = S3::open(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await.unwrap();
         let readiness = Readiness::new(Drain::new());
         let (index, store) = (IndexDependency::Index(registry.index.clone()), Arc::new(store));
         readiness.set_started(Dependencies { index, store, volume: None });

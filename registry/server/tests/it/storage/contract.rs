@@ -40,7 +40,7 @@ pub async fn s3(endpoint: &str, prefix: &str) -> Arc<dyn Store> {
         attempts: 2,
         ..roadstead_config::S3::default()
     };
-    Arc::new(S3::new(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await)
+    Arc::new(S3::open(&s3, &roadstead_config::Blobs::default(), UploadMemory::new(16 << 20)).await.unwrap())
 }
 
 pub async fn write(store: &dyn Store, key: &ObjectKey, content: &Bytes) -> Result<(), StoreError> {

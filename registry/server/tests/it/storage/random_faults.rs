@@ -126,7 +126,8 @@ async fn random_faults_cause_no_wrong_bytes_no_false_success_and_few_retries() {
         ..roadstead_config::S3::default()
     };
     let budget = UploadMemory::new(16 << 20);
-    let store: Arc<dyn Store> = Arc::new(S3::new(&settings, &roadstead_config::Blobs::default(), budget.clone()).await);
+    let store: Arc<dyn Store> =
+        Arc::new(S3::open(&settings, &roadstead_config::Blobs::default(), budget.clone()).await.unwrap());
     let operations = if std::env::var_os("TORTURE").is_some_and(|value| value == "1") { 20_000 } else { 200 };
     server.inject_faults(faults(7));
     let counts = Arc::new(Counts::default());
