@@ -23,7 +23,6 @@ use async_trait::async_trait;
 use aws_sdk_s3::Client;
 use aws_sdk_s3::presigning::PresigningConfig;
 use aws_sdk_s3::primitives::ByteStream;
-use aws_smithy_http_client::tls::TlsContext;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
@@ -84,20 +83,7 @@ impl S3 {
         blobs: &roadstead_config::Blobs,
         budget: UploadMemory,
     ) -> Result<Self, TrustError> {
-        Ok(Self::with_tls(ca::tls_context(s3.ca.as_deref())?, s3, blobs, budget).await)
-    }
-
-    /// Like [`Self::open`], but trusts only the CAs of the system.
-    pub async fn new(s3: &roadstead_config::S3, blobs: &roadstead_config::Blobs, budget: UploadMemory) -> Self {
-        Self::with_tls(TlsContext::default(), s3, blobs, budget).await
-    }
-
-    async fn with_tls(
-        tls: TlsContext,
-        s3: &roadstead_config::S3,
-        blobs: &roadstead_config::Blobs,
-        budget: UploadMemory,
-    ) -> Self {
+        let tls = ca::tls_context(s3.ca.as_deref())?;
         let public = match (&blobs.public_endpoint, blobs.redirect) {
             (Some(endpoint), true) => Some(client::connect(s3, Some(endpoint), tls.clone()).await),
             _ => None,
@@ -116,7 +102,7 @@ impl S3 {
             budget,
             warned_versioned: AtomicBool::new(false),
         };
-        Self { shared: Arc::new(shared) }
+        Ok(Self { shared: Arc::new(shared) })
     }
 }
 
