@@ -51,15 +51,8 @@ pub fn read(
     range: Range<u64>,
 ) -> BoxStream<'static, Result<Bytes, ReadError>> {
     let reader = Reader { store, pieces: pieces(segments, range), open: None };
-    stream::unfold(Some(reader), |reader| async move {
-        let mut reader = reader?;
-        match reader.next().await {
-            Ok(None) => None,
-            Ok(Some(bytes)) => Some((Ok(bytes), Some(reader))),
-            Err(error) => Some((Err(error), None)),
-        }
-    })
-    .boxed()
+    stream::try_unfold(reader, |mut reader| async move { Ok(reader.next().await?.map(|bytes| (bytes, reader))) })
+        .boxed()
 }
 
 /// A part of a segment. The range is relative to the segment.
