@@ -19,13 +19,13 @@ mod write_through;
 
 use std::collections::HashSet;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 
 use crate::blob_reader::{self, ReadError};
-use crate::{ObjectWriter, Store, StoreError};
+use crate::{ObjectWriter, Store, StoreError, lock};
 use buffer::Buffer;
 use disk::Disk;
 pub use disk::{DiskOptions, IndexReserve};
@@ -158,10 +158,6 @@ impl Shared {
         self.memory.insert(id, bytes, weight, blob);
         self.metrics.memory_bytes.set(self.memory.weight() as i64);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ pub mod upload_memory;
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -118,4 +119,8 @@ pub trait ObjectWriter: Send {
 
     /// Gives up the object and removes what was written, as far as possible now.
     async fn abort(self: Box<Self>);
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -15,11 +15,12 @@ mod part;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::lock;
 use part::Buffers;
 pub use part::{PartBuffer, PartEvicted};
 
@@ -109,7 +110,7 @@ impl UploadMemory {
     pub fn new_part(&self, capacity: u64) -> PartBuffer {
         let number = self.shared.numbers.fetch_add(1, Ordering::Relaxed);
         let buffers = Arc::<Mutex<Buffers>>::default();
-        self.parts().insert(number, buffers.clone());
+        lock(&self.shared.parts).insert(number, buffers.clone());
         PartBuffer::new(self.clone(), number, capacity, buffers)
     }
 
@@ -153,8 +154,8 @@ impl UploadMemory {
 
     /// Takes the memory of the parts that have received nothing for longer than the limit.
     fn evict(&self) {
-        for part in self.parts().values() {
-            let mut part = part::lock(part);
+        for part in lock(&self.shared.parts).values() {
+            let mut part = lock(part);
             if let Some(idle) = part.idle().filter(|idle| *idle >= self.shared.idle_limit) {
                 tracing::debug!(?idle, "stopped an upload that is too slow while others wait for memory");
                 part.evict();
@@ -163,11 +164,7 @@ impl UploadMemory {
     }
 
     fn forget(&self, number: u64) {
-        self.parts().remove(&number);
-    }
-
-    fn parts(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Arc<Mutex<Buffers>>>> {
-        self.shared.parts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.shared.parts).remove(&number);
     }
 }
 

@@ -1,12 +1,13 @@
 //! A part being filled: its buffers, its reserved memory, and how long it has received nothing. The writers of [`super::super::s3`] use it.
 //! Its content is discarded if others need the memory.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use super::{MemoryReservation, UploadMemory};
+use crate::lock;
 use roadstead_types::checksum::CHUNK_BYTES;
 
 /// The part received nothing for too long while others waited for memory, and its content was discarded.
@@ -42,10 +43,6 @@ impl Buffers {
     pub(super) fn evict(&mut self) {
         *self = Self { evicted: true, ..Self::default() };
     }
-}
-
-pub(super) fn lock(buffers: &Mutex<Buffers>) -> MutexGuard<'_, Buffers> {
-    buffers.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl PartBuffer {

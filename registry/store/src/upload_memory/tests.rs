@@ -112,7 +112,7 @@ async fn many_writers_with_parts_larger_than_the_budget_all_finish() {
         tokio::time::timeout(Duration::from_secs(20), writer).await.unwrap().unwrap();
     }
     assert_eq!(budget.free(), 4096);
-    assert!(budget.parts().is_empty());
+    assert!(crate::lock(&budget.shared.parts).is_empty());
 }
 
 #[tokio::test]
