@@ -28,6 +28,7 @@ use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_api::error_code::Code;
 use roadstead_api::origin::Origin;
 use roadstead_api::status::GetStatus;
+use roadstead_config::input::certificates::tls_error;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
 use secrets::{read_password, secret_from_env};
@@ -265,16 +266,6 @@ pub(super) fn trust_hint(error: &(dyn Error + 'static)) -> &'static str {
         Some(rustls::Error::InvalidMessage(_)) => " (the server does not speak TLS there; try http://)",
         _ => "",
     }
-}
-
-/// Finds the TLS error in a chain of causes.
-fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> {
-    if let Some(error) = error.downcast_ref() {
-        return Some(error);
-    }
-    // `source()` of an I/O error skips the error inside it and returns that one's source.
-    let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
-    inner.and_then(|inner| tls_error(inner)).or_else(|| error.source().and_then(tls_error))
 }
 
 /// Warns when secrets would be sent to another machine without TLS.

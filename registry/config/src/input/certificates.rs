@@ -3,6 +3,7 @@
 //!
 //! Errors name the file and the cause, never the content.
 
+use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -215,6 +216,16 @@ impl Validity {
 /// The cryptography provider of all TLS connections.
 pub fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+}
+
+/// Finds the TLS error in a chain of causes.
+pub fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> {
+    if let Some(error) = error.downcast_ref() {
+        return Some(error);
+    }
+    // `source()` of an I/O error skips the error inside it and returns that one's source.
+    let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+    inner.and_then(|inner| tls_error(inner)).or_else(|| error.source().and_then(tls_error))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
 use crate::StoreError;
+use roadstead_config::input::certificates::tls_error;
 use roadstead_types::object_key::ObjectKey;
 
 /// The failed operation.
@@ -78,22 +79,13 @@ struct ErrorResponse<E: std::error::Error + 'static> {
 #[error("the certificate of the store is signed by an unknown CA; set storage.s3.ca to the PEM file of that CA")]
 struct UnknownCa(#[source] Box<dyn Error + Send + Sync>);
 
-/// Whether a TLS handshake failed because of an unknown CA. The `source` of an `io::Error` skips the error that it contains.
-fn is_unknown_ca(error: &(dyn Error + 'static)) -> bool {
-    let inner = |error: &'_ (dyn Error + 'static)| match error.downcast_ref::<std::io::Error>() {
-        Some(error) => error.get_ref().is_some_and(|inner| is_unknown_ca(inner)),
-        None => error.source().is_some_and(is_unknown_ca),
-    };
-    let unknown = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
-    error.downcast_ref::<rustls::Error>() == Some(&unknown) || inner(error)
-}
-
 fn describe<E>(error: SdkError<E, HttpResponse>, status: u16) -> Box<dyn std::error::Error + Send + Sync>
 where
     E: std::error::Error + ProvideErrorMetadata + Send + Sync + 'static,
 {
     let Some(code) = error.code().map(str::to_owned) else {
-        let is_unknown_ca = is_unknown_ca(&error);
+        let unknown_ca = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
+        let is_unknown_ca = tls_error(&error) == Some(&unknown_ca);
         let error: Box<dyn Error + Send + Sync> = Box::new(error);
         return if is_unknown_ca { Box::new(UnknownCa(error)) } else { error };
     };
