@@ -10,7 +10,7 @@ use crate::api::ApiClient;
 use crate::api::files::{display_name, read_document};
 use crate::connection_test::TestArgs;
 use crate::resource::{NoArgs, ResourceCommand, ResourceCommands};
-use crate::table::{Align, print_table};
+use crate::table::print_table;
 use crate::terminal::print_line;
 use roadstead_api::mirrors::{CheckMirror, MirrorBody, Mirrors, NamedMirror, check_name};
 use roadstead_api::resource::Resource;
@@ -112,17 +112,6 @@ pub(crate) fn print_mirrors(mirrors: &[NamedMirror]) {
             Some(mirror.upstreams()).filter(|from| !from.is_empty()).unwrap_or_else(|| "-".into()),
         ]
     };
-    let (left, right) = (Align::Left, Align::Right);
-    let columns = [
-        ("NAME", left),
-        ("MANAGED BY", left),
-        ("STORED", right),
-        ("HITS", right),
-        ("MISSES", right),
-        ("SERVED", right),
-        ("DOWNLOADED", right),
-        ("PULLS LEFT", right),
-        ("FROM", left),
-    ];
-    print_table(columns, &mirrors.iter().map(row).collect::<Vec<_>>());
+    let headings = ["NAME", "MANAGED BY", "STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT", "FROM"];
+    print_table(headings, &["STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT"], mirrors.iter().map(row));
 }

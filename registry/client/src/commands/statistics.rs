@@ -8,7 +8,6 @@ use clap::Args;
 
 use crate::Failure;
 use crate::api::{ApiArgs, ApiClient};
-use crate::table::Align::{Left, Right};
 use crate::table::print_table;
 use crate::terminal::Progress;
 use roadstead_api::parameters::Limit;
@@ -74,10 +73,7 @@ fn print_space(SpaceBody { total, repositories, .. }: &SpaceBody) {
     let row = |(name, Space { own, shared }): (&str, Space)| {
         [name.to_owned(), display_size(own), display_size(shared), display_size(own + shared)]
     };
-    print_table(
-        [("REPOSITORY", Left), ("OWN", Right), ("SHARED", Right), ("TOTAL", Right)],
-        &sorted.into_iter().map(row).collect::<Vec<_>>(),
-    );
+    print_table(["REPOSITORY", "OWN", "SHARED", "TOTAL"], &["OWN", "SHARED", "TOTAL"], sorted.into_iter().map(row));
 }
 
 pub(crate) fn pulls(PullsArgs { path, days, by_day, limit, api }: &PullsArgs) -> Result<(), Failure> {
@@ -119,7 +115,7 @@ fn print_tags(TagPullList { tags }: &TagPullList, by_day: bool) {
     } else {
         ("TAG", tags.iter().map(|tag| [tag.tag.clone(), tag.pulls.to_string()]).collect())
     };
-    print_table([(heading, Left), ("PULLS", Right)], &rows);
+    print_table([heading, "PULLS"], &["PULLS"], rows.into_iter());
 }
 
 fn print_repositories(StatisticsBody { days, repositories, matching }: &StatisticsBody, by_day: bool) {
@@ -129,8 +125,8 @@ fn print_repositories(StatisticsBody { days, repositories, matching }: &Statisti
     } else {
         ("REPOSITORY", repositories.iter().map(|found| row(&found.name, found.pulls, found.bytes)).collect())
     };
-    print_table([(heading, Left), ("PULLS", Right), ("SIZE", Right)], &rows);
-    if !by_day && *matching > rows.len() as u64 {
-        eprintln!("these are {} of {matching}; --limit lists more", rows.len());
+    print_table([heading, "PULLS", "SIZE"], &["PULLS", "SIZE"], rows.into_iter());
+    if !by_day && *matching > repositories.len() as u64 {
+        eprintln!("these are {} of {matching}; --limit lists more", repositories.len());
     }
 }

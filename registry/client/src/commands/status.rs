@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::Failure;
 use crate::api::{ApiArgs, print_json};
-use crate::table::{Align, print_rows, print_table};
+use crate::table::{print_rows, print_table};
 use crate::terminal::print_line;
 use roadstead_api::status::{BackupBody, CacheBody, GetStatus, NodeBody, StatusBody};
 use roadstead_types::display::display_size as size;
@@ -80,14 +80,8 @@ fn print_status(status: StatusBody) {
         let role = if leader { "leader" } else { "" };
         [name, role.to_owned(), behind, version.unwrap_or_default(), problem.unwrap_or_default()]
     };
-    let columns = [
-        ("INDEX NODE", Align::Left),
-        ("ROLE", Align::Left),
-        ("BEHIND", Align::Right),
-        ("VERSION", Align::Left),
-        ("PROBLEM", Align::Left),
-    ];
-    print_table(columns, &nodes.into_iter().map(node).collect::<Vec<_>>());
+    let headings = ["INDEX NODE", "ROLE", "BEHIND", "VERSION", "PROBLEM"];
+    print_table(headings, &["BEHIND"], nodes.into_iter().map(node));
     if !risks.is_empty() {
         println!();
         print_line("Until you raise the feature level with `roadstead index raise`:");

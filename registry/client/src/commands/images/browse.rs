@@ -10,7 +10,7 @@ use crate::image_argument::ImageArgument;
 use crate::image_argument::search;
 use crate::markdown;
 use crate::names::Hosted;
-use crate::table::{Align, marks, print_table};
+use crate::table::{marks, print_table};
 use crate::terminal::{escape_invisible, print_line};
 use roadstead_api::browse::{
     AttachmentBody, ConfigBody, GetImage, GetPermissions, ImageBody, LayerBody, ListQuery, ListRepositories,
@@ -140,17 +140,8 @@ async fn list_repositories(client: &ApiClient, list: &ListArgs, json: bool) -> a
         });
         [name, tags.to_string(), size(bytes), created, pushed.unwrap_or_default(), kind, status, description]
     };
-    let columns = [
-        ("REPOSITORY", Align::Left),
-        ("TAGS", Align::Right),
-        ("SIZE", Align::Right),
-        ("CREATED", Align::Left),
-        ("PUSHED", Align::Left),
-        ("KIND", Align::Left),
-        ("STATUS", Align::Left),
-        ("DESCRIPTION", Align::Left),
-    ];
-    print_table(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    let headings = ["REPOSITORY", "TAGS", "SIZE", "CREATED", "PUSHED", "KIND", "STATUS", "DESCRIPTION"];
+    print_table(headings, &["TAGS", "SIZE"], all.into_iter().map(row));
     Ok(())
 }
 
@@ -196,8 +187,7 @@ fn print_image(image: &ImageBody) {
             let kind = attachment.artifact_type.clone().unwrap_or_default();
             [size(attachment.download_size.unwrap_or(attachment.size)), kind, attachment.digest.clone()]
         };
-        let columns = [("SIZE", Align::Right), ("TYPE", Align::Left), ("DIGEST", Align::Left)];
-        print_table(columns, &attachments.iter().map(row).collect::<Vec<_>>());
+        print_table(["SIZE", "TYPE", "DIGEST"], &["SIZE"], attachments.iter().map(row));
     }
     if *more {
         println!("There are more tags or attachments than these.");
@@ -208,8 +198,7 @@ fn print_selected(selected: &SelectedImage) {
     let platform = selected.platform.as_deref().unwrap_or_default();
     println!("\n{}", escape_invisible(format!("Layers {platform}").trim_end()));
     let row = |layer: &LayerBody| [size(layer.size), short(&layer.digest), layer.title.clone()];
-    let columns = [("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
-    print_table(columns, &selected.layers.iter().map(row).collect::<Vec<_>>());
+    print_table(["SIZE", "DIGEST", "CONTENT"], &["SIZE"], selected.layers.iter().map(row));
     let Some(config) = &selected.config else { return };
     let ConfigBody { created, user, working_directory, entrypoint, command, environment, ports, labels } = config;
     println!();

@@ -6,7 +6,7 @@ use crate::Failure;
 use crate::api::ApiArgs;
 use crate::image_argument::ImageArgument;
 use crate::names::Hosted;
-use crate::table::{Align, print_rows, print_table};
+use crate::table::{print_rows, print_table};
 use crate::terminal::print_line;
 use roadstead_api::comparison::{ChangedFindings, ChangedSetting, CompareImages, ComparedLayer, Comparison};
 use roadstead_types::display::display_size;
@@ -41,8 +41,8 @@ fn print(from: &str, found: &Comparison) {
     let row = |ComparedLayer { change, layer }: &ComparedLayer| {
         [change.into_str().to_owned(), display_size(layer.size), short(&layer.digest), layer.title.clone()]
     };
-    let columns = [("LAYER", Align::Left), ("SIZE", Align::Right), ("DIGEST", Align::Left), ("CONTENT", Align::Left)];
-    print_table(columns, &found.layers.iter().map(row).collect::<Vec<_>>());
+    let headings = ["LAYER", "SIZE", "DIGEST", "CONTENT"];
+    print_table(headings, &["SIZE"], found.layers.iter().map(row));
     print_changes(
         "SETTING",
         found.configuration.as_deref(),

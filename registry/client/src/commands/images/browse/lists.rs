@@ -10,7 +10,7 @@ use super::{findings, kind, short, signature};
 use crate::Failure;
 use crate::api::{ApiArgs, ApiClient, print_json, print_warnings};
 use crate::names::Hosted;
-use crate::table::{Align, marks, print_table};
+use crate::table::{marks, print_table};
 use roadstead_api::browse::{ListQuery, ListTags, TagBody};
 use roadstead_api::image_list::{ImagePage, ListImages, ListedImageBody};
 use roadstead_api::parameters::{Limit, Value};
@@ -48,18 +48,18 @@ pub(crate) struct ImageListArgs {
 }
 
 /// Leaves out the column of findings if no row has any.
-fn print_with_findings<const N: usize>(mut columns: [(&str, Align); N], rows: &[[String; N]]) {
-    let Some(place) = columns.iter().position(|(heading, _)| *heading == FINDINGS) else { return };
-    let mut rows = rows.to_vec();
+fn print_with_findings<const N: usize>(mut headings: [&str; N], rows: impl Iterator<Item = [String; N]>) {
+    let Some(place) = headings.iter().position(|heading| *heading == FINDINGS) else { return };
+    let mut rows: Vec<_> = rows.collect();
     if rows.iter().all(|row| row[place].is_empty()) {
         // An empty last column prints nothing.
-        columns[place].0 = "";
-        columns[place..].rotate_left(1);
+        headings[place] = "";
+        headings[place..].rotate_left(1);
         for row in &mut rows {
             row[place..].rotate_left(1);
         }
     }
-    print_table(columns, &rows);
+    print_table(headings, &["SIZE"], rows.into_iter());
 }
 
 /// Lists the tags of a repository with their images.
@@ -92,17 +92,8 @@ pub(crate) async fn list_tags(
         let who = who.unwrap_or_default();
         [tag, short(&image.digest), size(image.size), pushed, who, signed.to_owned(), findings(&image), kind(&image)]
     };
-    let columns = [
-        ("TAG", Align::Left),
-        ("DIGEST", Align::Left),
-        ("SIZE", Align::Right),
-        ("PUSHED", Align::Left),
-        ("BY", Align::Left),
-        ("SIGNED", Align::Left),
-        (FINDINGS, Align::Left),
-        ("PLATFORMS", Align::Left),
-    ];
-    print_with_findings(columns, &all.into_iter().map(row).collect::<Vec<_>>());
+    let headings = ["TAG", "DIGEST", "SIZE", "PUSHED", "BY", "SIGNED", FINDINGS, "PLATFORMS"];
+    print_with_findings(headings, all.into_iter().map(row));
     Ok(())
 }
 
@@ -128,9 +119,8 @@ pub(crate) fn list_images(
         print_warnings(
             &is_partial.get().then(|| "the registry could not examine all images, so some may be missing".to_owned()),
         );
-        let columns = ["DIGEST", "SIZE", "PUSHED", "PULLED", "STATUS", FINDINGS, "TAGS"]
-            .map(|heading| (heading, if heading == "SIZE" { Align::Right } else { Align::Left }));
-        api.print(&all, |all| print_with_findings(columns, &all.iter().map(image_row).collect::<Vec<_>>()))
+        let headings = ["DIGEST", "SIZE", "PUSHED", "PULLED", "STATUS", FINDINGS, "TAGS"];
+        api.print(&all, |all| print_with_findings(headings, all.iter().map(image_row)))
     })
 }
 
