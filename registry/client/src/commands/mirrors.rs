@@ -62,8 +62,28 @@ impl ResourceCommands for Mirrors {
         Ok(MirrorBody::of(&body.parse(name).map_err(|why| anyhow!("{}: {why}", display_name(file)))?))
     }
 
-    fn print_list(objects: &[NamedMirror]) {
-        print_mirrors(objects);
+    fn print_list(mirrors: &[NamedMirror]) {
+        let row = |mirror: &NamedMirror| {
+            // Without an upstream, its repositories are ordinary ones, which it does not count.
+            let counted = |number: String| if mirror.upstreams().is_empty() { "-".into() } else { number };
+            [
+                mirror.name.clone(),
+                if mirror.deleted { "(deleted)".into() } else { mirror.managed_by.clone() },
+                counted(display_size(mirror.stored_bytes)),
+                counted(mirror.hits.to_string()),
+                counted(mirror.misses.to_string()),
+                counted(display_size(mirror.served_bytes)),
+                counted(display_size(mirror.upstream_bytes)),
+                mirror.pulls_left(),
+                Some(mirror.upstreams()).filter(|from| !from.is_empty()).unwrap_or_else(|| "-".into()),
+            ]
+        };
+        let headings = ["NAME", "MANAGED BY", "STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT", "FROM"];
+        print_table(
+            headings,
+            &["STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT"],
+            mirrors.iter().map(row),
+        );
     }
 
     fn print_applied(mirror: &NamedMirror) {
@@ -94,24 +114,4 @@ impl ResourceCommands for Mirrors {
         }
         client.send(Self::put(name), body).await
     }
-}
-
-pub(crate) fn print_mirrors(mirrors: &[NamedMirror]) {
-    let row = |mirror: &NamedMirror| {
-        // Without an upstream, its repositories are ordinary ones, which it does not count.
-        let counted = |number: String| if mirror.upstreams().is_empty() { "-".into() } else { number };
-        [
-            mirror.name.clone(),
-            if mirror.deleted { "(deleted)".into() } else { mirror.managed_by.clone() },
-            counted(display_size(mirror.stored_bytes)),
-            counted(mirror.hits.to_string()),
-            counted(mirror.misses.to_string()),
-            counted(display_size(mirror.served_bytes)),
-            counted(display_size(mirror.upstream_bytes)),
-            mirror.pulls_left(),
-            Some(mirror.upstreams()).filter(|from| !from.is_empty()).unwrap_or_else(|| "-".into()),
-        ]
-    };
-    let headings = ["NAME", "MANAGED BY", "STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT", "FROM"];
-    print_table(headings, &["STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT"], mirrors.iter().map(row));
 }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 
 use crate::Failure;
 use crate::api::files::{display_name, read_document};
-use crate::api::{ApiArgs, ApiClient, is_temporary};
+use crate::api::{ApiArgs, ApiClient, is_temporary, print_warnings};
 use crate::connection_test::TestArgs;
 use crate::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use crate::table::print_rows;
@@ -98,9 +98,7 @@ impl ResourceCommands for Replications {
     }
 
     fn print_applied(NamedReplication { name, definition, state, warnings, .. }: &NamedReplication) {
-        for warning in warnings {
-            eprintln!("roadstead: warning: {}", escape_invisible(warning));
-        }
+        print_warnings(warnings);
         print_line(&match (state, definition.pushes) {
             (ReplicationState::Finished, _) => format!("replication {name} is finished"),
             (_, Pushes::Refuse) if definition.to.is_none() => {

@@ -7,8 +7,10 @@ use clap::Args;
 
 use crate::Failure;
 use crate::api::{ApiArgs, print_json};
+use crate::resource::ResourceCommands;
 use crate::table::{print_rows, print_table};
 use crate::terminal::print_line;
+use roadstead_api::mirrors::Mirrors;
 use roadstead_api::status::{BackupBody, CacheBody, GetStatus, NodeBody, StatusBody};
 use roadstead_types::display::display_size as size;
 
@@ -100,7 +102,7 @@ fn print_status(status: StatusBody) {
     }
     if !mirrors.is_empty() {
         println!();
-        crate::commands::mirrors::print_mirrors(&mirrors);
+        Mirrors::print_list(&mirrors);
     }
     if backups.is_empty() {
         return;
