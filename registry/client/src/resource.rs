@@ -54,19 +54,19 @@ pub(crate) struct FileArg {
     pub file: PathBuf,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct NameArgs {
+    pub name: String,
+    #[command(flatten)]
+    pub api: ApiArgs,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum ResourceCommand<R: ResourceCommands> {
     #[command(about = R::LIST)]
-    List {
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    List(ApiArgs),
     #[command(about = format!("Show one {} in the format that `apply` reads", R::NOUN))]
-    Show {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Show(NameArgs),
     #[command(about = R::APPLY)]
     Apply {
         #[arg(help = R::NAME)]
@@ -89,7 +89,7 @@ pub(crate) enum ResourceCommand<R: ResourceCommands> {
 impl<R: ResourceCommands> ResourceCommand<R> {
     pub fn run(&self) -> Result<(), Failure> {
         match self {
-            Self::List { api } => api.run(|client| async move {
+            Self::List(api) => api.run(|client| async move {
                 let objects = client.call(R::list()).await?.0;
                 api.print(&objects, |objects| R::print_list(objects))?;
                 if !api.json {
@@ -97,7 +97,7 @@ impl<R: ResourceCommands> ResourceCommand<R> {
                 }
                 Ok(())
             }),
-            Self::Show { name, api } => api.run(|client| async move {
+            Self::Show(NameArgs { name, api }) => api.run(|client| async move {
                 let object = client.call(R::get(name)).await?;
                 if api.json {
                     return print_json(&object);

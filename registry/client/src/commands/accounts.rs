@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 
 use crate::api::secrets::{read_new_secret, read_secret};
 use crate::api::{ApiArgs, ApiClient, print_json};
+use crate::resource::NameArgs;
 use crate::table::print_rows;
 use crate::terminal::escape_invisible;
 use crate::times::{now, parse_duration};
@@ -46,7 +47,7 @@ pub(crate) enum UserCommand {
     /// List users.
     List(ApiArgs),
     /// Show a user.
-    Show(AccountArgs),
+    Show(NameArgs),
     /// Change a user. Fields without an option keep their values.
     Change {
         name: String,
@@ -56,9 +57,9 @@ pub(crate) enum UserCommand {
         api: ApiArgs,
     },
     /// Delete a user and all its tokens. Lists the robots, webhooks, retention policies and access policies that it leaves.
-    Delete(AccountArgs),
+    Delete(NameArgs),
     /// Set a new password, read from the terminal or from stdin. The old one stops working immediately.
-    Password(AccountArgs),
+    Password(NameArgs),
     /// Create the first administrator with the one-time token that `roadstead user offer-first` printed.
     First {
         name: String,
@@ -70,13 +71,6 @@ pub(crate) enum UserCommand {
     },
     /// Create a one-time token, valid for one day, with which another person can create the first administrator.
     OfferFirst(ApiArgs),
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AccountArgs {
-    name: String,
-    #[command(flatten)]
-    api: ApiArgs,
 }
 
 #[derive(Clone, Debug, Default, Args)]
@@ -143,7 +137,7 @@ pub(crate) enum RobotCommand {
     /// List robot accounts.
     List(ApiArgs),
     /// Show a robot account.
-    Show(AccountArgs),
+    Show(NameArgs),
     /// Change a robot account. Fields without an option keep their values.
     Change {
         name: String,
@@ -153,9 +147,9 @@ pub(crate) enum RobotCommand {
         api: ApiArgs,
     },
     /// Create a new token and print it. The newest token before it stays valid; all older ones are deleted.
-    Rotate(AccountArgs),
+    Rotate(NameArgs),
     /// Delete a robot account and all its tokens.
-    Delete(AccountArgs),
+    Delete(NameArgs),
 }
 
 #[derive(Clone, Debug, Args)]
@@ -273,12 +267,12 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
         }
         UserCommand::Import(arguments) => htpasswd::import(&arguments),
         UserCommand::List(ref api) => list(api, User),
-        UserCommand::Show(AccountArgs { name, api }) => show_account(&api, User, name),
+        UserCommand::Show(NameArgs { name, api }) => show_account(&api, User, name),
         UserCommand::Change { name, fields, api } => change(&api, User, name, &fields.fields()),
-        UserCommand::Delete(AccountArgs { name, api }) => {
+        UserCommand::Delete(NameArgs { name, api }) => {
             authors::delete(&api, &format!("user:{name}"), DeleteAccount { kind: User, name })
         }
-        UserCommand::Password(AccountArgs { name, api }) => api.run(|client| async move {
+        UserCommand::Password(NameArgs { name, api }) => api.run(|client| async move {
             let password = read_new_secret(&prompt(&name))?;
             client.send(SetPassword { name }, &NewPassword { password }).await
         }),
@@ -312,13 +306,13 @@ pub(crate) fn robot(verb: RobotCommand) -> Result<(), Failure> {
             })
         }
         RobotCommand::List(ref api) => list(api, Robot),
-        RobotCommand::Show(AccountArgs { name, api }) => show_account(&api, Robot, name),
+        RobotCommand::Show(NameArgs { name, api }) => show_account(&api, Robot, name),
         RobotCommand::Change { name, fields, api } => change(&api, Robot, name, &fields.fields()),
-        RobotCommand::Rotate(AccountArgs { name, api }) => api.run(|client| async move {
+        RobotCommand::Rotate(NameArgs { name, api }) => api.run(|client| async move {
             let new = NewToken { keep: Some(1), ..NewToken::default() };
             issue(&client, (Robot, name), &new, api.json).await
         }),
-        RobotCommand::Delete(AccountArgs { name, api }) => {
+        RobotCommand::Delete(NameArgs { name, api }) => {
             authors::delete(&api, &format!("robot:{name}"), DeleteAccount { kind: Robot, name })
         }
     }

@@ -13,7 +13,7 @@ use crate::api::{ApiArgs, ApiClient, is_temporary, print_warnings};
 use crate::commands::stored::StoredCommands;
 use crate::image_argument::ImageArgument;
 use crate::names::Hosted;
-use crate::resource::ResourceCommand;
+use crate::resource::{NameArgs, ResourceCommand};
 use crate::table::print_rows;
 use crate::terminal::{Progress, count, print_line};
 use crate::times::parse_duration;
@@ -137,11 +137,7 @@ pub(crate) enum GateCommand {
         api: ApiArgs,
     },
     /// Show which existing tags an applied gate would refuse today. They stay, and can be pulled
-    Report {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Report(NameArgs),
 }
 
 impl StoredCommands for Gate {}
@@ -154,7 +150,7 @@ impl GateCommand {
                 let gate = read_document(file, None, "roadstead gate delete")?;
                 api.run(|client| async move { report(api, &client, None, &gate).await })
             }
-            Self::Report { name, api } => api.run(|client| async move {
+            Self::Report(NameArgs { name, api }) => api.run(|client| async move {
                 report(api, &client, Some(name), &client.call(Stored::<Gate>::get(name)).await?.spec).await
             }),
         }

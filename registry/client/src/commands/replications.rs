@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use crate::Failure;
 use crate::api::files::{display_name, read_document};
-use crate::api::{ApiArgs, ApiClient, is_temporary, print_warnings};
+use crate::api::{ApiClient, is_temporary, print_warnings};
 use crate::connection_test::TestArgs;
-use crate::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
+use crate::resource::{FileArg, NameArgs, NoArgs, ResourceCommand, ResourceCommands};
 use crate::table::print_rows;
 use crate::terminal::{Progress, count, escape_invisible, print_line};
 use roadstead_api::replications::{
@@ -31,11 +31,11 @@ pub(crate) enum ReplicationCommand {
     /// Check the address of the other registry, and the login.
     Check(TestArgs),
     /// Compare tags, manifests, layers and signatures of both sides. Exits with 0 if the copy is complete.
-    Diff(TaskArgs),
+    Diff(NameArgs),
     /// Copy now what is missing or damaged, and wait for the end.
     Sync {
         #[command(flatten)]
-        task: TaskArgs,
+        task: NameArgs,
         /// Replace and delete the tags and manifests that differ from the source, even if only this registry has them.
         #[arg(long)]
         accept_source: bool,
@@ -43,7 +43,7 @@ pub(crate) enum ReplicationCommand {
     /// Sync, compare, and stop using the source if nothing is missing.
     Finish {
         #[command(flatten)]
-        task: TaskArgs,
+        task: NameArgs,
         /// Finish although some images could not be copied.
         #[arg(long)]
         accept_missing: bool,
@@ -51,13 +51,6 @@ pub(crate) enum ReplicationCommand {
         #[arg(long)]
         force: bool,
     },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct TaskArgs {
-    name: String,
-    #[command(flatten)]
-    api: ApiArgs,
 }
 
 impl ResourceCommands for Replications {
@@ -110,7 +103,7 @@ impl ResourceCommands for Replications {
 }
 
 pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
-    let (TaskArgs { name, api }, request) = match command {
+    let (NameArgs { name, api }, request) = match command {
         ReplicationCommand::Common(common) => return common.run(),
         ReplicationCommand::Check(test) => {
             return test.run::<Replications>(

@@ -7,7 +7,7 @@ use crate::Failure;
 use crate::api::files::{display_name, read_document};
 use crate::api::{ApiArgs, print_json, print_warnings};
 use crate::connection_test::TestArgs;
-use crate::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
+use crate::resource::{FileArg, NameArgs, NoArgs, ResourceCommand, ResourceCommands};
 use crate::table::print_rows;
 use crate::terminal::print_line;
 use roadstead_api::resource::Resource;
@@ -25,17 +25,9 @@ pub(crate) enum WebhookCommand {
     /// Send an invented push of roadstead/test:test, and show how the receiver answers.
     Test(TestArgs),
     /// List the last attempts to deliver an event, with the answers of the receiver.
-    Deliveries {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Deliveries(NameArgs),
     /// List the events whose delivery has failed.
-    Failures {
-        name: String,
-        #[command(flatten)]
-        api: ApiArgs,
-    },
+    Failures(NameArgs),
     /// Send failures again, and pending events at once. Enables a webhook that is disabled.
     Resend {
         name: String,
@@ -100,13 +92,13 @@ pub(crate) fn run(verb: WebhookCommand) -> Result<(), Failure> {
             |file| Webhooks::read(&test.name, &FileArg { file }),
             async |client, body| Ok(vec![client.send(TestWebhook { name: test.name.clone() }, &body).await?]),
         ),
-        WebhookCommand::Deliveries { name, ref api } => api.run(|client| async move {
+        WebhookCommand::Deliveries(NameArgs { name, ref api }) => api.run(|client| async move {
             let found = client.call(ListDeliveries { name }).await?.deliveries;
             api.print(&found, |found| {
                 print_rows(["TIME", "TYPE", "IMAGE", "DURATION", "ANSWER"], found.iter().map(delivery_row));
             })
         }),
-        WebhookCommand::Failures { name, api } => api.run(|client| async move {
+        WebhookCommand::Failures(NameArgs { name, api }) => api.run(|client| async move {
             let failures = client
                 .list_all(|last| ListFailures { name: name.clone(), last }, |page| (page.failures, page.next))
                 .await?;
