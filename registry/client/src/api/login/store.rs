@@ -34,12 +34,6 @@ pub struct Login {
     pub refresh_token: Option<String>,
 }
 
-impl std::fmt::Debug for Login {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Login").field("issuer", &self.issuer).finish_non_exhaustive()
-    }
-}
-
 /// A JSON file in the configuration directory of the user.
 pub(crate) trait UserFile: Default + Serialize + DeserializeOwned {
     const NAME: &str;
