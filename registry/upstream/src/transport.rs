@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use crate::address_filter::{AddressFilter, FilteringResolver, Trust, authority};
 use crate::credentials::CredentialFiles;
 use crate::credentials::cloud_identity::{Cloud, CloudIdentity};
+use crate::issuer_client::last_cause;
 use crate::proxies::Proxies;
 use crate::{ResponseObserver, UpstreamError};
 use roadstead_config::input::certificates::reqwest_certificates;
@@ -214,7 +215,5 @@ pub fn request_error(error: reqwest::Error) -> UpstreamError {
     if error.is_timeout() {
         return UpstreamError::unavailable("timed out");
     }
-    let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
-    UpstreamError::unavailable(causes.last().map_or_else(String::new, ToString::to_string))
+    UpstreamError::unavailable(last_cause(&error.without_url()))
 }
