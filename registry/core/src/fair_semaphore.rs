@@ -12,11 +12,8 @@ use tokio::sync::oneshot;
 /// Returns the network by which clients are distinguished. An IPv6 client usually has a /64, so the lower half of its
 /// address is ignored.
 pub fn client_network(address: IpAddr) -> IpAddr {
-    match address {
+    match address.to_canonical() {
         IpAddr::V6(address) => {
-            if let Some(address) = address.to_ipv4_mapped() {
-                return IpAddr::V4(address);
-            }
             let [a, b, c, d, ..] = address.segments();
             IpAddr::V6(Ipv6Addr::new(a, b, c, d, 0, 0, 0, 0))
         }
