@@ -61,9 +61,9 @@ impl<K> fmt::Debug for FairSemaphore<K> {
 }
 
 impl<K: Eq + Hash + Clone> FairSemaphore<K> {
-    pub fn new(at_once: usize, max_waiters_per_key: usize, max_waiters: usize) -> Self {
+    pub fn new(at_once: usize, max_waiters_per_key: usize, max_waiters: usize) -> Arc<Self> {
         let state = SemaphoreState { free: at_once, order: VecDeque::new(), queues: HashMap::new(), waiting: 0 };
-        Self { state: Mutex::new(state), max_waiters_per_key, max_waiters }
+        Arc::new(Self { state: Mutex::new(state), max_waiters_per_key, max_waiters })
     }
 
     /// Waits for a permit.
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_busy_key_does_not_starve_others() {
-        let semaphore = Arc::new(FairSemaphore::new(1, 2, 10));
+        let semaphore = FairSemaphore::new(1, 2, 10);
         let mut running = pin!(semaphore.acquire("many"));
         let Poll::Ready(Ok(running)) = poll(running.as_mut()) else { panic!("the permit is free") };
         let (mut first, mut second, mut third) =
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_rejects_a_waiter_of_the_busiest_key() {
-        let semaphore = Arc::new(FairSemaphore::new(1, 3, 3));
+        let semaphore = FairSemaphore::new(1, 3, 3);
         let mut running = pin!(semaphore.acquire("works"));
         let Poll::Ready(Ok(running)) = poll(running.as_mut()) else { panic!("the permit is free") };
         let (mut first, mut second, mut third) =
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_permit_is_not_lost_when_a_waiter_leaves() {
-        let semaphore = Arc::new(FairSemaphore::new(1, 10, 3));
+        let semaphore = FairSemaphore::new(1, 10, 3);
         let mut running = pin!(semaphore.acquire(1));
         let Poll::Ready(Ok(permit)) = poll(running.as_mut()) else { panic!("the permit is free") };
         let mut kept = pin!(semaphore.acquire(4));

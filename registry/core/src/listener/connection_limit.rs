@@ -72,7 +72,7 @@ pub struct ConnectionSlot {
 impl ConnectionLimiter {
     pub fn new(limits: ConnectionLimits) -> Self {
         let waiting = queue_capacity(limits.connections);
-        let semaphore = Arc::new(FairSemaphore::new(limits.connections, waiting, waiting));
+        let semaphore = FairSemaphore::new(limits.connections, waiting, waiting);
         Self { limits, semaphore, table: Mutex::default() }
     }
 

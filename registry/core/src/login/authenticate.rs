@@ -180,11 +180,7 @@ impl Authenticator {
             keys: Mutex::default(),
             cipher: SecretCipher::new(&access.encryption_keys),
             key_query: tokio::sync::Mutex::default(),
-            hashing: Arc::new(FairSemaphore::new(
-                MAX_CONCURRENT_HASHES,
-                MAX_QUEUED_HASHES_PER_SOURCE,
-                MAX_QUEUED_HASHES,
-            )),
+            hashing: FairSemaphore::new(MAX_CONCURRENT_HASHES, MAX_QUEUED_HASHES_PER_SOURCE, MAX_QUEUED_HASHES),
             throttle: LoginThrottle::default(),
             external: Arc::default(),
             kubernetes: KubernetesReviewer::new(&access.kubernetes),

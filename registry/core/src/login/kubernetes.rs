@@ -106,11 +106,7 @@ impl KubernetesReviewer {
             client: Mutex::default(),
             tokens: Cache::builder().max_capacity(MAX_CACHED_TOKEN_REVIEWS).time_to_live(REVIEW_TTL).build(),
             decisions: Cache::builder().max_capacity(MAX_CACHED_ACCESS_REVIEWS).time_to_live(REVIEW_TTL).build(),
-            request_queue: Arc::new(FairSemaphore::new(
-                MAX_CONCURRENT_REVIEWS,
-                MAX_QUEUED_REVIEWS_PER_USER,
-                MAX_QUEUED_REVIEWS,
-            )),
+            request_queue: FairSemaphore::new(MAX_CONCURRENT_REVIEWS, MAX_QUEUED_REVIEWS_PER_USER, MAX_QUEUED_REVIEWS),
         })
     }
 

@@ -99,11 +99,11 @@ impl LdapClient {
             config: config.clone(),
             url,
             settings,
-            login_queue: Arc::new(FairSemaphore::new(
+            login_queue: FairSemaphore::new(
                 MAX_CONCURRENT_LDAP_LOGINS,
                 MAX_QUEUED_LDAP_LOGINS_PER_SOURCE,
                 MAX_QUEUED_LDAP_LOGINS,
-            )),
+            ),
             recent_logins,
         }))
     }
