@@ -27,8 +27,7 @@ const MAX_READS: usize = 200;
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// One request at a time, so that pulls keep their memory and the other cores. Networks of clients take turns.
-static READERS: LazyLock<Arc<FairSemaphore<Option<IpAddr>>>> =
-    LazyLock::new(|| Arc::new(FairSemaphore::new(1, 32, 256)));
+static READERS: LazyLock<Arc<FairSemaphore<Option<IpAddr>>>> = LazyLock::new(|| FairSemaphore::new(1, 32, 256));
 
 const STORE_FAILED: &str = "the store has failed; try again";
 const NOT_STORED: &str = "it is not in the repository; a mirror has only what was pulled";
