@@ -15,6 +15,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anyhow::Context as _;
+
 use super::bearer_token::{self, Claims};
 use super::external_token::{ExternalError, IssuerTokenVerifier, VerifiedCaller, is_external};
 use super::kubernetes::{KubernetesError, KubernetesReviewer};
@@ -73,15 +75,6 @@ pub enum AuthError {
     Random(#[from] RandomError),
     #[error("could not finish hashing a password")]
     Hash(#[from] tokio::task::JoinError),
-}
-
-/// Why the [`Authenticator`] could not be created.
-#[derive(Debug, thiserror::Error)]
-pub enum AuthenticatorError {
-    #[error("could not get random numbers")]
-    Random(#[from] RandomError),
-    #[error(transparent)]
-    Ldap(#[from] LdapError),
 }
 
 /// The result of an authentication.
@@ -166,9 +159,9 @@ impl fmt::Debug for Authenticator {
 }
 
 impl Authenticator {
-    pub fn new(access: &roadstead_config::Access) -> Result<Self, AuthenticatorError> {
+    pub fn new(access: &roadstead_config::Access) -> anyhow::Result<Self> {
         Ok(Self {
-            secret: roadstead_types::random::bytes()?,
+            secret: roadstead_types::random::bytes().context("could not get random numbers")?,
             passwords: Cache::new(MAX_CACHED_CREDENTIALS),
             wrong: Cache::builder()
                 .max_capacity(MAX_CACHED_CREDENTIALS)
