@@ -19,13 +19,13 @@ mod write_through;
 
 use std::collections::HashSet;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 
 use crate::blob_reader::{self, ReadError};
-use crate::{ObjectWriter, Store, StoreError};
+use crate::{ObjectWriter, Store, StoreError, lock};
 use buffer::Buffer;
 use disk::Disk;
 pub use disk::{DiskOptions, IndexReserve};
@@ -131,7 +131,7 @@ impl BlobCache {
         for id in shared.memory.ids().filter(is_purged) {
             shared.memory.remove(&id);
         }
-        shared.metrics.memory_bytes().set(shared.memory.weight() as i64);
+        shared.metrics.memory_bytes.set(shared.memory.weight() as i64);
         if let Some(disk) = &shared.disk {
             disk.tier().ids().filter(is_purged).for_each(|id| disk.remove(&id));
         }
@@ -156,12 +156,8 @@ impl Shared {
     fn keep_in_memory(&self, id: ChunkId, bytes: Bytes, blob: BlobSize) {
         let weight = bytes.len() as u64;
         self.memory.insert(id, bytes, weight, blob);
-        self.metrics.memory_bytes().set(self.memory.weight() as i64);
+        self.metrics.memory_bytes.set(self.memory.weight() as i64);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
