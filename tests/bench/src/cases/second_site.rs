@@ -152,7 +152,9 @@ impl Workload for Scenario {
             wait(5, async || Ok(link.received() >= size * kill / (kills + 1))).await?;
             second.crash_and_restart().await?;
         }
-        wait(100, async || Ok(second.administer(&["replication", "list"], "").await?.contains("Following"))).await?;
+        // A first copy of small images takes less than a second, so a longer pause would round its time.
+        let pause_ms = if matches!(self, Self::FirstCopy) { 10 } else { 100 };
+        wait(pause_ms, async || Ok(second.administer(&["replication", "list"], "").await?.contains("Following"))).await?;
         let seconds = ("seconds", began.elapsed().as_secs_f64());
         Ok(match self {
             Self::FirstCopy => tools(primary, &link, plan).await?.into_iter().chain(figures([seconds])).collect(),

@@ -10,7 +10,7 @@ use crate::web::documents::fields::{CA, Field, Preset, REPOSITORIES, field, rare
 use crate::web::documents::{self, DocumentForm, ResourcePages, editor};
 use crate::web::forms::go_to;
 use crate::web::frame::{Frame, Moment};
-use crate::web::texts::{Language, Texts};
+use crate::web::texts::Language;
 use crate::web::{PageContext, PageError, PageExtension, PageResult, page};
 use roadstead_api::replications::{
     CheckReplication, NamedReplication, ReplicationState, Replications, RunReplication, TaskRequest,
@@ -102,7 +102,6 @@ impl ResourcePages for Replications {
             ReplicationState::Finished => translated("Finished", "已結束"),
         });
         page(&ReplicationPage {
-            t: frame.language.texts(),
             editor: editor::of_spec::<Self>(&frame, &replication.name, &replication.definition)?,
             compared: replication.reports.first().map(|report| report.ended.clone().into()),
             coverage: replication.reports.first().and_then(|report| report.coverage.clone()),
@@ -119,7 +118,6 @@ impl ResourcePages for Replications {
 #[template(path = "replications/replication.html")]
 struct ReplicationPage {
     frame: Frame,
-    t: &'static Texts,
     replication: NamedReplication,
     state: &'static str,
     compared: Option<Moment>,
