@@ -289,19 +289,6 @@ impl Index {
         snapshot_transfer::write_snapshot(&local.node().view(), &self.inner.cluster.id, output)
     }
 
-    /// Bytes of the log and of the state on disk.
-    pub fn disk_space(&self) -> (u64, u64) {
-        self.local().map_or((0, 0), |local| local.node().disk_space())
-    }
-
-    /// Takes a snapshot, so that the log can be purged.
-    pub async fn snapshot(&self) -> Result<(), IndexError> {
-        match self.local() {
-            Some(local) => local.node().snapshot().await.map_err(|error| unavailable(&error)),
-            None => Err(unavailable("this process has no index node")),
-        }
-    }
-
     /// Shuts down cleanly.
     pub async fn close(&self) -> Result<(), IndexError> {
         match &self.inner.backend {
@@ -316,6 +303,10 @@ impl Index {
 impl Index {
     pub(super) fn view(&self) -> crate::db::store::StateView {
         self.local().unwrap().node().view()
+    }
+
+    pub(super) async fn snapshot(&self) -> Result<(), NodeError> {
+        self.local().unwrap().node().snapshot().await
     }
 
     pub(super) async fn purge_whole_log(&self) -> Result<(), NodeError> {

@@ -23,8 +23,7 @@ use super::error::{NO_QUORUM_REASON, OVERLOAD_REASON};
 use super::local::{DISK_FULL_OUTCOME_UNKNOWN, INDEX_CALL_TIMEOUT};
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
-use super::state::any_query::{AnyAnswer, AnyQuery, typed};
-use super::state::query::Query;
+use super::state::any_query::{AnyAnswer, AnyQuery};
 use super::{IndexError, unavailable};
 use roadstead_protocol::command::{Command, LARGE_COMMAND_BYTES, Reply, RequestId, Traits};
 use roadstead_protocol::query::Cluster;
@@ -196,11 +195,6 @@ impl RemoteIndex {
             drop(permit);
         });
         wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("the process is shutting down".into())))
-    }
-
-    /// Answers a query. The flag is true if the answer may be stale.
-    pub async fn query<Q: Query>(&self, query: Q) -> Result<(Q::Answer, bool), IndexError> {
-        self.query_any(query.erase()).await.map(|(answer, stale)| (typed::<Q>(answer), stale))
     }
 
     pub(crate) async fn query_any(&self, mut query: Box<dyn AnyQuery>) -> Result<(AnyAnswer, bool), IndexError> {

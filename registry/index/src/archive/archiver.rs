@@ -67,7 +67,7 @@ pub struct Archiver {
 }
 
 /// A snapshot that is being written, and its task.
-type PendingSnapshot = (SnapshotName, JoinSet<Result<CompleteSnapshot, ArchiveError>>);
+type PendingSnapshot = JoinSet<Result<CompleteSnapshot, ArchiveError>>;
 
 /// The progress of the archiver since it last listed the archive.
 struct Progress {
@@ -330,7 +330,7 @@ impl Archiver {
                 );
             }
         }
-        if let Some((_, task)) = &mut progress.snapshot {
+        if let Some(task) = &mut progress.snapshot {
             let Some(done) = task.try_join_next() else { return Ok(()) };
             let complete = done.map_err(|_| ArchiveError::Ended)??;
             progress.snapshot = None;
@@ -363,9 +363,9 @@ impl Archiver {
         let name = SnapshotName { position: applied.index, term: applied.term, id };
         let (store, prefix, cluster) = (Arc::clone(&self.store), self.snapshots(), self.cluster().id.clone());
         let mut task = JoinSet::new();
-        let written = name.clone();
-        task.spawn(async move { snapshots::write(store.as_ref(), &prefix, &cluster, written, view).await });
-        progress.snapshot = Some((name, task));
+
+        task.spawn(async move { snapshots::write(store.as_ref(), &prefix, &cluster, name, view).await });
+        progress.snapshot = Some(task);
         (progress.entries, progress.bytes, progress.time) = (0, 0, Instant::now());
         Ok(applied.index)
     }
@@ -407,7 +407,7 @@ async fn listing(store: &dyn Store, Cluster { id, epoch, .. }: &Cluster) -> Resu
 /// Deletes obsolete objects, if this cluster still owns the store.
 async fn delete_obsolete(store: &dyn Store, cluster: &Cluster, keep: usize) -> Result<(), ArchiveError> {
     let Cluster { id, epoch, .. } = cluster;
-    let outdated = listing(store, cluster).await?.obsolete(keep, id, *epoch, None);
+    let outdated = listing(store, cluster).await?.obsolete(keep, id, *epoch);
     if outdated.is_empty() {
         return Ok(());
     }

@@ -142,22 +142,17 @@ impl Listing {
     }
 
     /// The obsolete objects when the newest `keep` snapshots are retained: older snapshots, and the entries before the oldest retained
-    /// one. `busy` is a snapshot that is being written; it is never obsolete.
-    pub fn obsolete(&self, keep: usize, cluster: &str, epoch: u64, busy: Option<&SnapshotName>) -> Vec<ObjectKey> {
+    /// one.
+    pub fn obsolete(&self, keep: usize, cluster: &str, epoch: u64) -> Vec<ObjectKey> {
         let prefix = super::layout::snapshots_prefix(cluster, epoch);
         let Some(oldest) = self.complete.iter().rev().nth(keep.max(1) - 1).map(|snapshot| snapshot.name.clone()) else {
             return Vec::new();
         };
-        let retained: Vec<_> =
-            self.complete.iter().filter(|snapshot| snapshot.name >= oldest).map(|snapshot| &snapshot.name).collect();
+
         // Completion markers are deleted first, so that a partly deleted snapshot never looks complete.
         let markers =
             self.complete.iter().filter(|snapshot| snapshot.name < oldest).map(|snapshot| snapshot.marker_key(&prefix));
-        let snapshots = self
-            .snapshots
-            .iter()
-            .filter(|name| **name < oldest && !retained.contains(name) && busy != Some(name))
-            .map(|name| name.key(&prefix));
+        let snapshots = self.snapshots.iter().filter(|name| **name < oldest).map(|name| name.key(&prefix));
         let segments = self.segments.iter().filter(|segment| segment.last < oldest.position);
         markers.chain(snapshots).chain(segments.map(|segment| segment.key(cluster, epoch))).collect()
     }
@@ -229,7 +224,7 @@ mod tests {
     fn objects_that_retained_snapshots_need_are_never_obsolete() {
         let segments = [segment(11, 20, 0, 1), segment(21, 30, 1, 2), segment(31, 40, 2, 3)];
         let listing = listing(&[10, 25, 35], &segments);
-        let gone = listing.obsolete(2, "c", 1, None);
+        let gone = listing.obsolete(2, "c", 1);
         let prefix = super::super::layout::snapshots_prefix("c", 1);
         assert_eq!(
             gone,
@@ -239,8 +234,8 @@ mod tests {
                 segments[0].key("c", 1)
             ]
         );
-        assert!(listing.obsolete(3, "c", 1, None).is_empty());
-        assert!(listing.obsolete(4, "c", 1, None).is_empty());
+        assert!(listing.obsolete(3, "c", 1).is_empty());
+        assert!(listing.obsolete(4, "c", 1).is_empty());
         let left = Listing { complete: listing.complete[1..].to_vec(), segments: segments[1..].to_vec(), ..listing };
         assert_eq!(left.plan(None, 1).unwrap().position, 40);
     }

@@ -439,11 +439,6 @@ impl Node {
         self.machine.store().view()
     }
 
-    /// Bytes of log and state on disk.
-    pub fn disk_space(&self) -> (u64, u64) {
-        (self.log.disk_space(), self.machine.store().disk_space())
-    }
-
     /// Takes a snapshot now, and purges the log as the periodic compaction does.
     pub async fn snapshot(&self) -> Result<(), NodeError> {
         let CompactionPolicy { retained_entries, retention, .. } = &self.shared.compaction_policy;

@@ -125,11 +125,6 @@ impl ObservedProgress {
         let all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|(node, seen)| (*node, *seen)).collect()
     }
-
-    /// Forgets a node that is no longer a member.
-    pub fn forget(&self, node: NodeId) {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
-    }
 }
 
 #[cfg(test)]
@@ -186,8 +181,6 @@ mod tests {
         assert!(matches!(check(progress(3, 3, 3, at(2, 39)), at(2, 40)), RollbackCheck::RolledBack(_)));
         assert_eq!(check(progress(3, 3, 4, at(4, 41)), at(4, 41)), RollbackCheck::Fine);
         assert!(matches!(check(progress(4, 4, 4, at(2, 45)), at(4, 41)), RollbackCheck::RolledBack(_)));
-        observed.forget(7);
-        assert_eq!(check(progress(1, 9, 1, None), at(4, 41)), RollbackCheck::Fine);
     }
 
     #[test]
