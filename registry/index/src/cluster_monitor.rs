@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::free_space::Shortage;
 use super::local::LocalIndex;
 use super::raft::quarantine::QuarantineReason;
-use super::raft::rollback_detection::{self, RollbackCheck};
+use super::raft::rollback_detection;
 use crate::db::checksums::{self, Comparison};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 use roadstead_protocol::rpc::volume_progress::VolumeProgress;
@@ -151,16 +151,16 @@ fn compare_volumes(local: &LocalIndex, before: &[(u64, VolumeProgress)], others:
     for status in others {
         if let Some(offered) = &status.acknowledged {
             let before = before.iter().find(|(id, _)| *id == status.id).map(|(_, seen)| *seen).unwrap_or_default();
-            if let RollbackCheck::RolledBack(proof) = rollback_detection::check_rollback(&before, offered) {
+            if let Err(proof) = rollback_detection::check_rollback(&before, offered) {
                 tracing::warn!(node = status.id, name = status.name, %proof, "a member's volume is an older copy of itself");
             } else {
                 // This records it. The result is ignored, since more may have been seen meanwhile.
-                node.observed_progress().check(status.id, offered, node.certainly_committed(offered));
+                let _ = node.observed_progress().check(status.id, offered, node.certainly_committed(offered));
             }
         }
         let seen = status.seen.iter().find(|(id, _)| *id == node.id());
         if let Some((_, seen)) = seen
-            && let RollbackCheck::RolledBack(proof) = rollback_detection::check_rollback(seen, &mine)
+            && let Err(proof) = rollback_detection::check_rollback(seen, &mine)
         {
             node.halt().quarantine(QuarantineReason::RolledBack, format!("{proof}, according to {}", status.name));
         }

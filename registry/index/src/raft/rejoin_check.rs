@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::node::Node;
 use super::quarantine::{QuarantineReason, Quarantined};
-use super::rollback_detection::{RollbackCheck, certainly_committed, check_rollback};
+use super::rollback_detection::{certainly_committed, check_rollback};
 use super::rpc_client::RaftNetwork;
 use super::types::{NodeId, position_of};
 use roadstead_protocol::rpc::client::{CallError, Peer};
@@ -38,7 +38,7 @@ pub async fn check_rejoin(
     for status in join_all(others).await.into_iter().flatten() {
         let seen = status.seen.iter().find(|(id, _)| *id == me);
         if let Some((_, seen)) = seen
-            && let RollbackCheck::RolledBack(proof) = check_rollback(seen, offered)
+            && let Err(proof) = check_rollback(seen, offered)
         {
             let detail = format!("{proof}, according to {}", status.name);
             return Err(Quarantined { reason: QuarantineReason::RolledBack, detail });

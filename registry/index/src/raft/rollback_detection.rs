@@ -30,13 +30,6 @@ pub fn start_generation(directory: &Path, start: u64) -> io::Result<Generation> 
     Ok(generation)
 }
 
-/// The result of comparing a report with what was seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RollbackCheck {
-    Fine,
-    RolledBack(RollbackProof),
-}
-
 /// The proof that a volume is an older copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackProof {
@@ -53,25 +46,25 @@ pub enum RollbackProof {
 }
 
 /// Compares what a node reports with what was seen of it. Pure.
-pub fn check_rollback(seen: &VolumeProgress, offered: &VolumeProgress) -> RollbackCheck {
+pub fn check_rollback(seen: &VolumeProgress, offered: &VolumeProgress) -> Result<(), RollbackProof> {
     let (was, is) = (seen.generation, offered.generation);
     if is.number < was.number {
-        return RollbackCheck::RolledBack(RollbackProof::Generation { seen: was.number, offered: is.number });
+        return Err(RollbackProof::Generation { seen: was.number, offered: is.number });
     }
     if is.number == was.number && is.start != was.start && was.number > 0 {
-        return RollbackCheck::RolledBack(RollbackProof::Copied { number: is.number });
+        return Err(RollbackProof::Copied { number: is.number });
     }
     if offered.term < seen.term {
-        return RollbackCheck::RolledBack(RollbackProof::Vote { seen: seen.term, offered: offered.term });
+        return Err(RollbackProof::Vote { seen: seen.term, offered: offered.term });
     }
-    let sort_key = |end: Option<Position>| end.map(|position| position.sort_key());
+
     if let Some(end) = seen.end
-        && sort_key(offered.end) < sort_key(seen.end)
+        && offered.end < seen.end
     {
         let offered = offered.end.map_or(0, |position| position.index);
-        return RollbackCheck::RolledBack(RollbackProof::Entries { seen: end.index, seen_term: end.term, offered });
+        return Err(RollbackProof::Entries { seen: end.index, seen_term: end.term, offered });
     }
-    RollbackCheck::Fine
+    Ok(())
 }
 
 /// The part of a log ending at `end` that is certainly committed if `committed` is. `at` returns the leader that wrote
@@ -100,24 +93,24 @@ pub struct ObservedProgress {
 impl ObservedProgress {
     /// Checks what a node reports, and records it if it is fine. Only committed entries of its log count as
     /// acknowledged: see [`certainly_committed`].
-    pub fn check(&self, node: NodeId, offered: &VolumeProgress, certain: Option<Position>) -> RollbackCheck {
+    pub fn check(
+        &self,
+        node: NodeId,
+        offered: &VolumeProgress,
+        certain: Option<Position>,
+    ) -> Result<(), RollbackProof> {
         let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = all.entry(node).or_default();
-        let result = check_rollback(seen, offered);
-        if result == RollbackCheck::Fine {
-            let sort_key = |end: &Option<Position>| end.map(|position| position.sort_key());
-            let end = [certain, seen.end].into_iter().max_by_key(sort_key).flatten();
-            *seen = VolumeProgress { end, ..*offered };
-        }
-        result
+        check_rollback(seen, offered)?;
+        *seen = VolumeProgress { end: seen.end.max(certain), ..*offered };
+        Ok(())
     }
 
     /// Records that a node acknowledged this committed entry, as known from another source.
     pub fn record_acknowledged(&self, node: NodeId, end: Position) {
-        let sort_key = |end: &Option<Position>| end.map(|position| position.sort_key());
         let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = all.entry(node).or_default();
-        seen.end = [Some(end), seen.end].into_iter().max_by_key(sort_key).flatten();
+        seen.end = seen.end.max(Some(end));
     }
 
     /// Everything that was seen.
@@ -146,18 +139,15 @@ mod tests {
         for offered in
             [seen, progress(3, 30, 6, at(5, 100)), progress(4, 40, 5, at(5, 120)), progress(9, 90, 7, at(6, 90))]
         {
-            assert_eq!(check_rollback(&seen, &offered), RollbackCheck::Fine, "{offered:?}");
+            assert_eq!(check_rollback(&seen, &offered), Ok(()), "{offered:?}");
         }
-        assert_eq!(check_rollback(&VolumeProgress::default(), &progress(1, 1, 0, None)), RollbackCheck::Fine);
+        assert_eq!(check_rollback(&VolumeProgress::default(), &progress(1, 1, 0, None)), Ok(()));
     }
 
     #[test]
     fn an_older_copy_is_detected_by_what_it_lacks() {
         let seen = progress(3, 30, 5, at(5, 100));
-        let proof = |offered| match check_rollback(&seen, &offered) {
-            RollbackCheck::RolledBack(proof) => proof,
-            RollbackCheck::Fine => panic!("{offered:?} is fine"),
-        };
+        let proof = |offered| check_rollback(&seen, &offered).unwrap_err();
         assert_eq!(proof(progress(2, 20, 5, at(5, 100))), RollbackProof::Generation { seen: 3, offered: 2 });
         assert_eq!(proof(progress(3, 31, 5, at(5, 100))), RollbackProof::Copied { number: 3 });
         assert_eq!(proof(progress(4, 40, 4, at(5, 100))), RollbackProof::Vote { seen: 5, offered: 4 });
@@ -176,11 +166,11 @@ mod tests {
                 offered.end.zip(committed).and_then(|(end, committed)| certainly_committed(end, committed, |_| None));
             observed.check(7, &offered, certain)
         };
-        assert_eq!(check(progress(1, 1, 2, at(2, 50)), at(2, 40)), RollbackCheck::Fine);
-        assert_eq!(check(progress(2, 2, 3, at(2, 45)), at(2, 40)), RollbackCheck::Fine);
-        assert!(matches!(check(progress(3, 3, 3, at(2, 39)), at(2, 40)), RollbackCheck::RolledBack(_)));
-        assert_eq!(check(progress(3, 3, 4, at(4, 41)), at(4, 41)), RollbackCheck::Fine);
-        assert!(matches!(check(progress(4, 4, 4, at(2, 45)), at(4, 41)), RollbackCheck::RolledBack(_)));
+        assert_eq!(check(progress(1, 1, 2, at(2, 50)), at(2, 40)), Ok(()));
+        assert_eq!(check(progress(2, 2, 3, at(2, 45)), at(2, 40)), Ok(()));
+        assert!(check(progress(3, 3, 3, at(2, 39)), at(2, 40)).is_err());
+        assert_eq!(check(progress(3, 3, 4, at(4, 41)), at(4, 41)), Ok(()));
+        assert!(check(progress(4, 4, 4, at(2, 45)), at(4, 41)).is_err());
     }
 
     #[test]

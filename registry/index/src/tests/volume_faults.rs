@@ -7,7 +7,7 @@ use fjall::{Database, KeyspaceCreateOptions, PersistMode};
 use super::{image, open, tag};
 use crate::metrics::IndexMetrics;
 use crate::raft::quarantine::{QuarantineReason, set_aside};
-use crate::raft::rollback_detection::{RollbackCheck, check_rollback};
+use crate::raft::rollback_detection::check_rollback;
 use crate::{Index, IndexOptions, OpenError};
 
 async fn error_of(directory: &std::path::Path) -> OpenError {
@@ -90,6 +90,6 @@ async fn the_checksums_of_a_state_are_the_same_after_a_restart() {
     assert_eq!(node.state_checksums(), sums);
     let now = node.volume_progress().unwrap();
     assert!(now.generation.number > volume.generation.number);
-    assert_eq!(check_rollback(&volume, &now), RollbackCheck::Fine);
-    assert!(matches!(check_rollback(&now, &volume), RollbackCheck::RolledBack(_)));
+    assert_eq!(check_rollback(&volume, &now), Ok(()));
+    assert!(check_rollback(&now, &volume).is_err());
 }

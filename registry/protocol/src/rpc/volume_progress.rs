@@ -3,8 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A position in the log: its index, and the term and node of the leader that wrote it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A position in the log: its index, and the term and node of the leader that wrote it. The order of the fields is
+/// the order of positions in a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     pub term: u64,
     pub node: u64,
@@ -16,11 +17,6 @@ impl Position {
     /// anything.
     pub const fn leader(&self) -> (u64, u64) {
         (self.term, self.node)
-    }
-
-    /// The sort key of positions in a log.
-    pub const fn sort_key(&self) -> (u64, u64, u64) {
-        (self.term, self.node, self.index)
     }
 }
 
