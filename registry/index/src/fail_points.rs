@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use super::fsync_failure;
+use roadstead_protocol::rpc::client::causes;
 
 /// The fail points of the index: first those of a push, in their order, then those of snapshots.
 pub const FAIL_POINTS: [&str; 16] = [
@@ -59,13 +60,7 @@ pub(super) fn pass(name: &'static str) {
 /// Ends the process after a failed write or fsync on `volume`. The content of the disk is unknown then, so a retry would not be safe.
 /// No client has been told that a pending command is durable.
 pub(super) fn exit_after_disk_failure(volume: &Path, what: &str, error: &dyn std::error::Error) -> ! {
-    let mut causes = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        causes = format!("{causes}: {cause}");
-        source = cause.source();
-    }
     fsync_failure::mark_fsync_failure(volume);
-    tracing::error!(error = %causes, "{what}: the process exits; fix the disk and start it again");
+    tracing::error!(error = %causes(error), "{what}: the process exits; fix the disk and start it again");
     std::process::exit(1);
 }

@@ -12,8 +12,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::body::Incoming;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use permissions::check_role;
 
@@ -27,13 +25,13 @@ use roadstead_protocol::command::{Reply, Sender};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::messages::{
     BootstrapCluster, ClusterInfo, CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, Fault, JoinCluster,
-    JoinReply, MembershipChange, NodeStatus, QueryBatch, QueryReplies, ReplaceNodeId, SubmittedCommand, decode, encode,
+    JoinReply, MembershipChange, NodeStatus, QueryBatch, QueryReplies, ReplaceNodeId, SubmittedCommand,
 };
 use roadstead_protocol::rpc::paths::{
     ACCEPT_TIME_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, CLUSTER_INFO_PATH, COMMANDS_PATH, JOIN_PATH,
     QUERIES_PATH, RAISE_LEVEL_PATH, REPLACE_PATH, STATUS_PATH, TAKE_SNAPSHOT_PATH, TRANSFER_LEADERSHIP_PATH,
 };
-use roadstead_protocol::rpc::server::{CallHandler, read_message};
+use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
 
 /// How long the bootstrap of a cluster may take, including the election of its first leader.
@@ -185,9 +183,7 @@ impl NodeRpcServer {
                 }
                 // The index time starts with the time of the first entry.
                 if self.local.node().is_leader() && !cluster_monitor::has_clock_skew(&self.local).await {
-                    bootstrap_cluster(&self.local, form.cluster.clone())
-                        .await
-                        .map_err(|error| Fault::Unavailable { reason: error.to_string() })?;
+                    bootstrap_cluster(&self.local, form.cluster.clone()).await.map_err(Fault::unavailable)?;
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -231,9 +227,7 @@ impl NodeRpcServer {
             return Err(Fault::Forbidden { needs: host.to_owned() });
         }
         let node = self.local.node();
-        if !node.is_leader() {
-            return Err(Fault::NotLeader { leader: node.leader().map(|(_, name)| name) });
-        }
+        node.check_leader()?;
         node.replace_old_id(replace).await
     }
 
@@ -241,42 +235,35 @@ impl NodeRpcServer {
         let node = self.local.node();
         match path {
             JOIN_PATH => {
-                let join: JoinCluster = read(&read_message(body).await?)?;
+                let join: JoinCluster = decode_call(&read_message(body).await?)?;
                 node.join_cluster(&join.cluster, join.epoch)?;
-                write(&JoinReply { id: node.id(), name: self.name.clone() })
+                encode_answer(&JoinReply { id: node.id(), name: self.name.clone() })
             }
-            BOOTSTRAP_PATH => write(&self.form(read(&read_message(body).await?)?).await?),
+            BOOTSTRAP_PATH => encode_answer(&self.form(decode_call(&read_message(body).await?)?).await?),
             CHANGE_MEMBERSHIP_PATH => {
-                let change: MembershipChange = read(&read_message(body).await?)?;
+                let change: MembershipChange = decode_call(&read_message(body).await?)?;
                 node.change_membership(&change).await?;
-                write(&())
+                encode_answer(&())
             }
             TRANSFER_LEADERSHIP_PATH => {
-                let to: Option<u64> = read(&read_message(body).await?)?;
-                if !node.is_leader() {
-                    return Err(Fault::NotLeader { leader: node.leader().map(|(_, name)| name) });
-                }
-                let leader = node
-                    .transfer_leadership(to)
-                    .await
-                    .map_err(|error| Fault::Unavailable { reason: error.to_string() })?;
-                write(&leader)
+                let to: Option<u64> = decode_call(&read_message(body).await?)?;
+                node.check_leader()?;
+                let leader = node.transfer_leadership(to).await.map_err(Fault::unavailable)?;
+                encode_answer(&leader)
             }
             TAKE_SNAPSHOT_PATH => {
-                node.snapshot().await.map_err(|error| Fault::Unavailable { reason: error.to_string() })?;
-                write(&())
+                node.snapshot().await.map_err(Fault::unavailable)?;
+                encode_answer(&())
             }
             ACCEPT_TIME_PATH => {
-                if !node.is_leader() {
-                    return Err(Fault::NotLeader { leader: node.leader().map(|(_, name)| name) });
-                }
+                node.check_leader()?;
                 let wall = self.local.host_time();
                 self.local.clock().confirm(wall);
-                write(&wall.0)
+                encode_answer(&wall.0)
             }
             RAISE_LEVEL_PATH => {
-                let level: Option<u32> = read(&read_message(body).await?)?;
-                write(&feature_level::enable(&self.local, level).await?)
+                let level: Option<u32> = decode_call(&read_message(body).await?)?;
+                encode_answer(&feature_level::enable(&self.local, level).await?)
             }
             _ => match self.admin_handler.get() {
                 Some(admin_handler) => admin_handler.handle(caller, path, body).await,
@@ -291,11 +278,13 @@ impl CallHandler for NodeRpcServer {
     async fn handle(&self, caller: &Caller, path: &str, body: Incoming) -> Result<Bytes, Fault> {
         check_role(caller.role, path)?;
         match path {
-            COMMANDS_PATH => write(&self.commands(caller.role, read(&read_message(body).await?)?).await?),
-            QUERIES_PATH => write(&self.queries(read(&read_message(body).await?)?).await?),
-            CLUSTER_INFO_PATH => write(&self.cluster_info()?),
-            STATUS_PATH => write(&self.status()),
-            REPLACE_PATH => write(&self.replace(caller, &read(&read_message(body).await?)?).await?),
+            COMMANDS_PATH => {
+                encode_answer(&self.commands(caller.role, decode_call(&read_message(body).await?)?).await?)
+            }
+            QUERIES_PATH => encode_answer(&self.queries(decode_call(&read_message(body).await?)?).await?),
+            CLUSTER_INFO_PATH => encode_answer(&self.cluster_info()?),
+            STATUS_PATH => encode_answer(&self.status()),
+            REPLACE_PATH => encode_answer(&self.replace(caller, &decode_call(&read_message(body).await?)?).await?),
             _ if path.starts_with("/raft/") => {
                 let local = &self.local;
                 handle_raft_call(local.node(), path, body, || local.time(), local.space()).await
@@ -314,14 +303,6 @@ fn fault(error: &IndexError) -> Fault {
         IndexError::Full { .. } => Fault::Full,
         error => Fault::Unavailable { reason: error.to_string() },
     }
-}
-
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
-    decode(bytes).map_err(|reason| Fault::Unreadable { reason })
-}
-
-fn write<T: Serialize>(message: &T) -> Result<Bytes, Fault> {
-    encode(message).map_err(|reason| Fault::Unavailable { reason })
 }
 
 #[cfg(test)]

@@ -3,14 +3,13 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::body::Incoming;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::backups::{BackupError, Backups};
 use roadstead_protocol::rpc::Caller;
-use roadstead_protocol::rpc::messages::{CreateBackup, Fault, decode, encode};
+use roadstead_protocol::rpc::client::causes;
+use roadstead_protocol::rpc::messages::{CreateBackup, Fault};
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
-use roadstead_protocol::rpc::server::{CallHandler, read_message};
+use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
 
 /// Handles the RPCs for backups.
 #[derive(Debug)]
@@ -25,18 +24,18 @@ impl CallHandler for BackupRpcHandler {
         }
         match path {
             BACKUP_NOW_PATH => {
-                let CreateBackup { name, keep } = read(&read_message(body).await?)?;
+                let CreateBackup { name, keep } = decode_call(&read_message(body).await?)?;
                 let started = self.0.start(name, keep).await.map_err(|error| fault(&error))?;
                 let name = started.name.clone();
                 self.0.write_in_background(started);
-                write(&name)
+                encode_answer(&name)
             }
-            BACKUP_WRITING_PATH => write(&self.0.writing()),
-            BACKUP_LIST_PATH => write(&self.0.list().await.map_err(|error| fault(&error))?),
+            BACKUP_WRITING_PATH => encode_answer(&self.0.writing()),
+            BACKUP_LIST_PATH => encode_answer(&self.0.list().await.map_err(|error| fault(&error))?),
             BACKUP_DELETE_PATH => {
-                let name: String = read(&read_message(body).await?)?;
+                let name: String = decode_call(&read_message(body).await?)?;
                 self.0.delete(&name).await.map_err(|error| fault(&error))?;
-                write(&())
+                encode_answer(&())
             }
             _ => Err(Fault::NoSuchCall),
         }
@@ -44,12 +43,7 @@ impl CallHandler for BackupRpcHandler {
 }
 
 fn fault(error: &BackupError) -> Fault {
-    let mut reason = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        reason = format!("{reason}: {cause}");
-        source = cause.source();
-    }
+    let reason = causes(error);
     match error {
         BackupError::NotLeading => Fault::NotLeader { leader: None },
         BackupError::Archive(_) => Fault::Unavailable { reason },
@@ -58,12 +52,4 @@ fn fault(error: &BackupError) -> Fault {
         | BackupError::Unknown { .. }
         | BackupError::Foreign { .. } => Fault::Refused { reason },
     }
-}
-
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
-    decode(bytes).map_err(|reason| Fault::Unreadable { reason })
-}
-
-fn write<T: Serialize>(message: &T) -> Result<Bytes, Fault> {
-    encode(message).map_err(|reason| Fault::Unavailable { reason })
 }

@@ -23,7 +23,7 @@ impl Node {
         let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
         self.check_history(append.vote, sent)?;
         let committed = append.committed_by_sender().filter(|_| append.leads).map(|position| position.index);
-        let reply = AppendReply::from(self.raft().append_entries(append.into()).await.map_err(stopped)?);
+        let reply = AppendReply::from(self.raft().append_entries(append.into()).await.map_err(Fault::unavailable)?);
         if !matches!(reply, AppendReply::HigherVote(_)) {
             self.record_leader_message(committed);
         }
@@ -35,7 +35,8 @@ impl Node {
         self.check_history(header.vote, header.position.into_iter())?;
         let meta = SnapshotMeta { last_log_id: header.position.map(log_id), last_membership: (&header.members).into() };
         let snapshot = Snapshot { meta, snapshot: StateSnapshot::Received(store) };
-        let response = self.raft().install_full_snapshot(header.vote.into(), snapshot).await.map_err(stopped)?;
+        let response =
+            self.raft().install_full_snapshot(header.vote.into(), snapshot).await.map_err(Fault::unavailable)?;
         Ok(StoredVote::from(&response.vote))
     }
 
@@ -52,11 +53,6 @@ impl Node {
         let reason = format!("entry {index} is applied here and would be replaced: the logs conflict with each other");
         Err(Fault::Refused { reason })
     }
-}
-
-/// The answer to a message that openraft could not take.
-pub(super) fn stopped(error: impl std::fmt::Display) -> Fault {
-    Fault::Unavailable { reason: error.to_string() }
 }
 
 #[cfg(test)]

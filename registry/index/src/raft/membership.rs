@@ -67,12 +67,11 @@ impl Node {
 
     /// Bootstraps the cluster with these voters; idempotent for the same members.
     pub async fn bootstrap(&self, request: &BootstrapCluster) -> Result<(), Fault> {
-        let unavailable = |error: &dyn std::fmt::Display| Fault::Unavailable { reason: error.to_string() };
         if self.cluster().as_deref() != Some(&request.cluster) {
             return Err(Fault::OtherCluster { ours: self.cluster().unwrap_or_default() });
         }
         let members: BTreeMap<_, _> = request.members.iter().map(|(id, name)| (*id, BasicNode::new(name))).collect();
-        if self.raft().is_initialized().await.map_err(|error| unavailable(&error))? {
+        if self.raft().is_initialized().await.map_err(Fault::unavailable)? {
             let now: BTreeSet<_> = self.members().into_iter().map(|member| (member.id, member.name)).collect();
             let asked: BTreeSet<_> = request.members.iter().cloned().collect();
             return if now == asked || now.is_empty() {
@@ -92,7 +91,7 @@ impl Node {
         }
         match self.raft().initialize(members).await {
             Ok(()) | Err(RaftError::APIError(openraft::errors::InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(unavailable(&error)),
+            Err(error) => Err(Fault::unavailable(error)),
         }
     }
 
@@ -144,9 +143,7 @@ impl Node {
 
     async fn promote(&self, id: NodeId, replace: Option<NodeId>) -> Result<(), Fault> {
         // Only the leader knows the replication progress: on a follower every learner would seem to lag.
-        if !self.is_leader() {
-            return Err(Fault::NotLeader { leader: self.leader().map(|(_, name)| name) });
-        }
+        self.check_leader()?;
         let members = self.members();
         let refused = |reason: String| Err(Fault::Refused { reason });
         let Some(member) = members.iter().find(|member| member.id == id) else {

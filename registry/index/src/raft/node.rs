@@ -381,6 +381,11 @@ impl Node {
         self.members().into_iter().find(|member| member.id == leader).map(|member| (leader, member.name))
     }
 
+    /// Fails unless this node is the leader.
+    pub(crate) fn check_leader(&self) -> Result<(), Fault> {
+        if self.is_leader() { Ok(()) } else { Err(Fault::NotLeader { leader: self.leader().map(|(_, name)| name) }) }
+    }
+
     /// The fault for a caller that took this node for the leader.
     pub(super) fn not_leader_fault(&self, error: &NodeError) -> Fault {
         if let NodeError::Stopped(reason) = error {

@@ -7,10 +7,8 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::follower::stopped;
 use super::messages::{
     self, AnyAppendMessage, AppendMessage, RaftMessage, ReadIndexMessage, TransferMessage, TransferReply, VoteMessage,
     VoteReply,
@@ -19,8 +17,8 @@ use super::node::Node;
 use super::snapshot_receiver;
 use super::types::{AnyEntry, StoredEntry};
 use crate::free_space::FreeSpace;
-use roadstead_protocol::rpc::messages::{Fault, decode, encode};
-use roadstead_protocol::rpc::server::read_message;
+use roadstead_protocol::rpc::messages::Fault;
+use roadstead_protocol::rpc::server::{decode_call, encode_answer, read_message};
 
 /// Answers the message to `path`. `time` is called only for reads.
 pub async fn handle_raft_call(
@@ -48,17 +46,17 @@ pub async fn handle_raft_call(
         }
         messages::VOTE_PATH => {
             let message: VoteMessage = decode_message(node, &bytes)?;
-            let voted = node.raft().vote(message.into_request(node.vote())).await.map_err(stopped)?;
+            let voted = node.raft().vote(message.into_request(node.vote())).await.map_err(Fault::unavailable)?;
             encode_answer(&VoteReply::from(voted))
         }
         messages::PRE_VOTE_PATH => {
             let message: VoteMessage = decode_message(node, &bytes)?;
-            let voted = node.raft().pre_vote(message.into_request(node.vote())).await.map_err(stopped)?;
+            let voted = node.raft().pre_vote(message.into_request(node.vote())).await.map_err(Fault::unavailable)?;
             encode_answer(&VoteReply::from(voted))
         }
         messages::TRANSFER_PATH => {
             let transfer: TransferMessage = decode_message(node, &bytes)?;
-            let done = node.raft().handle_transfer_leader(transfer.into()).await.map_err(stopped)?;
+            let done = node.raft().handle_transfer_leader(transfer.into()).await.map_err(Fault::unavailable)?;
             encode_answer(&TransferReply::from(done))
         }
         messages::READ_INDEX_PATH => {
@@ -70,13 +68,9 @@ pub async fn handle_raft_call(
     }
 }
 
-fn encode_answer<T: Serialize>(message: &T) -> Result<Bytes, Fault> {
-    encode(message).map_err(|reason| Fault::Unavailable { reason })
-}
-
 /// Decodes a message, and checks that it is meant for this node.
 pub(super) fn decode_message<T: DeserializeOwned>(node: &Node, bytes: &[u8]) -> Result<T, Fault> {
-    let message: RaftMessage<T> = decode(bytes).map_err(|reason| Fault::Unreadable { reason })?;
+    let message: RaftMessage<T> = decode_call(bytes)?;
     node.check_message(&message.cluster, message.from, message.to)?;
     Ok(message.content)
 }

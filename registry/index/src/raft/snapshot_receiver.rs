@@ -75,13 +75,13 @@ pub async fn receive(
         };
     }
     drop(sender);
-    let failed = |error: &dyn std::fmt::Display| Fault::Unavailable { reason: error.to_string() };
-    let (store, guard) = reading.await.map_err(|error| failed(&error))?;
+
+    let (store, guard) = reading.await.map_err(Fault::unavailable)?;
     let store = store.map_err(|error| {
         if let TransferError::Snapshot(SnapshotError::NewerLevel(newer)) = &error {
             node.halt().newer(*newer);
         }
-        failed(&error)
+        Fault::unavailable(error)
     })?;
     // A task of its own, so that the installation keeps the lock if the leader hangs up.
     let node = node.clone();
@@ -89,7 +89,7 @@ pub async fn receive(
         let _guard = guard;
         node.install(header, store).await
     });
-    installing.await.map_err(|error| failed(&error))?
+    installing.await.map_err(Fault::unavailable)?
 }
 
 /// Returns the header, and the bytes after it that have arrived with it.

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use super::{read, write};
 use crate::state::any_query::{AnyAnswer, AnyQuery, typed};
 use crate::state::query::{Listed, ListedForCallers, Query, RepositoryQuery};
 use roadstead_protocol::access::messages::{self, AuthorizedQuery};
 use roadstead_protocol::access::{delegation, managed_by};
 use roadstead_protocol::rpc::messages::{EncodedQuery, Fault};
+use roadstead_protocol::rpc::server::{decode_call, encode_answer};
 use roadstead_protocol::scan::queries as scan;
 use roadstead_protocol::{
     browse, changes, delivery, gate, image_list, mirror, notes, query, replication, resource, retention, statistics,
@@ -58,7 +58,7 @@ impl<Q: RepositoryQuery> Listed for AuthorizedQuery<Q> {
 pub(super) type Received = (Box<dyn AnyQuery>, fn(AnyAnswer) -> Result<Bytes, Fault>);
 
 fn receive_as<Q: Query>(query: &Bytes) -> Result<Received, Fault> {
-    Ok((read::<Q>(query)?.erase(), |answer| write(&typed::<Q>(answer))))
+    Ok((decode_call::<Q>(query)?.erase(), |answer| encode_answer(&typed::<Q>(answer))))
 }
 
 queries! {

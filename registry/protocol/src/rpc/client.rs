@@ -235,7 +235,8 @@ pub fn full_body(bytes: Bytes) -> CallBody {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-fn causes(error: &dyn std::error::Error) -> String {
+/// The text of an error, followed by those of its sources.
+pub fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {

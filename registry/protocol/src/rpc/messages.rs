@@ -54,6 +54,13 @@ pub enum Fault {
     Unknown,
 }
 
+impl Fault {
+    /// The node cannot take the call now, for this reason.
+    pub fn unavailable(reason: impl ToString) -> Self {
+        Self::Unavailable { reason: reason.to_string() }
+    }
+}
+
 /// Commands from a process without an index node, in the order in which they arrived.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CommandBatch {

@@ -12,6 +12,8 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::net::{TcpListener, TcpStream};
 #[cfg(unix)]
 use tokio::net::{UnixListener, UnixStream};
@@ -192,4 +194,14 @@ fn respond(result: Result<Result<Bytes, Fault>, tokio::task::JoinError>) -> Resp
 pub async fn read_message(body: Incoming) -> Result<Bytes, Fault> {
     let unreadable = |reason: String| Fault::Unreadable { reason };
     Ok(Limited::new(body, MAX_MESSAGE_BYTES).collect().await.map_err(|error| unreadable(error.to_string()))?.to_bytes())
+}
+
+/// Decodes the message of a call.
+pub fn decode_call<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Fault> {
+    messages::decode(bytes).map_err(|reason| Fault::Unreadable { reason })
+}
+
+/// Encodes the answer to a call.
+pub fn encode_answer<T: Serialize>(answer: &T) -> Result<Bytes, Fault> {
+    messages::encode(answer).map_err(Fault::unavailable)
 }
