@@ -99,12 +99,8 @@ impl LocalIndex {
             wall,
         };
         let local = Self { inner: Arc::new(inner) };
-        tokio::spawn(run_barriers(local.clone_weak(), waiting));
+        tokio::spawn(run_barriers(Arc::downgrade(&local.inner), waiting));
         Ok(local)
-    }
-
-    fn clone_weak(&self) -> std::sync::Weak<Inner> {
-        Arc::downgrade(&self.inner)
     }
 
     /// The status of this node, as far as it knows without asking other members.

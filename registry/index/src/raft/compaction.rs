@@ -108,21 +108,20 @@ pub fn replication_progress(raft: &Raft) -> Vec<(NodeId, u64)> {
 /// Takes a snapshot and purges the log up to it, except for the last `retained_entries` and what is retained for other
 /// members. A member that needs older entries is sent the snapshot.
 pub async fn compact(raft: &Raft, retained_entries: u64, retention: Option<&LogRetention>) -> Result<(), NodeError> {
-    let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
     let (_, applied) = snapshot_and_applied(raft);
     if applied == 0 {
         return Ok(());
     }
-    raft.trigger().snapshot().await.map_err(|error| stopped(&error))?;
+    raft.trigger().snapshot().await.map_err(NodeError::stopped)?;
     raft.wait(Some(SNAPSHOT_BUILD_TIMEOUT))
         .metrics(|metrics| metrics.snapshot.as_ref().is_some_and(|at| at.index >= applied), "a snapshot is taken")
         .await
-        .map_err(|error| stopped(&error))?;
+        .map_err(NodeError::stopped)?;
     let end = applied.saturating_sub(retained_entries);
     let limit = retention.and_then(|retention| retention.purge_limit(&replication_progress(raft), end));
     let end = limit.map_or(end, |limit| end.min(limit));
     if end == 0 {
         return Ok(());
     }
-    raft.trigger().purge_log(end).await.map_err(|error| stopped(&error))
+    raft.trigger().purge_log(end).await.map_err(NodeError::stopped)
 }

@@ -29,21 +29,19 @@ impl Node {
         if applied <= position {
             return Ok(LogTail::Entries(Vec::new()));
         }
-        let entries = self.log().read_entries(position + 1..applied + 1, bytes);
-        let entries = entries.map_err(|error| NodeError::Stopped(error.to_string()))?;
+        let entries = self.log().read_entries(position + 1..applied + 1, bytes).map_err(NodeError::stopped)?;
         Ok(entries.map_or(LogTail::Cut, LogTail::Entries))
     }
 
     /// The entry at a position, if the log still has it. Blocks on the disk.
     pub fn entry(&self, position: u64) -> Result<Option<StoredEntry>, NodeError> {
-        let entries = self.log().read_entries(position..position + 1, 1);
-        let entries = entries.map_err(|error| NodeError::Stopped(error.to_string()))?;
+        let entries = self.log().read_entries(position..position + 1, 1).map_err(NodeError::stopped)?;
         Ok(entries.and_then(|entries| entries.into_iter().next()))
     }
 }
 
 /// The position of a view; `None` before the first entry.
 pub fn applied_position(view: &StateView) -> Result<Option<Position>, NodeError> {
-    let applied = decode_applied(view.applied().as_deref()).map_err(|error| NodeError::Stopped(error.to_string()))?;
+    let applied = decode_applied(view.applied().as_deref()).map_err(NodeError::stopped)?;
     Ok(applied.position)
 }

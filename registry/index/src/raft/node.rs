@@ -121,6 +121,12 @@ pub enum NodeError {
     Discarded(String),
 }
 
+impl NodeError {
+    pub(super) fn stopped(reason: impl ToString) -> Self {
+        Self::Stopped(reason.to_string())
+    }
+}
+
 /// A running member.
 #[derive(Clone)]
 pub struct Node {
@@ -214,8 +220,8 @@ impl Node {
             enable_leader_restore: Some(false),
             ..Config::default()
         };
-        let config = config.validate().map_err(|error| NodeError::Stopped(error.to_string()))?;
-        let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
+        let config = config.validate().map_err(NodeError::stopped)?;
+
         let cluster = Some(identity.cluster.clone()).filter(|cluster| !cluster.is_empty());
         let cluster_is_known = cluster.is_some();
         let network = RaftNetwork::new(identity.node, cluster, options.dialer.clone(), options.election);
@@ -230,7 +236,7 @@ impl Node {
         }
         let raft = Raft::new(identity.node, Arc::new(config), network.clone(), log.clone(), machine.clone())
             .await
-            .map_err(|error| stopped(&error))?;
+            .map_err(NodeError::stopped)?;
         let entries = options.snapshot_entries;
         let compaction_policy = CompactionPolicy {
             snapshot_interval: entries,
@@ -267,15 +273,14 @@ impl Node {
 
     /// Forms the cluster of a standalone node. Waits until a single voter has elected itself, which it does at once.
     async fn begin(&self, alone: bool) -> Result<(), NodeError> {
-        let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
-        if self.raft.is_initialized().await.map_err(|error| stopped(&error))? {
+        if self.raft.is_initialized().await.map_err(NodeError::stopped)? {
             let voters = self.members().into_iter().filter(|member| member.voter);
             if !voters.map(|member| member.id).eq([self.shared.id]) {
                 return Ok(());
             }
         } else if alone {
             let members = std::collections::BTreeMap::from([(self.shared.id, BasicNode::new("self"))]);
-            self.raft.initialize(members).await.map_err(|error| stopped(&error))?;
+            self.raft.initialize(members).await.map_err(NodeError::stopped)?;
         } else {
             return Ok(());
         }
@@ -472,12 +477,12 @@ impl Node {
         {
             tracing::warn!(%error, "could not hand over the leadership; the other nodes will elect a leader");
         }
-        self.raft.shutdown().await.map_err(|error| NodeError::Stopped(error.to_string()))?;
-        self.log.close().await.map_err(|error| NodeError::Stopped(error.to_string()))?;
+        self.raft.shutdown().await.map_err(NodeError::stopped)?;
+        self.log.close().await.map_err(NodeError::stopped)?;
         let machine = self.machine.clone();
         let ended = blocking_threads::blocking(move || machine.store().sync());
-        let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
-        ended.await.map_err(|error| stopped(&error))?.map_err(|error| stopped(&error))
+
+        ended.await.map_err(NodeError::stopped)?.map_err(NodeError::stopped)
     }
 }
 

@@ -289,12 +289,6 @@ impl Batch {
     }
 }
 
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, io::Error> + Send + 'static,
-) -> Result<T, io::Error> {
-    blocking_threads::blocking(work).await?
-}
-
 impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = StateSnapshot;
     type SnapshotBuilder = Self;
@@ -336,7 +330,7 @@ impl RaftStateMachine<Types> for StateMachine {
     ) -> Result<(), io::Error> {
         let position = meta.last_log_id.as_ref().map(position_of);
         let (machine, shared) = (self.clone(), self.shared.clone());
-        blocking(move || {
+        blocking_threads::blocking(move || {
             let received = match snapshot {
                 StateSnapshot::Received(store) => store,
                 StateSnapshot::View(view) => {
@@ -361,12 +355,12 @@ impl RaftStateMachine<Types> for StateMachine {
             machine.note_removed(&metadata);
             Ok(())
         })
-        .await
+        .await?
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, StateSnapshot>>, io::Error> {
         let machine = self.clone();
-        let snapshot = blocking(move || machine.snapshot()).await?;
+        let snapshot = blocking_threads::blocking(move || machine.snapshot()).await??;
         Ok(snapshot.meta.last_log_id.is_some().then_some(snapshot))
     }
 }
@@ -376,6 +370,6 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, StateSnapshot>, io::Error> {
         let machine = self.clone();
-        blocking(move || machine.snapshot()).await
+        blocking_threads::blocking(move || machine.snapshot()).await?
     }
 }

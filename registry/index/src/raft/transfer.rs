@@ -24,9 +24,9 @@ impl Node {
             return Err(NodeError::NoVoter { node: to });
         }
         tracing::info!("transferring the leadership to node {to}");
-        let stopped = |error: &dyn std::fmt::Display| NodeError::Stopped(error.to_string());
+
         self.record_quorum_contact();
-        self.raft().trigger().transfer_leader(to).await.map_err(|error| stopped(&error))?;
+        self.raft().trigger().transfer_leader(to).await.map_err(NodeError::stopped)?;
         let own_id = self.id();
         self.raft()
             .wait(Some(TRANSFER_TIMEOUT))
