@@ -8,6 +8,8 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use tokio::sync::mpsc;
 
+use super::ArchiveError;
+use crate::raft::snapshot_transfer::TransferError;
 use roadstead_store::{Store, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
@@ -15,17 +17,6 @@ use roadstead_types::object_key::ObjectKey;
 const ARCHIVE_BUFFER_BYTES: usize = 1 << 20;
 /// The buffers that may wait between the blocking thread and the store.
 const ARCHIVE_BUFFERS_QUEUED: usize = 4;
-
-/// Why an object could not be written or read.
-#[derive(Debug, thiserror::Error)]
-pub enum StreamError<E: std::error::Error + 'static> {
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error(transparent)]
-    Content(E),
-    #[error("a background task ended unexpectedly")]
-    Ended,
-}
 
 /// Writes to a new object, and computes its length and checksum.
 #[derive(Debug)]
@@ -61,15 +52,11 @@ impl Write for ObjectSink {
 
 /// Writes a new object. `content` runs on a blocking thread and writes it. Returns the length and the checksum of the object, and the
 /// result of `content`. A failure leaves no object.
-pub async fn write<E, T>(
+pub async fn write<T: Send + 'static>(
     store: &dyn Store,
     key: &ObjectKey,
-    content: impl FnOnce(ObjectSink) -> Result<(ObjectSink, T), E> + Send + 'static,
-) -> Result<(u64, u32, T), StreamError<E>>
-where
-    E: std::error::Error + Send + 'static,
-    T: Send + 'static,
-{
+    content: impl FnOnce(ObjectSink) -> Result<(ObjectSink, T), TransferError> + Send + 'static,
+) -> Result<(u64, u32, T), ArchiveError> {
     let (to, mut from) = mpsc::channel(ARCHIVE_BUFFERS_QUEUED);
     let sink = ObjectSink { buffer: BytesMut::new(), to, length: 0, sum: 0 };
     let mut writer = store.create(key).await?;
@@ -83,7 +70,7 @@ where
         }
     }
     drop(from);
-    let done = work.await.map_err(|_| StreamError::Ended)?;
+    let done = work.await.map_err(|_| ArchiveError::Ended)?;
     match (sent, done) {
         (Ok(()), Ok(done)) => {
             writer.finish().await?;
@@ -95,7 +82,7 @@ where
         }
         (Ok(()), Err(error)) => {
             writer.abort().await;
-            Err(StreamError::Content(error))
+            Err(ArchiveError::Write { key: key.clone(), source: Box::new(error) })
         }
     }
 }
@@ -134,16 +121,12 @@ impl Read for ObjectSource {
 }
 
 /// Reads an object of `length` bytes with `content`, which runs on a blocking thread.
-pub async fn read<E, T>(
+pub async fn read<T: Send + 'static>(
     store: Arc<dyn Store>,
     key: &ObjectKey,
     length: u64,
-    content: impl FnOnce(ObjectSource) -> Result<T, E> + Send + 'static,
-) -> Result<T, StreamError<E>>
-where
-    E: std::error::Error + Send + 'static,
-    T: Send + 'static,
-{
+    content: impl FnOnce(ObjectSource) -> Result<T, TransferError> + Send + 'static,
+) -> Result<T, ArchiveError> {
     let (to, from) = mpsc::channel(ARCHIVE_BUFFERS_QUEUED);
     let mut stream = store.read(key, 0..length).await?;
     let source = ObjectSource { from, current: Bytes::new(), sum: 0 };
@@ -154,7 +137,8 @@ where
         }
     }
     drop(to);
-    work.await.map_err(|_| StreamError::Ended)?.map_err(StreamError::Content)
+    let read = work.await.map_err(|_| ArchiveError::Ended)?;
+    read.map_err(|error| ArchiveError::Read { key: key.clone(), source: Box::new(error) })
 }
 
 /// Writes a small object.

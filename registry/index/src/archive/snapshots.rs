@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::ArchiveError;
 use super::layout::{CompleteSnapshot, SnapshotName};
-use super::object_io::{self, ObjectSource, StreamError};
+use super::object_io::{self, ObjectSource};
 use crate::db::store::StateView;
 use crate::raft::snapshot_transfer::{self, TransferError};
 use crate::snapshot::{self, SnapshotDecoder, SnapshotError, SnapshotHeader, SnapshotTotals};
@@ -24,8 +24,7 @@ pub async fn write(
     let key = name.key(prefix);
     let cluster = cluster.to_owned();
     let content = move |sink| snapshot_transfer::write_snapshot(&view, &cluster, sink);
-    let written = object_io::write(store, &key, content).await;
-    let (length, sum, totals) = written.map_err(|error| ArchiveError::write(&key, error))?;
+    let (length, sum, totals) = object_io::write(store, &key, content).await?;
     let complete = CompleteSnapshot { name, length, sum };
     let text = format!("{{\"records\":{},\"bytes\":{}}}\n", totals.records, totals.bytes);
     object_io::put(store, &complete.marker_key(prefix), text.into()).await?;
@@ -51,8 +50,7 @@ pub async fn read<T: Send + 'static>(
             Err(SnapshotError::Damaged { reason: "the checksum of the object does not match its name" }.into())
         }
     };
-    let read = object_io::read(Arc::clone(store), &key, complete.length, work).await;
-    read.map_err(|error| ArchiveError::read(&key, error))
+    object_io::read(Arc::clone(store), &key, complete.length, work).await
 }
 
 /// What [`verify`] found in a snapshot.
@@ -104,22 +102,4 @@ fn contents(source: impl Read, objects: bool) -> Result<(SnapshotHeader, Snapsho
     }
     found.objects = needed.finish();
     Ok((decoder.header().clone(), found))
-}
-
-impl ArchiveError {
-    fn write(key: &ObjectKey, error: StreamError<TransferError>) -> Self {
-        match error {
-            StreamError::Store(error) => Self::Store(error),
-            StreamError::Content(source) => Self::Write { key: key.clone(), source: Box::new(source) },
-            StreamError::Ended => Self::Ended,
-        }
-    }
-
-    fn read(key: &ObjectKey, error: StreamError<TransferError>) -> Self {
-        match error {
-            StreamError::Store(error) => Self::Store(error),
-            StreamError::Content(source) => Self::Read { key: key.clone(), source: Box::new(source) },
-            StreamError::Ended => Self::Ended,
-        }
-    }
 }
