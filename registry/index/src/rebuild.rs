@@ -56,11 +56,7 @@ pub fn write(directory: &Path, replaces: &ReplacedMember) -> std::io::Result<()>
 
 /// The member that the node of this volume replaces; `None` when there is none, or when it has already been replaced.
 pub fn read(directory: &Path) -> std::io::Result<Option<ReplacedMember>> {
-    match std::fs::read(directory.join(REPLACES_FILE)) {
-        Ok(text) => Ok(Some(serde_json::from_slice(&text)?)),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+    atomic_file::read_json(&directory.join(REPLACES_FILE))
 }
 
 /// The first of `candidates` that the node can replace. Waits for its peers to elect a leader, because they may be

@@ -3,7 +3,6 @@
 //! The archiver detects this by comparing entries. The marker file preserves the result after the log was compacted and the entries
 //! can no longer be compared.
 
-use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -21,24 +20,12 @@ struct DivergedMarker {
 
 /// Marks the log in `directory` permanently as diverged from the archive, which is at `archived`.
 pub fn mark(directory: &Path, archived: u64) -> Result<(), ArchiveError> {
-    let write = || {
-        atomic_file::write_atomically(
-            &directory.join(DIVERGED_FILE),
-            &serde_json::to_vec(&DivergedMarker { archived })?,
-        )
-    };
-    write().map_err(ArchiveError::Note)
+    let marker = serde_json::to_vec(&DivergedMarker { archived }).map_err(|error| ArchiveError::Note(error.into()))?;
+    atomic_file::write_atomically(&directory.join(DIVERGED_FILE), &marker).map_err(ArchiveError::Note)
 }
 
 /// The position of the archive when the log was marked as diverged; `None` for a log without a marker.
 pub fn read(directory: &Path) -> Result<Option<u64>, ArchiveError> {
-    match std::fs::read(directory.join(DIVERGED_FILE)) {
-        Ok(text) => {
-            let marker: DivergedMarker =
-                serde_json::from_slice(&text).map_err(|error| ArchiveError::Note(error.into()))?;
-            Ok(Some(marker.archived))
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(ArchiveError::Note(error)),
-    }
+    let marker = atomic_file::read_json(&directory.join(DIVERGED_FILE)).map_err(ArchiveError::Note)?;
+    Ok(marker.map(|DivergedMarker { archived }| archived))
 }

@@ -101,14 +101,8 @@ impl Listing {
         let mut next = first;
         while let Some(at) = next {
             let segment = self.segments[at];
-            entries = ContiguousEntries {
-                position: segment.last,
-                sum: segment.sum,
-                segments: {
-                    entries.segments.push(segment);
-                    entries.segments
-                },
-            };
+            (entries.position, entries.sum) = (segment.last, segment.sum);
+            entries.segments.push(segment);
             next = ends[at].1;
         }
         entries

@@ -83,13 +83,9 @@ pub fn quarantine(directory: &Path, refused: &Quarantined) -> io::Result<()> {
 pub fn check_quarantine(directory: &Path) -> Result<(), NodeError> {
     let failed = |source| NodeError::Directory { directory: directory.to_owned(), source };
     let file = directory.join(QUARANTINE_FILE);
-    match fs::read(&file) {
-        Ok(text) => {
-            let refused = serde_json::from_slice(&text).map_err(|error| failed(error.into()))?;
-            Err(NodeError::Refused { file, refused })
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(failed(error)),
+    match atomic_file::read_json(&file).map_err(failed)? {
+        Some(refused) => Err(NodeError::Refused { file, refused }),
+        None => Ok(()),
     }
 }
 

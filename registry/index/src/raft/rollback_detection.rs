@@ -7,9 +7,9 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
-use std::{fs, io};
 
 use super::types::NodeId;
 use crate::atomic_file;
@@ -20,11 +20,7 @@ const GENERATION_FILE: &str = "generation.json";
 /// Counts a start of the volume in `directory`, durably.
 pub fn start_generation(directory: &Path, start: u64) -> io::Result<Generation> {
     let file = directory.join(GENERATION_FILE);
-    let before: Generation = match fs::read(&file) {
-        Ok(text) => serde_json::from_slice(&text)?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Generation::default(),
-        Err(error) => return Err(error),
-    };
+    let before: Generation = atomic_file::read_json(&file)?.unwrap_or_default();
     let generation = Generation { number: before.number + 1, start };
     atomic_file::write_atomically(&file, &serde_json::to_vec(&generation)?)?;
     Ok(generation)

@@ -48,28 +48,22 @@ impl VolumeIdentity {
 pub fn read_or_create_identity(directory: &Path, alone: bool, id: Option<NodeId>) -> Result<VolumeIdentity, NodeError> {
     let failed = |source| NodeError::Directory { directory: directory.to_owned(), source };
     let file = directory.join(IDENTITY_FILE);
-    match fs::read(&file) {
-        Ok(text) => {
-            let identity: VolumeIdentity = serde_json::from_slice(&text).map_err(|error| failed(error.into()))?;
-            if identity.format > IDENTITY_FORMAT {
-                return Err(NodeError::NewerFormat { file, format: identity.format });
-            }
-            clear_restore_mark(directory).map_err(failed)?;
-            Ok(identity)
+    if let Some(identity) = atomic_file::read_json::<VolumeIdentity>(&file).map_err(failed)? {
+        if identity.format > IDENTITY_FORMAT {
+            return Err(NodeError::NewerFormat { file, format: identity.format });
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            if is_restore_interrupted(directory).map_err(failed)? {
-                return Err(NodeError::CutShort { directory: directory.to_owned() });
-            }
-            if directory.join("log").exists() {
-                return Err(failed(io::Error::other(format!("there is a log but no {IDENTITY_FILE}"))));
-            }
-            let identity = if alone { VolumeIdentity::alone() } else { VolumeIdentity::empty(id) };
-            write_identity(directory, &identity).map_err(failed)?;
-            Ok(identity)
-        }
-        Err(error) => Err(failed(error)),
+        clear_restore_mark(directory).map_err(failed)?;
+        return Ok(identity);
     }
+    if is_restore_interrupted(directory).map_err(failed)? {
+        return Err(NodeError::CutShort { directory: directory.to_owned() });
+    }
+    if directory.join("log").exists() {
+        return Err(failed(io::Error::other(format!("there is a log but no {IDENTITY_FILE}"))));
+    }
+    let identity = if alone { VolumeIdentity::alone() } else { VolumeIdentity::empty(id) };
+    write_identity(directory, &identity).map_err(failed)?;
+    Ok(identity)
 }
 
 /// The identity stored on a volume.
