@@ -5,7 +5,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "snake_case")]
 pub enum Mutant {
     /// Reads are answered from the local state without a read barrier.
     StaleRead,
@@ -31,20 +32,6 @@ pub enum Mutant {
     HollowImage,
 }
 
-const MUTANT_NAMES: [(&str, Mutant); 11] = [
-    ("stale_read", Mutant::StaleRead),
-    ("lease_without_pause_check", Mutant::LeaseWithoutPauseCheck),
-    ("ack_before_fsync", Mutant::AckBeforeFsync),
-    ("lost_deduplication", Mutant::LostDeduplication),
-    ("skipped_entry", Mutant::SkippedEntry),
-    ("late_tag_check", Mutant::LateTagCheck),
-    ("ignored_deletion", Mutant::IgnoredDeletion),
-    ("torn_release", Mutant::TornRelease),
-    ("late_attachment", Mutant::LateAttachment),
-    ("hidden_lag", Mutant::HiddenLag),
-    ("hollow_image", Mutant::HollowImage),
-];
-
 /// How long [`Mutant::AckBeforeFsync`] delays the write of an acknowledged append.
 pub const ACK_BEFORE_FSYNC_DELAY: Duration = Duration::from_millis(200);
 /// [`Mutant::SkippedEntry`] skips each entry whose log index is a multiple of this.
@@ -58,7 +45,7 @@ pub fn is_active(mutant: Mutant) -> bool {
     static CHOSEN: OnceLock<Option<Mutant>> = OnceLock::new();
     let chosen = CHOSEN.get_or_init(|| {
         let name = std::env::var("MUTANT").ok().filter(|name| !name.is_empty())?;
-        let found = MUTANT_NAMES.into_iter().find(|(known, _)| *known == name).map(|(_, mutant)| mutant);
+        let found = name.parse::<Mutant>().ok();
         if found.is_none() {
             tracing::error!(name, "unknown mutant; the process exits");
             std::process::exit(2);

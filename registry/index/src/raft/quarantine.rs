@@ -25,18 +25,23 @@ pub const QUARANTINE_FILE: &str = "refused.json";
 const SET_ASIDE_INFIX: &str = "-damaged-";
 
 /// What is wrong with a volume.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum QuarantineReason {
     /// Its content is not what was written to it.
+    #[error("it is damaged")]
     Damaged,
     /// Its state differs from that of the other members.
+    #[error("its state differs from that of the other members")]
     Diverged,
     /// It is older than what its node has acknowledged: an older copy was restored.
+    #[error("it is an older copy of itself")]
     RolledBack,
     /// Its node was removed from the cluster.
+    #[error("its node was removed from the cluster")]
     Removed,
     /// It belongs to another cluster.
+    #[error("it belongs to another cluster")]
     Foreign,
 }
 
@@ -51,23 +56,11 @@ impl QuarantineReason {
 }
 
 /// Why a volume must not be used.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{reason}: {detail}")]
 pub struct Quarantined {
     pub reason: QuarantineReason,
     pub detail: String,
-}
-
-impl std::fmt::Display for Quarantined {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let what = match self.reason {
-            QuarantineReason::Damaged => "it is damaged",
-            QuarantineReason::Diverged => "its state differs from that of the other members",
-            QuarantineReason::RolledBack => "it is an older copy of itself",
-            QuarantineReason::Removed => "its node was removed from the cluster",
-            QuarantineReason::Foreign => "it belongs to another cluster",
-        };
-        write!(f, "{what}: {}", self.detail)
-    }
 }
 
 /// Durably records that the volume in `directory` must not be used. An earlier reason stays.

@@ -3,8 +3,6 @@
 //!
 //! The index evaluates again when it applies an entry, so a change of any result here needs a new feature level.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
 use super::{Count, Mode, Newest, Notice, OrderBy, RemoveRule, Retention};
@@ -103,48 +101,31 @@ pub enum RetentionDecision {
 }
 
 /// Why something is kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum KeepReason {
+    #[error("no rule names it")]
     NotNamed,
+    #[error("it is attached to an image, and is deleted only with that image")]
     Attachment,
-    Kept {
-        by: String,
-        pattern: String,
-    },
+    #[error("{by} keeps {pattern}")]
+    Kept { by: String, pattern: String },
+    #[error("a workload uses it")]
     Running,
+    #[error("its mirror decides when it is evicted")]
     Mirrored,
+    #[error("it is write-once")]
     WriteOnce,
-    Newest {
-        by: String,
-        pattern: String,
-        count: u32,
-    },
+    #[error("{by} keeps the newest {count} of {pattern}")]
+    Newest { by: String, pattern: String, count: u32 },
     /// This and the next ones occur only from [`RELEASE_0_3_LEVEL`] on.
-    NoVersion {
-        by: String,
-        pattern: String,
-    },
+    #[error("{by} orders {pattern} by version, and this tag has none")]
+    NoVersion { by: String, pattern: String },
+    #[error("it has too many manifests or tags to tell whether it is used")]
     Unknown,
+    #[error("it was copied here, and the time of its push is unknown")]
     NoPushTime,
+    #[error("the target of a replication may lack it")]
     Unreplicated,
-}
-
-impl fmt::Display for KeepReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotNamed => write!(f, "no rule names it"),
-            Self::Attachment => write!(f, "it is attached to an image, and is deleted only with that image"),
-            Self::Kept { by, pattern } => write!(f, "{by} keeps {pattern}"),
-            Self::Running => write!(f, "a workload uses it"),
-            Self::Mirrored => write!(f, "its mirror decides when it is evicted"),
-            Self::WriteOnce => write!(f, "it is write-once"),
-            Self::Newest { by, pattern, count } => write!(f, "{by} keeps the newest {count} of {pattern}"),
-            Self::NoVersion { by, pattern } => write!(f, "{by} orders {pattern} by version, and this tag has none"),
-            Self::NoPushTime => write!(f, "it was copied here, and the time of its push is unknown"),
-            Self::Unreplicated => write!(f, "the target of a replication may lack it"),
-            Self::Unknown => write!(f, "it has too many manifests or tags to tell whether it is used"),
-        }
-    }
 }
 
 /// When something expires if nothing changes.
