@@ -18,7 +18,7 @@ use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
 use crate::db::records::Table;
-use roadstead_protocol::feature_level::{self, FIRST_LEVEL, UnsupportedLevel};
+use roadstead_protocol::feature_level::{self, UnsupportedLevel};
 use roadstead_protocol::msgpack;
 
 const SNAPSHOT_MAGIC: &[u8; 8] = b"ROADSNAP";
@@ -40,20 +40,11 @@ pub struct SnapshotHeader {
     /// The encoded position with its term, and the membership. Opaque here; see `raft::types`.
     pub applied: Bytes,
     /// The feature level in force in this state, which its reader must support.
-    #[serde(default = "first", skip_serializing_if = "is_first")]
+    #[serde(default = "feature_level::first", skip_serializing_if = "feature_level::is_first")]
     pub level: u32,
     /// See [`feature_level::draft_of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draft: Option<u32>,
-}
-
-const fn first() -> u32 {
-    FIRST_LEVEL
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // the signature that serde needs
-const fn is_first(level: &u32) -> bool {
-    *level == FIRST_LEVEL
 }
 
 /// The amount of content in a snapshot, with which its reader checks that it is complete.

@@ -96,6 +96,16 @@ pub fn risks_at(in_force: u32) -> Vec<String> {
     RISKS_BELOW.iter().filter(|(level, _)| in_force < *level).map(|(_, risk)| (*risk).to_owned()).collect()
 }
 
+/// For `serde(default)`: data that names no level is of the first one.
+pub const fn first() -> u32 {
+    FIRST_LEVEL
+}
+
+/// For `skip_serializing_if`.
+pub const fn is_first(level: &u32) -> bool {
+    *level == FIRST_LEVEL
+}
+
 /// The draft number that is stored with data of a level. The levels before 11 have none.
 pub const fn draft_of(level: u32) -> Option<u32> {
     match level {

@@ -65,14 +65,10 @@ pub struct RemoveRule {
     /// Whether write-once tags may be deleted, too.
     pub write_once: bool,
     /// How `beyond_newest` counts. Other values than the defaults need [`RELEASE_0_3_LEVEL`].
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
     pub count: Count,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
     pub order_by: OrderBy,
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 /// What `beyondNewest` counts. With `Images`, the tags of one image take one place, and stay together.
@@ -107,7 +103,7 @@ pub enum Mode {
 
 impl Retention {
     pub fn required_level(&self) -> u32 {
-        let is_plain = |rule: &RemoveRule| is_default(&rule.count) && is_default(&rule.order_by);
+        let is_plain = |rule: &RemoveRule| rule.count == Count::Tags && rule.order_by == OrderBy::Pushed;
         if self.remove.iter().all(is_plain) { RETENTION_LEVEL } else { RELEASE_0_3_LEVEL }
     }
 

@@ -86,21 +86,12 @@ impl From<&Members> for StoredMembershipOf<Types> {
 pub struct StoredEntry {
     pub position: Position,
     /// The feature level that its reader must know.
-    #[serde(default = "first", skip_serializing_if = "is_first")]
+    #[serde(default = "feature_level::first", skip_serializing_if = "feature_level::is_first")]
     pub level: u32,
     /// See [`feature_level::draft_of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draft: Option<u32>,
     pub content: EntryContent,
-}
-
-const fn first() -> u32 {
-    FIRST_LEVEL
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // as serde calls it
-const fn is_first(level: &u32) -> bool {
-    *level == FIRST_LEVEL
 }
 
 /// Why an entry could not be decoded.
@@ -115,7 +106,7 @@ pub enum EntryError {
 /// The part of an entry that every version can read.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub struct AnyEntry {
-    #[serde(default = "first")]
+    #[serde(default = "feature_level::first")]
     level: u32,
     #[serde(default)]
     draft: Option<u32>,

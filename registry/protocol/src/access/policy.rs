@@ -233,20 +233,13 @@ pub struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// Allows these verbs.
-    #[serde(default, skip_serializing_if = "Verbs::is_empty_ref")]
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
     #[schemars(with = "Vec<Verb>")]
     pub allow: Verbs,
     /// Denies these verbs.
-    #[serde(default, skip_serializing_if = "Verbs::is_empty_ref")]
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
     #[schemars(with = "Vec<Verb>")]
     pub deny: Verbs,
-}
-
-impl Verbs {
-    #[allow(clippy::trivially_copy_pass_by_ref)] // the form that serde calls
-    fn is_empty_ref(&self) -> bool {
-        self.is_empty()
-    }
 }
 
 /// Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them.
