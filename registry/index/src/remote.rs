@@ -129,7 +129,9 @@ impl RemoteIndex {
         tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, |inner, batch| {
             send_commands(inner, batch, COMMAND_ATTEMPT_TIMEOUT)
         }));
-        tokio::spawn(run_batches(Arc::clone(&inner), waiting_queries, send_queries));
+        tokio::spawn(run_batches(Arc::clone(&inner), waiting_queries, |inner, batch| {
+            send_queries(inner, batch, QUERY_ATTEMPT_TIMEOUT)
+        }));
         (Self { inner, commands, queries, large_permit: Arc::new(Semaphore::new(1)) }, cluster)
     }
 
@@ -204,7 +206,7 @@ impl RemoteIndex {
         let answered = if query.needs().is_scan {
             let (done, wait) = oneshot::channel();
             let waiting = PendingCall::new(encoded, 0, done);
-            send_scan(&self.inner, waiting).await;
+            send_queries(Arc::clone(&self.inner), vec![waiting], LARGE_CALL_ATTEMPT_TIMEOUT).await;
             wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable("the process is shutting down".into())))
         } else {
             enqueue(&self.queries, encoded, 0).await
@@ -393,26 +395,21 @@ async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedComman
     until_answered(&inner, batch, true, attempt).await;
 }
 
-async fn query_once(
-    inner: &Inner,
-    peer: Peer,
-    queries: Vec<EncodedQuery>,
+async fn send_queries(
+    inner: Arc<Inner>,
+    batch: Vec<PendingCall<EncodedQuery, EncodedAnswer>>,
     attempt_timeout: Duration,
-) -> Result<Vec<Result<EncodedAnswer, Fault>>, CallError> {
-    let message = QueryBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), queries };
-    let replies: QueryReplies = peer.call(QUERIES_PATH, &message, attempt_timeout).await?;
-    inner.clock.advance_to(replies.time);
-    Ok(replies.replies)
-}
-
-async fn send_queries(inner: Arc<Inner>, batch: Vec<PendingCall<EncodedQuery, EncodedAnswer>>) {
-    let attempt = |peer: Peer, queries: Vec<EncodedQuery>| query_once(&inner, peer, queries, QUERY_ATTEMPT_TIMEOUT);
+) {
+    let attempt = |peer: Peer, queries: Vec<EncodedQuery>| {
+        let inner = &inner;
+        async move {
+            let message = QueryBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), queries };
+            let replies: QueryReplies = peer.call(QUERIES_PATH, &message, attempt_timeout).await?;
+            inner.clock.advance_to(replies.time);
+            Ok(replies.replies)
+        }
+    };
     until_answered(&inner, batch, false, attempt).await;
-}
-
-async fn send_scan(inner: &Inner, waiting: PendingCall<EncodedQuery, EncodedAnswer>) {
-    let attempt = |peer: Peer, queries: Vec<EncodedQuery>| query_once(inner, peer, queries, LARGE_CALL_ATTEMPT_TIMEOUT);
-    until_answered(inner, vec![waiting], false, attempt).await;
 }
 
 /// Resolves the names of the index nodes periodically while the client is in use, and checks which cluster the nodes
