@@ -88,15 +88,12 @@ pub fn scan_prefix(
     prefix: &[u8],
     limit: usize,
 ) -> Result<Vec<(Vec<u8>, Bytes)>, RecordsError> {
-    let mut found = Vec::new();
     if limit == 0 {
-        return Ok(found);
+        return Ok(Vec::new());
     }
-    records.scan(table, prefix, &prefix_end(prefix), false, &mut |key, value| {
-        found.push((key.to_vec(), value.clone()));
-        go_on_if(found.len() < limit)
-    })?;
-    Ok(found)
+    scan_map(records, table, (prefix, &prefix_end(prefix)), false, limit, |key, value| {
+        Ok((key.to_vec(), value.clone()))
+    })
 }
 
 /// Whether any key begins with `prefix`.
@@ -109,19 +106,31 @@ pub fn has_prefix(records: &dyn Records, table: Table, prefix: &[u8]) -> Result<
     Ok(any)
 }
 
+/// What `read` makes of the first records of a range, at most `limit`, which must not be 0.
+pub fn scan_map<T>(
+    records: &dyn Records,
+    table: Table,
+    range: (&[u8], &[u8]),
+    descending: bool,
+    limit: usize,
+    read: impl Fn(&[u8], &Bytes) -> Result<T, RecordsError>,
+) -> Result<Vec<T>, RecordsError> {
+    let mut found = Vec::new();
+    try_scan(records, table, range, descending, |key, value| {
+        found.push(read(key, value)?);
+        Ok(go_on_if(found.len() < limit))
+    })?;
+    Ok(found)
+}
+
 /// The first keys of a range, at most `limit`, which must not be 0.
 pub fn scan_keys(
     records: &dyn Records,
     table: Table,
-    (from, to): (&[u8], &[u8]),
+    range: (&[u8], &[u8]),
     limit: usize,
 ) -> Result<Vec<Vec<u8>>, RecordsError> {
-    let mut found = Vec::new();
-    records.scan(table, from, to, false, &mut |key, _| {
-        found.push(key.to_vec());
-        go_on_if(found.len() < limit)
-    })?;
-    Ok(found)
+    scan_map(records, table, range, false, limit, |key, _| Ok(key.to_vec()))
 }
 
 /// Like [`Records::scan`], with a visitor that can fail.

@@ -1,14 +1,14 @@
 //! Events: changes of manifests and tags, in log order, for watchers and undo. They expire after
 //! [`GcSettings::events_age`], and earlier if there are many. `change_queries` lists them and computes their cursors.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::Entry;
 use super::settings::{self, ClockRecord};
 use crate::db::keys;
-use crate::db::records::{self, ExpiredRecord, Records, RecordsError, Table, Transaction, encode, scan_prefix_decoded};
+use crate::db::records::{
+    self, ExpiredRecord, Records, RecordsError, Table, Transaction, decode, encode, scan_map, scan_prefix_decoded,
+};
 use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::feature_level::CHANGES_LEVEL;
 use roadstead_protocol::gate::SecurityEvent;
@@ -142,12 +142,8 @@ pub fn repository_of(key: &[u8]) -> Option<&str> {
 /// The newest log position before `end` with an event.
 pub fn latest_position(records: &dyn Records, end: Option<u64>) -> Result<Option<u64>, RecordsError> {
     let end = end.map(keys::position);
-    let mut latest = None;
-    records.scan(Table::Events, &[], end.as_ref().map_or(&[][..], |end| end), true, &mut |key, _| {
-        latest = Some(position_of(key));
-        ControlFlow::Break(())
-    })?;
-    Ok(latest)
+    let to = end.as_ref().map_or(&[][..], |end| end);
+    Ok(scan_map(records, Table::Events, (&[], to), true, 1, |key, _| Ok(position_of(key)))?.pop())
 }
 
 /// The time of the first event after a log position. If that has expired, the earliest possible time.
@@ -155,12 +151,9 @@ pub fn next_time(records: &dyn Records, position: u64) -> Result<Option<Time>, R
     if position < settings::clock(records)?.events_since {
         return Ok(Some(Time::default()));
     }
-    let mut next = None;
-    records.scan(Table::Events, &keys::position(position.saturating_add(1)), &[], false, &mut |_, value| {
-        next = Some(records::decode::<Event>(Table::Events, value).map(|event| event.time));
-        ControlFlow::Break(())
-    })?;
-    next.transpose()
+    let from = keys::position(position.saturating_add(1));
+    let mut next = scan_map(records, Table::Events, (&from, &[]), false, 1, |_, value| decode(Table::Events, value))?;
+    Ok(next.pop().map(|event: Event| event.time))
 }
 
 /// The changes of the entry at a log position, in order. Empty if there are none or some were removed.

@@ -11,7 +11,7 @@ use super::tags::TagRecord;
 use super::{Entry, queries};
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, scan_prefix, try_scan,
+    Records, RecordsError, Table, Transaction, decode, exists, load, scan_map, scan_prefix, try_scan,
 };
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_types::reference::Tag;
@@ -41,11 +41,8 @@ pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), Records
 /// Adds the tags after a key of the table of tags, at most [`TAGS_PER_STEP`].
 pub fn sort_step(transaction: &mut Transaction<'_>, now: Time, after: &Bytes) -> Result<(), RecordsError> {
     let from = keys::successor(after);
-    let mut found = Vec::new();
-    transaction.scan(Table::Tags, &from, &[], false, &mut |key, value| {
-        found.push((key.to_vec(), value.clone()));
-        go_on_if(found.len() < TAGS_PER_STEP)
-    })?;
+    let read = |key: &[u8], value: &Bytes| Ok((key.to_vec(), value.clone()));
+    let mut found = scan_map(transaction, Table::Tags, (&from, &[]), false, TAGS_PER_STEP, read)?;
     for (key, value) in &found {
         let damaged = || RecordsError::Damaged { table: Table::Tags, reason: "not a tag".into() };
         let (name, tag) = keys::after_repository(key).ok_or_else(damaged)?;

@@ -1,8 +1,6 @@
 //! Manifests of a repository. A manifest is accepted only when all its parts exist, and deleted only when no image index lists it.
 //! Its tags, links, parents and referrers change in the same entry.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
@@ -15,7 +13,7 @@ use super::{
 };
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_keys, try_scan_prefix,
+    Records, RecordsError, Table, Transaction, exists, go_on_if, load, scan_keys, try_scan_prefix,
 };
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_3_LEVEL};
@@ -233,13 +231,7 @@ pub fn mount(
 
 /// An image index of the repository that lists this manifest.
 pub fn parent(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Digest>, RecordsError> {
-    let prefix = keys::in_repository(name, digest);
-    let mut parent = None;
-    records.scan(Table::Parents, &prefix, &prefix_end(&prefix), false, &mut |key, _| {
-        parent = keys::digest_at(&key[prefix.len()..]);
-        ControlFlow::Break(())
-    })?;
-    Ok(parent)
+    Ok(digests_in(records, Table::Parents, &keys::in_repository(name, digest), 1)?.pop())
 }
 
 /// The most tags that can be deleted together with their manifest. One entry deletes them all, in the memory of every member.

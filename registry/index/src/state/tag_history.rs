@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::queries::{self, MAX_SCANNED_RECORDS};
@@ -10,7 +11,8 @@ use super::tags::Copied;
 use super::{Entry, events, repositories, settings};
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, prefix_end, scan_prefix, try_scan_prefix,
+    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, prefix_end, scan_keys, scan_map,
+    scan_prefix, try_scan_prefix,
 };
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
@@ -149,15 +151,13 @@ pub fn has_pointed_at(
     tag: &Tag,
     digest: &Digest,
 ) -> Result<bool, RecordsError> {
-    let (prefix, mut values) = (keys::history(name, tag), Vec::new());
+    let prefix = keys::history(name, tag);
     // Most tags are new, and a lookup is cheaper than a scan.
-    if exists(records, Table::Counts, &keys::count(TAG_HISTORY_KIND, &prefix))? {
-        records.scan(Table::History, &prefix, &prefix_end(&prefix), true, &mut |_, value| {
-            values.push(value.clone());
-            go_on_if(values.len() < RESTORABLE_CHANGES)
-        })?;
+    if !exists(records, Table::Counts, &keys::count(TAG_HISTORY_KIND, &prefix))? {
+        return Ok(false);
     }
-    let changes = values.iter().map(|value| decode(Table::History, value)).collect::<Result<Vec<Change>, _>>()?;
+    let read = |_: &[u8], value: &Bytes| decode::<Change>(Table::History, value);
+    let changes = scan_map(records, Table::History, (&prefix, &prefix_end(&prefix)), true, RESTORABLE_CHANGES, read)?;
     Ok(changes.iter().any(|change| [change.digest, change.before].contains(&Some(*digest))))
 }
 
@@ -269,13 +269,10 @@ fn at(
 
 /// The first tag with a history from the key `from` on.
 fn next_tag(records: &dyn Records, prefix: &[u8], from: &[u8]) -> Result<Option<Tag>, RecordsError> {
-    let mut next = None;
-    records.scan(Table::History, from, &prefix_end(prefix), false, &mut |key, _| {
-        let tag = key[prefix.len()..].split(|byte| *byte == 0).next().unwrap_or_default();
-        next = Some(queries::parse_key_text(Table::History, tag));
-        ControlFlow::Break(())
-    })?;
-    next.transpose()
+    let found = scan_keys(records, Table::History, (from, &prefix_end(prefix)), 1)?;
+    let Some(key) = found.first() else { return Ok(None) };
+    let tag = key[prefix.len()..].split(|byte| *byte == 0).next().unwrap_or_default();
+    queries::parse_key_text(Table::History, tag).map(Some)
 }
 
 /// Lists the tags of a repository as they were at a moment.

@@ -1,12 +1,11 @@
 //! The audit log: changes that were made or denied, in the order of the log entries. Records are kept for 90 days.
 
-use std::ops::ControlFlow;
-
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::{Entry, events, gates, settings};
 use crate::db::keys;
-use crate::db::records::{self, Records, RecordsError, Table, Transaction, decode, load};
+use crate::db::records::{self, Records, RecordsError, Table, Transaction, decode, load, scan_map};
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::{AccessChange, AuditEntry};
 use roadstead_protocol::changes::Promote;
@@ -75,12 +74,8 @@ pub fn record_command(
 /// only a few records.
 pub fn position_after(records: &dyn Records, time: Time) -> Result<Option<u64>, RecordsError> {
     let first_from = |position: u64| {
-        let mut found = None;
-        records.scan(Table::Audit, &keys::position(position), &[], false, &mut |_, value| {
-            found = Some(decode::<AuditEntry>(Table::Audit, value));
-            ControlFlow::Break(())
-        })?;
-        found.transpose()
+        let read = |_: &[u8], value: &Bytes| decode::<AuditEntry>(Table::Audit, value);
+        scan_map(records, Table::Audit, (&keys::position(position), &[]), false, 1, read).map(|mut found| found.pop())
     };
     // The first record after `time` is in this range, if there is one.
     let (mut low, mut high) = (0, u64::MAX);

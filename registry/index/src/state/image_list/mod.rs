@@ -16,7 +16,7 @@ use super::query::Query;
 use super::retention::usage::UsageReader;
 use super::{manifests, repositories, tags};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, go_on_if, load, prefix_end, try_scan};
+use crate::db::records::{Records, RecordsError, Table, load, prefix_end, scan_map, try_scan};
 use ranks::{List, Rank};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::image_list::{ImageFilter, ImageList, ImageOrder, ListImages, ListedImage, ListedTag};
@@ -100,12 +100,8 @@ fn ranked(
     last: Option<&[u8]>,
     limit: usize,
 ) -> Result<Vec<Vec<u8>>, RecordsError> {
-    let (to, mut found) = (last.map_or_else(|| prefix_end(prefix), |last| [prefix, last].concat()), Vec::new());
-    records.scan(Table::ImageRanks, prefix, &to, true, &mut |key, _| {
-        found.push(key[prefix.len()..].to_vec());
-        go_on_if(found.len() < limit)
-    })?;
-    Ok(found)
+    let to = last.map_or_else(|| prefix_end(prefix), |last| [prefix, last].concat());
+    scan_map(records, Table::ImageRanks, (prefix, &to), true, limit, |key, _| Ok(key[prefix.len()..].to_vec()))
 }
 
 /// Reads one page.

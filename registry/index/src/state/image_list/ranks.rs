@@ -4,7 +4,6 @@
 //! needs to know of it. Its keys begin with the repository and a byte for their kind.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,7 +11,7 @@ use strum::VariantArray;
 
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, exists, load, scan_keys, scan_prefix, try_scan_prefix,
+    Records, RecordsError, Table, Transaction, exists, load, prefix_end, scan_keys, scan_map, scan_prefix,
 };
 use crate::state::manifests::{self, ManifestRecord};
 use crate::state::queries::{no_digest, parse_key_text};
@@ -247,21 +246,15 @@ fn recount(
     if let Some(list) = joined {
         *list.count_in(&mut counts) += 1;
     }
-    if counts == ImageCounts::default() {
-        transaction.remove(Table::ImageRanks, &key(name, COUNTS_KIND, &[]));
-    } else {
-        transaction.save(Table::ImageRanks, &key(name, COUNTS_KIND, &[]), &counts);
-    }
+    let counts = (counts != ImageCounts::default()).then_some(&counts);
+    transaction.save_or_remove(Table::ImageRanks, &key(name, COUNTS_KIND, &[]), counts);
     Ok(())
 }
 
 fn highest_version(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Tag>, RecordsError> {
-    let (prefix, mut highest) = (key(name, VERSION_KIND, &keys::digest(digest)), None);
-    try_scan_prefix(records, Table::ImageRanks, &prefix, true, |_, tag| {
-        highest = Some(parse_key_text(Table::ImageRanks, tag)?);
-        Ok(ControlFlow::Break(()))
-    })?;
-    Ok(highest)
+    let prefix = key(name, VERSION_KIND, &keys::digest(digest));
+    let read = |_: &[u8], tag: &Bytes| parse_key_text(Table::ImageRanks, tag);
+    Ok(scan_map(records, Table::ImageRanks, (&prefix, &prefix_end(&prefix)), true, 1, read)?.pop())
 }
 
 /// The sizes in a manifest. All members must read the same, so this is apart from the types that show manifests, which may change.

@@ -4,8 +4,6 @@
 //! The public repositories of a mirror share a fill, and a blob that one of them has. Everyone can put any digest into a manifest at the
 //! upstream, so no other repository is a source: the bytes must come from the upstream then.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::super::access::quotas;
@@ -14,7 +12,7 @@ use super::super::queue::{self, Item};
 use super::super::{Entry, blobs, links, queries};
 use super::{definitions, eviction, fetched, mirror_of, restrictions, usage};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_prefix};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_map, scan_prefix};
 use roadstead_protocol::command::{HashState, Outcome, Refusal, Reply, UploadId};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::{
@@ -78,12 +76,8 @@ fn segment_key(id: u64, offset: u64) -> Vec<u8> {
 
 /// The recorded segments of a cache fill from an offset on.
 fn segments(records: &dyn Records, id: u64, from: u64) -> Result<Vec<Segment>, RecordsError> {
-    let mut found = Vec::new();
-    records.scan(Table::Fills, &segment_key(id, from), &prefix_end(&segments_prefix(id)), false, &mut |_, value| {
-        found.push(decode(Table::Fills, value));
-        ControlFlow::Continue(())
-    })?;
-    found.into_iter().collect()
+    let (from, to) = (segment_key(id, from), prefix_end(&segments_prefix(id)));
+    scan_map(records, Table::Fills, (&from, &to), false, usize::MAX, |_, value| decode(Table::Fills, value))
 }
 
 pub fn state(records: &dyn Records, query: &GetCacheFill) -> Result<CacheFillState, RecordsError> {

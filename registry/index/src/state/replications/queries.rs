@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{MISS_KIND, UPLOADS_KIND, all, differences_key, get, item_key, items, key, local_changes, scope_of};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, load, prefix_end, scan_keys, try_scan};
+use crate::db::records::{Records, RecordsError, Table, decode, load, prefix_end, scan_keys, scan_map};
 use crate::state::query::Query;
 use crate::state::{manifests, mirrors};
 use roadstead_protocol::access::pattern::matches_any;
@@ -54,22 +54,13 @@ impl Query for ListMisses {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(ReplicationRecord { created, .. }) = get(records, &self.name)? else { return Ok(Vec::new()) };
-        let (prefix, mut misses) = (items(created, &[MISS_KIND]), Vec::new());
+        let prefix = items(created, &[MISS_KIND]);
         let after = self
             .last
             .as_ref()
             .map(|last| keys::successor(&item_key(created, MISS_KIND, &last.repository, &last.reference)));
-        try_scan(
-            records,
-            Table::Replications,
-            (after.as_ref().unwrap_or(&prefix), &prefix_end(&prefix)),
-            false,
-            |_, value| {
-                misses.push(decode(Table::Replications, value)?);
-                Ok(go_on_if(misses.len() < MISSES_PER_QUERY))
-            },
-        )?;
-        Ok(misses)
+        let (table, from) = (Table::Replications, after.as_ref().unwrap_or(&prefix));
+        scan_map(records, table, (from, &prefix_end(&prefix)), false, MISSES_PER_QUERY, |_, value| decode(table, value))
     }
 }
 

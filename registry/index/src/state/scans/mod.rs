@@ -18,7 +18,7 @@ use super::manifests::ManifestRecord;
 use super::queue::{self, Item};
 use super::{Entry, objects, queries as lists, uses};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_map};
 pub use places::with_parents;
 use roadstead_protocol::scan::queries::StoredSbom;
 use roadstead_protocol::scan::{Lease, ScanState};
@@ -338,11 +338,8 @@ pub fn add_use(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &Use
 
 /// Queues the manifests from this key on that were there before scans were enabled, and then its next step.
 pub fn sweep(transaction: &mut Transaction<'_>, entry: &Entry<'_>, from: &[u8]) -> Result<(), RecordsError> {
-    let mut found = Vec::new();
-    try_scan(transaction, Table::Manifests, (from, &[]), false, |key, value| {
-        found.push((key.to_vec(), decode::<ManifestRecord>(Table::Manifests, value)?));
-        Ok(go_on_if(found.len() < MANIFESTS_PER_SWEEP))
-    })?;
+    let read = |key: &[u8], value: &Bytes| Ok((key.to_vec(), decode::<ManifestRecord>(Table::Manifests, value)?));
+    let found = scan_map(transaction, Table::Manifests, (from, &[]), false, MANIFESTS_PER_SWEEP, read)?;
     for (key, manifest) in &found {
         let Some((name, digest)) =
             keys::after_repository(key).and_then(|(name, rest)| Some((name, keys::digest_at(rest)?)))
