@@ -87,9 +87,12 @@ pub fn remove(transaction: &mut Transaction<'_>, due: Time, item: &Item) {
 pub fn due(records: &dyn Records, now: Time, limit: usize) -> Result<Vec<(Time, Item)>, RecordsError> {
     let since = settings::clock(records)?.expired_until;
     let mut items = Vec::new();
-    scan(records, EXPIRY_LANE, since, now, limit, &mut |time, payload| {
+    if limit == 0 {
+        return Ok(items);
+    }
+    scan(records, EXPIRY_LANE, since, now, &mut |time, payload| {
         items.push((time, decode(Table::Queue, payload)?));
-        Ok(ControlFlow::Continue(()))
+        Ok(go_on_if(items.len() < limit))
     })?;
     Ok(items)
 }
@@ -101,7 +104,7 @@ pub fn next_due(records: &dyn Records) -> Result<Option<Time>, RecordsError> {
 
 fn head(records: &dyn Records, lane: u8, since: Time) -> Result<Option<Time>, RecordsError> {
     let mut head = None;
-    scan(records, lane, since, Time(u64::MAX - 1), 1, &mut |time, _| {
+    scan(records, lane, since, Time(u64::MAX - 1), &mut |time, _| {
         head = Some(time);
         Ok(ControlFlow::Break(()))
     })?;
@@ -130,7 +133,7 @@ pub fn condemned(
 ) -> Result<Vec<ObjectKey>, RecordsError> {
     let since = settings::clock(records)?.forgotten_until;
     let mut objects = Vec::new();
-    scan(records, CONDEMNED_LANE, since, now, usize::MAX, &mut |_, payload| {
+    scan(records, CONDEMNED_LANE, since, now, &mut |_, payload| {
         let text = std::str::from_utf8(payload)
             .map_err(|error| RecordsError::Damaged { table: Table::Queue, reason: error.to_string() })?;
         let key = ObjectKey(text.to_owned());
@@ -150,24 +153,11 @@ pub fn next_condemned(records: &dyn Records) -> Result<Option<Time>, RecordsErro
 /// Visits one item, with its due time and the payload of its key, and returns whether to go on.
 type VisitItem<'t> = dyn FnMut(Time, &[u8]) -> Result<ControlFlow<()>, RecordsError> + 't;
 
-fn scan(
-    records: &dyn Records,
-    lane: u8,
-    from: Time,
-    to: Time,
-    limit: usize,
-    visit: &mut VisitItem<'_>,
-) -> Result<(), RecordsError> {
-    let mut left = limit;
-    if left == 0 {
-        return Ok(());
-    }
+fn scan(records: &dyn Records, lane: u8, from: Time, to: Time, visit: &mut VisitItem<'_>) -> Result<(), RecordsError> {
     try_scan(records, Table::Queue, (&keys::due(lane, from), &keys::due(lane, to.after(1))), false, |key, _| {
         let Some((time, payload)) = key.get(1..).and_then(|rest| rest.split_first_chunk::<8>()) else {
             return Err(RecordsError::Damaged { table: Table::Queue, reason: "short key".into() });
         };
-        left -= 1;
-        let flow = visit(Time(u64::from_be_bytes(*time)), payload)?;
-        Ok(go_on_if(flow.is_continue() && left > 0))
+        visit(Time(u64::from_be_bytes(*time)), payload)
     })
 }
