@@ -94,17 +94,12 @@ pub fn tag_of(name: &RepositoryName, manifest: &Digest, tag: &Tag) -> Vec<u8> {
 
 /// (digest, repository): the repositories that link a blob.
 pub fn by_digest(blob: &Digest, name: &RepositoryName) -> Vec<u8> {
-    let mut key = digest(blob);
-    key.extend_from_slice(name.as_str().as_bytes());
-    key
+    [digest(blob).as_slice(), name.as_str().as_bytes()].concat()
 }
 
 /// A key in [`super::records::Table::Counts`]: a byte for the kind of counter, then the counted item.
 pub fn count(kind: u8, item: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(1 + item.len());
-    key.push(kind);
-    key.extend_from_slice(item);
-    key
+    [&[kind], item].concat()
 }
 
 /// An image as workloads use it.
@@ -126,7 +121,5 @@ pub fn request(id: RequestId) -> [u8; 16] {
 
 /// The prefix of the items of a lane of the queue that are due at `time`.
 pub fn due(lane: u8, time: Time) -> Vec<u8> {
-    let mut key = vec![lane];
-    key.extend_from_slice(&time.0.to_be_bytes());
-    key
+    [[lane].as_slice(), &time.0.to_be_bytes()].concat()
 }

@@ -70,9 +70,7 @@ pub enum Item {
 }
 
 fn key(lane: u8, time: Time, item: &[u8]) -> Vec<u8> {
-    let mut key = keys::due(lane, time);
-    key.extend_from_slice(item);
-    key
+    [keys::due(lane, time).as_slice(), item].concat()
 }
 
 pub fn push(transaction: &mut Transaction<'_>, due: Time, item: &Item) {

@@ -48,11 +48,7 @@ pub struct ClusterRecord {
 }
 
 pub fn key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let mut key = vec![kind];
-    for part in parts {
-        key.extend_from_slice(part);
-    }
-    key
+    keys::count(kind, &parts.concat())
 }
 
 pub fn cluster_key(cluster: &str) -> Vec<u8> {

@@ -17,9 +17,7 @@ pub fn all(records: &dyn Records) -> Result<Vec<SigningKey>, RecordsError> {
 
 /// The key of the record. It sorts by creation time.
 fn record_key(key: &SigningKey) -> Vec<u8> {
-    let mut record_key = key.created.0.to_be_bytes().to_vec();
-    record_key.extend_from_slice(key.id.as_bytes());
-    record_key
+    [key.created.0.to_be_bytes().as_slice(), key.id.as_bytes()].concat()
 }
 
 pub fn put(

@@ -59,20 +59,14 @@ impl QuotaRecord {
 
 /// A key in the table of usage.
 fn usage_key(kind: u8, id: u64, share: &str) -> Vec<u8> {
-    let mut key = vec![kind];
-    key.extend_from_slice(&id.to_be_bytes());
-    key.extend_from_slice(share.as_bytes());
-    key
+    [[kind].as_slice(), &id.to_be_bytes(), share.as_bytes()].concat()
 }
 
 const SHARE_USAGE_KEY: u8 = b'u';
 const DIGEST_COUNT_KEY: u8 = b'd';
 
 fn digest_count_key(id: u64, share: &str, digest: &Digest) -> Vec<u8> {
-    let mut key = usage_key(DIGEST_COUNT_KEY, id, share);
-    key.push(0);
-    key.extend_from_slice(&keys::digest(digest));
-    key
+    [usage_key(DIGEST_COUNT_KEY, id, share).as_slice(), &[0], &keys::digest(digest)].concat()
 }
 
 /// All quotas, sorted by name.
@@ -164,7 +158,7 @@ pub fn add_digest_usage(
         if let (Some(usage), Some(most)) = (usage, record.quota.bytes)
             && usage.bytes > most
         {
-            refuse(transaction, &quota, share, "bytes", usage.bytes, most);
+            transaction.refuse_entry(exceeded(&quota, share, "bytes", usage.bytes, most));
         }
     }
     Ok(())
@@ -219,7 +213,7 @@ pub fn add_tag_usage(transaction: &mut Transaction<'_>, name: &RepositoryName, t
         if let Some(most) = record.quota.tags
             && usage.tags > most
         {
-            refuse(transaction, &quota, share, "tags", usage.tags, most);
+            transaction.refuse_entry(exceeded(&quota, share, "tags", usage.tags, most));
         }
     }
     Ok(())
@@ -258,11 +252,6 @@ pub fn remove_tag_usage(
         change(transaction, &record, share, |usage| usage.tags = usage.tags.saturating_sub(1))?;
     }
     Ok(())
-}
-
-/// Refuses the current entry, because it would exceed the quota.
-fn refuse(transaction: &mut Transaction<'_>, quota: &str, share: &str, what: &str, needed: u64, most: u64) {
-    transaction.refuse_entry(exceeded(quota, share, what, needed, most));
 }
 
 fn exceeded(quota: &str, share: &str, what: &str, needed: u64, most: u64) -> Refusal {
