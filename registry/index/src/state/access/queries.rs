@@ -84,23 +84,15 @@ impl Query for GetToken {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let Some(token) = tokens::get(records, &self.id)? else { return Ok(None) };
-        if has_own_record(&token.account) {
-            let person = people::get(records, &token.account)?;
-            return Ok(person.map(|person| TokenCredentials {
-                kind: AccountKind::User,
-                is_disabled: false,
-                ends: token.expires.into_iter().chain([person.ends()]).min(),
-                account: token.account,
-                hash: token.hash,
-                limits: token.limits,
-                last_used: token.last_used,
-            }));
-        }
-        let Some(account) = accounts::get(records, &token.account)? else { return Ok(None) };
-        Ok(Some(TokenCredentials {
-            kind: account.kind,
-            is_disabled: account.is_disabled,
-            ends: token.expires.into_iter().chain(account.expires).min(),
+        let owner = if has_own_record(&token.account) {
+            people::get(records, &token.account)?.map(|person| (AccountKind::User, false, Some(person.ends())))
+        } else {
+            accounts::get(records, &token.account)?.map(|account| (account.kind, account.is_disabled, account.expires))
+        };
+        Ok(owner.map(|(kind, is_disabled, owner_ends)| TokenCredentials {
+            kind,
+            is_disabled,
+            ends: token.expires.into_iter().chain(owner_ends).min(),
             account: token.account,
             hash: token.hash,
             limits: token.limits,
