@@ -321,8 +321,7 @@ impl Index {
 /// Submits the first command of a new cluster, and returns the cluster. If another node was first, the cluster is the
 /// one that it created.
 pub async fn bootstrap_cluster(local: &LocalIndex, id: String) -> Result<Cluster, OpenError> {
-    let mut key = [0; 32];
-    roadstead_types::random::fill(&mut key).map_err(OpenError::Random)?;
+    let key: [u8; 32] = roadstead_types::random::bytes().map_err(OpenError::Random)?;
     let upload_key = bytes::Bytes::copy_from_slice(&key);
     let level = super::feature_level::of_new_cluster(local).await;
     let bootstrap = Bootstrap { cluster: id, epoch: crate::state::FIRST_EPOCH, upload_key, level };

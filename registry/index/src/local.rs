@@ -444,7 +444,6 @@ async fn run_barriers(
 
 /// A new request id for a sender that last saw the index at the time `seen`.
 pub(super) fn new_request_id(seen: Time) -> Result<RequestId, IndexError> {
-    let mut random = [0; 16];
-    roadstead_types::random::fill(&mut random).map_err(unavailable)?;
+    let random = roadstead_types::random::bytes().map_err(unavailable)?;
     Ok(RequestId::new(seen, u128::from_be_bytes(random)))
 }

@@ -98,9 +98,7 @@ impl LogWriter {
     pub fn send(&self, job: LogJob) -> io::Result<()> {
         self.jobs.send(job).map_err(|_| io::Error::other("the thread that writes the log has ended"))?;
         if let Some(simulated) = self.simulated.clone() {
-            let mut random = [0; 2];
-            roadstead_types::random::fill(&mut random).map_err(io::Error::other)?;
-            let [part, slow] = random;
+            let [part, slow] = roadstead_types::random::bytes::<2>().map_err(io::Error::other)?;
             tokio::spawn(async move {
                 tokio::time::sleep(SIMULATED_DISK_LATENCY[usize::from(slow < 32)] * u32::from(part) / 255).await;
                 let mut simulated = simulated.lock().unwrap_or_else(PoisonError::into_inner);
@@ -118,9 +116,7 @@ fn seal(meta: &Keyspace) -> io::Result<Seal> {
     if let Some(seal) = known.and_then(|seal| seal.as_ref().try_into().ok()) {
         return Ok(seal);
     }
-    let mut seal = Seal::default();
-    roadstead_types::random::fill(&mut seal).map_err(io::Error::other)?;
-    Ok(seal)
+    roadstead_types::random::bytes().map_err(io::Error::other)
 }
 
 struct WriterThread {

@@ -496,9 +496,5 @@ fn last_leader(leader: &ForwardToLeader<Types>) -> String {
 
 /// A random id for this start. Without randomness it is derived from the time.
 fn random_start_id() -> u64 {
-    let mut bytes = [0; 8];
-    match roadstead_types::random::fill(&mut bytes) {
-        Ok(()) => u64::from_le_bytes(bytes),
-        Err(_) => ulid::Ulid::new().0 as u64,
-    }
+    roadstead_types::random::bytes().map_or_else(|_| ulid::Ulid::new().0 as u64, u64::from_le_bytes)
 }

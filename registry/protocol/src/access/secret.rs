@@ -91,9 +91,7 @@ impl PasswordHash {
         if !(MIN_PASSWORD_BYTES..=MAX_PASSWORD_BYTES).contains(&password.len()) {
             return Err(SecretError::Length);
         }
-        let mut salt = [0; PASSWORD_SALT_BYTES];
-        random::fill(&mut salt)?;
-        Self::with_salt(password, &salt)
+        Self::with_salt(password, &random::bytes::<PASSWORD_SALT_BYTES>()?)
     }
 
     /// Protects a bcrypt hash, so that its password still matches. As slow as [`Self::new`].
@@ -200,10 +198,7 @@ impl fmt::Debug for TokenSecret {
 
 impl TokenSecret {
     pub fn new() -> Result<Self, RandomError> {
-        let (mut id, mut secret) = ([0; TOKEN_ID_BYTES], [0; TOKEN_SECRET_BYTES]);
-        random::fill(&mut id)?;
-        random::fill(&mut secret)?;
-        Ok(Self { id: hex::encode(id), secret })
+        Ok(Self { id: hex::encode(random::bytes::<TOKEN_ID_BYTES>()?), secret: random::bytes()? })
     }
 
     /// The same token wherever an account of this name has the same random text.
@@ -278,10 +273,8 @@ impl fmt::Debug for SessionSecret {
 
 impl SessionSecret {
     pub fn new(subject: &str) -> Result<Self, RandomError> {
-        let (mut rest, mut secret) = ([0; SESSION_ID_BYTES - SESSION_GROUP_BYTES], [0; SESSION_SECRET_BYTES]);
-        random::fill(&mut rest)?;
-        random::fill(&mut secret)?;
-        Ok(Self { id: Self::group(subject) + &hex::encode(rest), secret })
+        let rest: [u8; SESSION_ID_BYTES - SESSION_GROUP_BYTES] = random::bytes()?;
+        Ok(Self { id: Self::group(subject) + &hex::encode(rest), secret: random::bytes()? })
     }
 
     /// What the IDs of all sessions of a person begin with. Others can have it, too.
