@@ -13,7 +13,7 @@ use super::{
 };
 use crate::db::keys;
 use crate::db::records::{
-    Records, RecordsError, Table, Transaction, exists, go_on_if, load, scan_keys, try_scan_prefix,
+    Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_keys, try_scan_prefix,
 };
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_3_LEVEL};
@@ -231,7 +231,9 @@ pub fn mount(
 
 /// An image index of the repository that lists this manifest.
 pub fn parent(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Digest>, RecordsError> {
-    Ok(digests_in(records, Table::Parents, &keys::in_repository(name, digest), 1)?.pop())
+    let prefix = keys::in_repository(name, digest);
+    let found = scan_keys(records, Table::Parents, (&prefix, &prefix_end(&prefix)), 1)?;
+    Ok(found.first().and_then(|key| keys::digest_at(&key[prefix.len()..])))
 }
 
 /// The most tags that can be deleted together with their manifest. One entry deletes them all, in the memory of every member.
