@@ -21,7 +21,6 @@ pub async fn enable(local: &LocalIndex, wanted: Option<u32>) -> Result<u32, Faul
     if !node.is_leader() {
         return Err(Fault::NotLeader { leader: leader() });
     }
-
     let level =
         decide(wanted, &levels_of_others(local, &node.members()).await).map_err(|reason| Fault::Refused { reason })?;
     let request = new_request_id(local.time()).map_err(Fault::unavailable)?;

@@ -66,7 +66,7 @@ pub struct Archiver {
     diverged: AtomicU32,
 }
 
-/// A snapshot that is being written, and its task.
+/// The task that writes a snapshot.
 type PendingSnapshot = JoinSet<Result<CompleteSnapshot, ArchiveError>>;
 
 /// The progress of the archiver since it last listed the archive.
@@ -363,7 +363,6 @@ impl Archiver {
         let name = SnapshotName { position: applied.index, term: applied.term, id };
         let (store, prefix, cluster) = (Arc::clone(&self.store), self.snapshots(), self.cluster().id.clone());
         let mut task = JoinSet::new();
-
         task.spawn(async move { snapshots::write(store.as_ref(), &prefix, &cluster, name, view).await });
         progress.snapshot = Some(task);
         (progress.entries, progress.bytes, progress.time) = (0, 0, Instant::now());

@@ -95,13 +95,8 @@ impl Backups {
         &self.index
     }
 
-    /// Creates a backup of the present state. The default name is the time. `keep` is the retention in milliseconds; `None` means until
-    /// the backup is deleted.
-    pub async fn create(&self, name: Option<String>, keep: Option<u64>) -> Result<BackupSummary, BackupError> {
-        self.finish(self.start(name, keep).await?).await
-    }
-
-    /// Pins the objects of the present state, which is quick. [`Self::finish`] then writes the snapshot.
+    /// Pins the objects of the present state, which is quick. [`Self::finish`] then writes the snapshot. The default name is the
+    /// time. `keep` is the retention in milliseconds; `None` means until the backup is deleted.
     pub async fn start(&self, name: Option<String>, keep: Option<u64>) -> Result<StartedBackup, BackupError> {
         let time = self.index.time();
         let name = name.unwrap_or_else(|| {

@@ -142,7 +142,6 @@ impl Listing {
         let Some(oldest) = self.complete.iter().rev().nth(keep.max(1) - 1).map(|snapshot| snapshot.name.clone()) else {
             return Vec::new();
         };
-
         // Completion markers are deleted first, so that a partly deleted snapshot never looks complete.
         let markers =
             self.complete.iter().filter(|snapshot| snapshot.name < oldest).map(|snapshot| snapshot.marker_key(&prefix));

@@ -221,7 +221,6 @@ impl Node {
             ..Config::default()
         };
         let config = config.validate().map_err(NodeError::stopped)?;
-
         let cluster = Some(identity.cluster.clone()).filter(|cluster| !cluster.is_empty());
         let cluster_is_known = cluster.is_some();
         let network = RaftNetwork::new(identity.node, cluster, options.dialer.clone(), options.election);
@@ -481,7 +480,6 @@ impl Node {
         self.log.close().await.map_err(NodeError::stopped)?;
         let machine = self.machine.clone();
         let ended = blocking_threads::blocking(move || machine.store().sync());
-
         ended.await.map_err(NodeError::stopped)?.map_err(NodeError::stopped)
     }
 }

@@ -53,7 +53,6 @@ pub fn check_rollback(seen: &VolumeProgress, offered: &VolumeProgress) -> Result
     if offered.term < seen.term {
         return Err(RollbackProof::Vote { seen: seen.term, offered: offered.term });
     }
-
     if let Some(end) = seen.end
         && offered.end < seen.end
     {

@@ -75,7 +75,6 @@ pub async fn receive(
         };
     }
     drop(sender);
-
     let (store, guard) = reading.await.map_err(Fault::unavailable)?;
     let store = store.map_err(|error| {
         if let TransferError::Snapshot(SnapshotError::NewerLevel(newer)) = &error {

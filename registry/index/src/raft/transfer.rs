@@ -24,7 +24,6 @@ impl Node {
             return Err(NodeError::NoVoter { node: to });
         }
         tracing::info!("transferring the leadership to node {to}");
-
         self.record_quorum_contact();
         self.raft().trigger().transfer_leader(to).await.map_err(NodeError::stopped)?;
         let own_id = self.id();
