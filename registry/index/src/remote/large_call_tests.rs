@@ -9,6 +9,7 @@ use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
+use crate::state::query::Listed;
 use roadstead_protocol::command::{ForgetObjects, Outcome};
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::rpc::Caller;
@@ -103,7 +104,8 @@ async fn a_waiting_large_command_is_cancelled_with_its_caller() {
 async fn the_index_node_cancels_a_scan_whose_caller_is_gone() {
     let directory = tempfile::tempdir().unwrap();
     let (index, mut arrived) = connect(&directory).await;
-    let caller = tokio::spawn(async move { index.query(ListRepositories { last: None, limit: 1 }).await.is_ok() });
+    let query = ListRepositories { last: None, limit: 1 }.erase();
+    let caller = tokio::spawn(async move { index.query_any(query).await.is_ok() });
     let (_, mut answer) = arrived.recv().await.unwrap();
     caller.abort();
     tokio::time::timeout(INDEX_CALL_TIMEOUT, answer.closed()).await.unwrap();
