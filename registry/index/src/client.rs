@@ -289,19 +289,6 @@ impl Index {
         snapshot_transfer::write_snapshot(&local.node().view(), &self.inner.cluster.id, output)
     }
 
-    /// Bytes of the log and of the state on disk.
-    pub fn disk_space(&self) -> (u64, u64) {
-        self.local().map_or((0, 0), |local| local.node().disk_space())
-    }
-
-    /// Takes a snapshot, so that the log can be purged.
-    pub async fn snapshot(&self) -> Result<(), IndexError> {
-        match self.local() {
-            Some(local) => local.node().snapshot().await.map_err(|error| unavailable(&error)),
-            None => Err(unavailable("this process has no index node")),
-        }
-    }
-
     /// Shuts down cleanly.
     pub async fn close(&self) -> Result<(), IndexError> {
         match &self.inner.backend {
@@ -318,6 +305,10 @@ impl Index {
         self.local().unwrap().node().view()
     }
 
+    pub(super) async fn snapshot(&self) -> Result<(), NodeError> {
+        self.local().unwrap().node().snapshot().await
+    }
+
     pub(super) async fn purge_whole_log(&self) -> Result<(), NodeError> {
         self.local().unwrap().node().purge_whole_log().await
     }
@@ -330,8 +321,7 @@ impl Index {
 /// Submits the first command of a new cluster, and returns the cluster. If another node was first, the cluster is the
 /// one that it created.
 pub async fn bootstrap_cluster(local: &LocalIndex, id: String) -> Result<Cluster, OpenError> {
-    let mut key = [0; 32];
-    roadstead_types::random::fill(&mut key).map_err(OpenError::Random)?;
+    let key: [u8; 32] = roadstead_types::random::bytes().map_err(OpenError::Random)?;
     let upload_key = bytes::Bytes::copy_from_slice(&key);
     let level = super::feature_level::of_new_cluster(local).await;
     let bootstrap = Bootstrap { cluster: id, epoch: crate::state::FIRST_EPOCH, upload_key, level };

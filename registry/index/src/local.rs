@@ -99,12 +99,8 @@ impl LocalIndex {
             wall,
         };
         let local = Self { inner: Arc::new(inner) };
-        tokio::spawn(run_barriers(local.clone_weak(), waiting));
+        tokio::spawn(run_barriers(Arc::downgrade(&local.inner), waiting));
         Ok(local)
-    }
-
-    fn clone_weak(&self) -> std::sync::Weak<Inner> {
-        Arc::downgrade(&self.inner)
     }
 
     /// The status of this node, as far as it knows without asking other members.
@@ -448,7 +444,6 @@ async fn run_barriers(
 
 /// A new request id for a sender that last saw the index at the time `seen`.
 pub(super) fn new_request_id(seen: Time) -> Result<RequestId, IndexError> {
-    let mut random = [0; 16];
-    roadstead_types::random::fill(&mut random).map_err(unavailable)?;
+    let random = roadstead_types::random::bytes().map_err(unavailable)?;
     Ok(RequestId::new(seen, u128::from_be_bytes(random)))
 }

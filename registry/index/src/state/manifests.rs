@@ -1,8 +1,6 @@
 //! Manifests of a repository. A manifest is accepted only when all its parts exist, and deleted only when no image index lists it.
 //! Its tags, links, parents and referrers change in the same entry.
 
-use std::ops::ControlFlow;
-
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
@@ -234,12 +232,8 @@ pub fn mount(
 /// An image index of the repository that lists this manifest.
 pub fn parent(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Digest>, RecordsError> {
     let prefix = keys::in_repository(name, digest);
-    let mut parent = None;
-    records.scan(Table::Parents, &prefix, &prefix_end(&prefix), false, &mut |key, _| {
-        parent = keys::digest_at(&key[prefix.len()..]);
-        ControlFlow::Break(())
-    })?;
-    Ok(parent)
+    let found = scan_keys(records, Table::Parents, (&prefix, &prefix_end(&prefix)), 1)?;
+    Ok(found.first().and_then(|key| keys::digest_at(&key[prefix.len()..])))
 }
 
 /// The most tags that can be deleted together with their manifest. One entry deletes them all, in the memory of every member.
