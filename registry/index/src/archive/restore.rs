@@ -319,8 +319,8 @@ impl Restore {
             volume = tokio::task::spawn_blocking(work).await.map_err(|_| RestoreError::Ended)??;
         }
         if next != plan.position + 1 {
-            let source = PlanError::Hole { after: next - 1 };
-            return Err(RestoreError::Plan { epoch: plan.snapshot.name.term, source });
+            let hole = PlanError::Hole { after: next - 1 };
+            return Err(RestoreError::Plan { epoch: source.epoch, source: hole });
         }
         Ok((volume, next - plan.snapshot.name.position - 1, bytes))
     }
