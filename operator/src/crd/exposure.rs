@@ -6,8 +6,9 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How clients reach the registry: always through a Service, and optionally through an Ingress or a Gateway.
+/// How clients reach the registry: always through a Service, and optionally through an Ingress, a Gateway or a Route.
 #[derive(KubeSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[x_kube(validation = Rule::new("!has(self.plainHttp) || has(self.ingress) || has(self.gateway)").message("plainHttp is only for the proxy of ingress or gateway: set one of them, or remove plainHttp"))]
 #[serde(rename_all = "camelCase")]
 pub struct Exposure {
     #[serde(default)]
@@ -16,6 +17,17 @@ pub struct Exposure {
     pub ingress: Option<Ingress>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<Gateway>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<OpenshiftRoute>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_http: Option<PlainHttp>,
+}
+
+impl Exposure {
+    /// Whether clients outside of the cluster come through a proxy.
+    pub fn has_proxy(&self) -> bool {
+        self.ingress.is_some() || self.gateway.is_some() || self.route.is_some()
+    }
 }
 
 /// The Service of the Pods that serve clients.
@@ -89,8 +101,8 @@ pub enum TrafficPolicy {
     Local,
 }
 
-/// An Ingress for `hostname`. Its annotations make ingress-nginx, F5 NGINX, HAProxy, AWS and GCE use HTTPS to the Pods and accept large
-/// layers.
+/// An Ingress for `hostname`. The operator tells Traefik, HAProxy, NGINX, OpenShift and the load balancers of AWS and GCE to use HTTPS to
+/// the Pods and to accept large layers. For other controllers, set `plainHttp`.
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Ingress {
@@ -125,4 +137,37 @@ pub struct ParentRef {
     /// Name of the listener. Defaults to all listeners.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
+}
+
+/// A Route of OpenShift for `hostname`.
+#[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct OpenshiftRoute {
+    /// `Passthrough`: clients see the certificate of the registry. `Reencrypt`: they see the default certificate of the router, which must
+    /// be valid for `hostname`.
+    #[serde(default)]
+    pub termination: Termination,
+    /// Additional annotations. They take precedence over the ones that the operator sets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+}
+
+/// Where the TLS connection of a client ends.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+pub enum Termination {
+    #[default]
+    #[serde(alias = "passthrough")]
+    Passthrough,
+    #[serde(alias = "reencrypt")]
+    Reencrypt,
+}
+
+/// Lets the proxy of `ingress` or `gateway` use plain HTTP to the Pods, through the Service `NAME-http`. Passwords then cross the network of
+/// the cluster unencrypted.
+#[derive(JsonSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct PlainHttp {
+    /// Namespace of the Pods of the proxy. The NetworkPolicy closes the port to all others.
+    #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub proxy_namespace: String,
 }

@@ -57,6 +57,7 @@ use super::tls::Tls;
     validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("only a registry on storage.s3 has a cache: remove cache"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.scanning)").message("the operator cannot create the robot of a scanner on storage.claim: remove scanning, or use storage.s3"),
     validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim)").message("a registry on storage.claim cannot be restored from a backup: use storage.s3"),
+    validation = Rule::new("!has(self.exposure.route) || self.exposure.route.termination in ['Passthrough', 'passthrough'] || !(has(self.tls.secretName) || has(self.tls.certManager))").message("with Reencrypt, clients see the certificate of the router instead of yours: use Passthrough, or remove tls"),
     validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),
     validation = Rule::new("self.hostname == oldSelf.hostname || !has(self.nodes) || !has(oldSelf.nodes) || !self.nodes.trust || !oldSelf.nodes.trust").message("the Kubernetes nodes are configured for this hostname: set nodes.trust to false before changing it").field_path(".hostname"),
@@ -96,7 +97,7 @@ pub struct RegistrySpec {
     /// The TLS certificate that clients see. By default, the operator runs its own CA for the registry and renews all certificates.
     #[serde(default)]
     pub tls: Tls,
-    /// How clients reach the registry: the Service, and optionally an Ingress or a Gateway route.
+    /// How clients reach the registry: the Service, and optionally an Ingress, a Gateway route or a Route of OpenShift.
     #[serde(default)]
     pub exposure: Exposure,
     /// Who may use the registry: anonymous access, ServiceAccount tokens and LDAP. Accounts and policies are managed with RegistryUser,

@@ -1,4 +1,4 @@
-//! Detects which optional APIs are installed: cert-manager, the Gateway API and the Prometheus Operator.
+//! Detects which optional APIs are installed, such as cert-manager and the Gateway API.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -47,12 +47,15 @@ impl InstalledApis {
         if self.0.read().unwrap_or_else(PoisonError::into_inner).is_none() {
             return Vec::new();
         }
-        let gateway = registry.spec.exposure.gateway.is_some();
+        let exposure = &registry.spec.exposure;
+        let gateway = exposure.gateway.is_some();
+        let tls_gateway = gateway && exposure.plain_http.is_none();
         let cert_manager = registry.spec.tls.cert_manager.is_some();
         let requirements = [
             (cert_manager, "spec.tls.certManager", "Certificate", "cert-manager"),
             (gateway, "spec.exposure.gateway", "HTTPRoute", "the CRDs of the Gateway API"),
-            (gateway, "spec.exposure.gateway", "BackendTLSPolicy", "the CRDs of the Gateway API, 1.4 or newer"),
+            (tls_gateway, "spec.exposure.gateway", "BackendTLSPolicy", "the CRDs of the Gateway API, 1.4 or newer"),
+            (exposure.route.is_some(), "spec.exposure.route", "Route", "OpenShift, or use spec.exposure.ingress"),
         ];
         requirements
             .into_iter()
@@ -99,6 +102,12 @@ mod tests {
             ("all kinds are installed", installed_apis(&["HTTPRoute", "BackendTLSPolicy"]), gateway.clone(), vec![]),
             ("an older Gateway API", installed_apis(&["HTTPRoute"]), gateway.clone(), vec!["1.4 or newer"]),
             ("no Gateway API", installed_apis(&["Certificate"]), gateway, vec!["HTTPRoute", "BackendTLSPolicy"]),
+            (
+                "no OpenShift",
+                installed_apis(&[]),
+                json!({ "exposure": { "route": {} } }),
+                vec!["route.openshift.io/v1"],
+            ),
             ("no cert-manager", installed_apis(&["HTTPRoute"]), cert_manager, vec!["install cert-manager"]),
         ] {
             let missing = installed.missing(&registry(&spec));

@@ -33,6 +33,7 @@ pub const MAX_INDEX_NODES: u32 = 5;
 pub const CLIENT_PORT: u16 = 5000;
 pub const PEER_PORT: u16 = 5001;
 pub const ADMIN_PORT: u16 = 5002;
+pub const PLAIN_HTTP_PORT: u16 = 5080;
 
 /// The role of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,6 +89,11 @@ impl Names {
     /// The name of the Service for the metrics of all pods.
     pub fn metrics(&self) -> String {
         format!("{}-metrics", self.name)
+    }
+
+    /// The name of the Service with plain HTTP.
+    pub fn plain_http(&self) -> String {
+        format!("{}-http", self.name)
     }
 
     /// The name of all objects of the scanners.

@@ -30,17 +30,19 @@ const fn optional(group: &'static str, version: &'static str, kind: &'static str
 }
 
 /// The kinds in the order in which they are applied: referenced objects come first.
-pub const KINDS: [Kind; 14] = [
+pub const KINDS: [Kind; 16] = [
     never_pruned(kind("", "v1", "ServiceAccount", "serviceaccounts")),
     never_pruned(kind("", "v1", "Secret", "secrets")),
     kind("", "v1", "ConfigMap", "configmaps"),
     kind("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies"),
-    never_pruned(kind("", "v1", "Service", "services")),
+    kind("", "v1", "Service", "services"),
     kind("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets"),
     never_pruned(kind("apps", "v1", "StatefulSet", "statefulsets")),
     never_pruned(kind("apps", "v1", "Deployment", "deployments")),
     kind("autoscaling", "v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
+    optional("traefik.io", "v1alpha1", "ServersTransport", "serverstransports"),
     kind("networking.k8s.io", "v1", "Ingress", "ingresses"),
+    optional("route.openshift.io", "v1", "Route", "routes"),
     optional("cert-manager.io", "v1", "Certificate", "certificates"),
     optional("gateway.networking.k8s.io", "v1", "HTTPRoute", "httproutes"),
     optional("gateway.networking.k8s.io", "v1", "BackendTLSPolicy", "backendtlspolicies"),
@@ -168,10 +170,7 @@ mod tests {
     #[test]
     fn objects_with_data_or_keys_and_those_that_always_exist_are_never_pruned() {
         let never_pruned: Vec<&str> = KINDS.iter().filter(|kind| !kind.prunable).map(|kind| kind.kind).collect();
-        assert_eq!(
-            never_pruned,
-            ["ServiceAccount", "Secret", "Service", "StatefulSet", "Deployment", "ServiceMonitor"]
-        );
+        assert_eq!(never_pruned, ["ServiceAccount", "Secret", "StatefulSet", "Deployment", "ServiceMonitor"]);
         assert!(KINDS.iter().all(|kind| kind.kind != "PersistentVolumeClaim"), "claims are never pruned");
     }
 

@@ -25,7 +25,6 @@ pub struct Role {
 const WATCH_VERBS: &[&str] = &["get", "list", "watch"];
 /// Applying a new object is a patch request that needs `create` and `patch`.
 const APPLY_VERBS: &[&str] = &["get", "list", "create", "patch"];
-const APPLY_AND_WATCH_VERBS: &[&str] = &["get", "list", "watch", "create", "patch"];
 const APPLY_AND_DELETE_VERBS: &[&str] = &["get", "list", "create", "patch", "delete"];
 const APPLY_DELETE_AND_WATCH_VERBS: &[&str] = &["get", "list", "watch", "create", "patch", "delete"];
 
@@ -45,6 +44,7 @@ const ROADSTEAD_GROUP: &[&str] = &["roadstead.dev"];
 const CORE_GROUP: &[&str] = &[""];
 const APPS_GROUP: &[&str] = &["apps"];
 const NETWORKING_GROUP: &[&str] = &["networking.k8s.io"];
+const OPENSHIFT_ROUTE_GROUP: &[&str] = &["route.openshift.io"];
 const COORDINATION_GROUP: &[&str] = &["coordination.k8s.io"];
 
 pub const ROLES: [Role; 7] = [
@@ -98,8 +98,8 @@ pub const ROLES: [Role; 7] = [
             rule(
                 CORE_GROUP,
                 &["services"],
-                APPLY_AND_WATCH_VERBS,
-                "The Services of a registry, which exist as long as it does.",
+                APPLY_DELETE_AND_WATCH_VERBS,
+                "The Services of a registry. Only the one with plain HTTP is deleted, when the Registry no longer has it.",
             ),
             rule(
                 NETWORKING_GROUP,
@@ -148,6 +148,24 @@ pub const ROLES: [Role; 7] = [
                 &["httproutes", "backendtlspolicies"],
                 APPLY_AND_DELETE_VERBS,
                 "If the Gateway API is installed. Deleted when the Registry no longer has a route.",
+            ),
+            rule(
+                &["traefik.io"],
+                &["serverstransports"],
+                APPLY_AND_DELETE_VERBS,
+                "If Traefik is installed. Deleted when the Registry no longer has an Ingress.",
+            ),
+            rule(
+                OPENSHIFT_ROUTE_GROUP,
+                &["routes"],
+                APPLY_AND_DELETE_VERBS,
+                "On OpenShift. Deleted when the Registry no longer has a Route.",
+            ),
+            rule(
+                OPENSHIFT_ROUTE_GROUP,
+                &["routes/custom-host"],
+                &["create", "update"],
+                "OpenShift checks this permission when a Route gets a host name or a CA, and when they change.",
             ),
             rule(
                 &["monitoring.coreos.com"],

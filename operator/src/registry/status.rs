@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::crd::Registry;
-use crate::crd::exposure::ServiceType;
+use crate::crd::exposure::{ServiceType, Termination};
 use crate::crd::status::{Endpoint, IndexStatus, MemberStatus, NodesStatus, RegistryStatus};
 use crate::kubernetes::names::{CONTAINER, Component, Names};
 use crate::kubernetes::pod_state::is_ready;
@@ -186,7 +186,7 @@ fn endpoints(registry: &Registry, observed: &Observed, names: &Names, has_trust:
     let port = exposure.service.port;
     let port = if port == 443 { String::new() } else { format!(":{port}") };
     // Behind an Ingress, a Gateway or another proxy, clients use its port. The operator assumes 443.
-    let is_direct = exposure.ingress.is_none() && exposure.gateway.is_none();
+    let is_direct = !exposure.has_proxy();
     let clients_port = match exposure.service.kind {
         ServiceType::LoadBalancer if is_direct => port.clone(),
         ServiceType::NodePort if is_direct => {
@@ -195,11 +195,12 @@ fn endpoints(registry: &Registry, observed: &Observed, names: &Names, has_trust:
         _ => String::new(),
     };
     let ca_config_map = has_trust.then(|| names.ca_config_map());
+    let shows_router = exposure.route.as_ref().is_some_and(|route| route.termination == Termination::Reencrypt);
     vec![
         Endpoint {
             purpose: "Clients".into(),
             url: format!("https://{}{clients_port}", registry.spec.hostname),
-            ca_config_map: ca_config_map.clone(),
+            ca_config_map: ca_config_map.clone().filter(|_| !shows_router),
         },
         Endpoint { purpose: "Pods".into(), url: format!("https://{}{port}", names.service_host()), ca_config_map },
     ]

@@ -42,6 +42,10 @@ pub fn check(config: &Config) -> Vec<String> {
         server.listen == server.admin_listen && server.listen.port() != 0,
         "server.listen and server.admin_listen are the same address; use different ports",
     );
+    rule(
+        !is_public && server.plain_listen.is_some_and(|address| !address.ip().is_loopback()),
+        "server.plain_listen is reachable from other machines, but server.listen is not; use the same host in both",
+    );
     rule(server.data.as_os_str().is_empty(), "server.data is empty; set it to the data directory");
     for (key, addresses) in [("server.public_url", &server.public_url), ("server.cors_origins", &server.cors_origins)] {
         rule(

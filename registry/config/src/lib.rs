@@ -74,6 +74,9 @@ pub struct Server {
     pub role: Role,
     /// The address and port for clients. On an address other than loopback, `access.anonymous` must be set. Port 0 selects a free port.
     pub listen: SocketAddr,
+    /// A second address and port for clients, with plain HTTP, for a proxy that ends TLS while others use `tls.certificate`. Let only the
+    /// proxy reach it.
+    pub plain_listen: Option<SocketAddr>,
     /// The address and port of `/livez`, `/readyz` and `/metrics`, which have no access control.
     pub admin_listen: SocketAddr,
     /// The address and port at which an index node accepts connections of peers and administrators, with mutual TLS.
@@ -119,6 +122,7 @@ impl Default for Server {
         Self {
             role: Role::All,
             listen: SocketAddr::from(([127, 0, 0, 1], 5000)),
+            plain_listen: None,
             admin_listen: SocketAddr::from(([127, 0, 0, 1], 5002)),
             peer_listen: SocketAddr::from(([127, 0, 0, 1], 5001)),
             data: PathBuf::from("data"),

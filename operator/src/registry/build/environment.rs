@@ -7,7 +7,7 @@ use super::cache::CacheDisk;
 use super::revision::Revision;
 use super::{BuildContext, mirrors, variable};
 use crate::crd::identities::Ldap;
-use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT};
+use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT, PLAIN_HTTP_PORT};
 
 pub(super) const DATA_DIR: &str = "/var/lib/roadstead";
 pub(super) const PEERS_DIR: &str = "/etc/roadstead/peers";
@@ -24,6 +24,7 @@ pub fn is_managed_key(key: &str) -> bool {
             key,
             "server.role"
                 | "server.listen"
+                | "server.plain_listen"
                 | "server.admin_listen"
                 | "server.peer_listen"
                 | "server.data"
@@ -63,6 +64,9 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
         set("cluster.name", &format!("{host}:{PEER_PORT}"));
     } else {
         set("server.listen", &format!("{any_address}:{CLIENT_PORT}"));
+        if spec.exposure.plain_http.is_some() {
+            set("server.plain_listen", &format!("{any_address}:{PLAIN_HTTP_PORT}"));
+        }
         set("tls.certificate", &format!("{TLS_DIR}/tls.crt"));
         set("tls.key", &format!("{TLS_DIR}/tls.key"));
         if revision != Revision::First {

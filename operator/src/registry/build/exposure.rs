@@ -1,21 +1,25 @@
-//! Builds the objects that expose the Service: an Ingress or a Gateway route, and the Certificate for cert-manager.
+//! Builds the objects that expose the Service: an Ingress, a Gateway route or a Route, and the Certificate for cert-manager.
 
 use serde_json::{Value, json};
 
 use super::observed_state::{Timeouts, WITHOUT_TIMEOUTS_ANNOTATION};
-use super::{BuildContext, PlanDecisions, ingress};
+use super::services::Backend;
+use super::{BuildContext, PlanDecisions, ingress, route};
 
 pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Vec<Value> {
     let spec = &context.registry.spec;
     let name = context.names.registry();
     let mut objects = Vec::new();
     objects.extend(ingress::build(context));
+    objects.extend(ingress::traefik_transport(context, decisions.clients_trust.is_some()));
+    objects.extend(route::build(context, decisions.clients_trust.as_deref()));
     if let Some(gateway) = &spec.exposure.gateway {
+        let Backend { service, port, .. } = Backend::of(context);
         let mut body = json!({
             "spec": {
                 "hostnames": spec.exposed_hosts(),
                 "parentRefs": gateway.parent_refs,
-                "rules": [{ "backendRefs": [{ "name": name, "port": spec.exposure.service.port }] }],
+                "rules": [{ "backendRefs": [{ "name": service, "port": port }] }],
             }
         });
         // Without it, many gateways end a request after 15 seconds (GEP-1742 leaves the default to the implementation).
@@ -27,7 +31,9 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
             route["metadata"]["annotations"] = json!({ WITHOUT_TIMEOUTS_ANNOTATION: "true" });
         }
         objects.push(route);
-        // The pods only serve HTTPS, so the gateway needs their CA.
+    }
+    if spec.exposure.gateway.is_some() && spec.exposure.plain_http.is_none() {
+        // The gateway needs the CA of the pods.
         let trust = if decisions.clients_trust.is_none() {
             json!({ "hostname": spec.hostname, "wellKnownCACertificates": "System" })
         } else {

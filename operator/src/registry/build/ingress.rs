@@ -1,27 +1,36 @@
 //! Builds the Ingress of a registry. Its annotations tell the common controllers that the pods serve HTTPS, and that
 //! layers can be large and slow. Each controller ignores the annotations of the others.
-//!
-//! Traefik needs none: it uses HTTPS for a port of this name, and has no size limit. Its timeouts belong to its entry
-//! points.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::BuildContext;
+use super::services::Backend;
+use crate::crd::exposure::{Ingress, ServiceType};
 
 /// The timeout for the start of a response, in seconds. The last request of a push is answered only when the object
 /// storage has all data.
-const RESPONSE_TIMEOUT_SECONDS: u32 = 600;
+pub(super) const RESPONSE_TIMEOUT_SECONDS: u32 = 600;
+
+const ALB_TARGET_TYPE: &str = "alb.ingress.kubernetes.io/target-type";
+const OPENSHIFT_TERMINATION: &str = "route.openshift.io/termination";
+const TRAEFIK_TRANSPORT: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
 
 pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
     let spec = &context.registry.spec;
     let ingress = spec.exposure.ingress.as_ref()?;
-    let name = context.names.registry();
-    let backend = json!({ "service": { "name": name, "port": { "name": "https" } } });
-    let http = json!({ "paths": [{ "path": "/", "pathType": "Prefix", "backend": backend }] });
+    let annotations = annotations(context, ingress);
+    let Backend { service, port_name, .. } = Backend::of(context);
+    let backend = json!({ "service": { "name": service, "port": { "name": port_name } } });
+    // A Route that passes TLS through can have no path: "Creating a route through an Ingress object" in OpenShift's documentation.
+    let path = if annotations.get(OPENSHIFT_TERMINATION).is_some_and(|termination| termination == "passthrough") {
+        json!({ "pathType": "ImplementationSpecific", "backend": backend })
+    } else {
+        json!({ "path": "/", "pathType": "Prefix", "backend": backend })
+    };
     let hosts = spec.exposed_hosts();
-    let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": http })).collect();
+    let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": { "paths": [path] } })).collect();
     let mut body = json!({
         "spec": {
             "tls": [{ "hosts": hosts, "secretName": context.names.tls_of(context.registry) }],
@@ -31,50 +40,85 @@ pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
     if let Some(class) = &ingress.class_name {
         body["spec"]["ingressClassName"] = json!(class);
     }
-    let mut object = context.object("Ingress", &name, body);
-    let mut annotations = for_controllers(&name);
-    annotations.extend(ingress.annotations.clone());
+    let mut object = context.object("Ingress", &context.names.registry(), body);
     object["metadata"]["annotations"] = json!(annotations);
     Some(object)
 }
 
-fn for_controllers(service: &str) -> BTreeMap<String, String> {
-    let (plain, with_unit) = (RESPONSE_TIMEOUT_SECONDS.to_string(), format!("{RESPONSE_TIMEOUT_SECONDS}s"));
-    let idle_timeout = format!("idle_timeout.timeout_seconds={plain}");
-    let all = [
-        // ingress-nginx: docs/user-guide/nginx-configuration/annotations.md. By default it limits requests to 1 MiB,
-        // and buffers a request before it forwards it.
-        ("nginx.ingress.kubernetes.io/backend-protocol", "HTTPS"),
+/// The sources: docs/user-guide/nginx-configuration/annotations.md of ingress-nginx, "Advanced configuration with Annotations" of the F5
+/// NGINX Ingress Controller (nginx.org), documentation/annotations.md of the HAProxy Kubernetes Ingress Controller, and
+/// docs/guide/ingress/annotations.md of the AWS Load Balancer Controller (alb).
+fn annotations(context: &BuildContext<'_>, ingress: &Ingress) -> BTreeMap<String, String> {
+    let (exposure, service) = (&context.registry.spec.exposure, context.names.registry());
+    let (seconds, with_unit) = (RESPONSE_TIMEOUT_SECONDS.to_string(), format!("{RESPONSE_TIMEOUT_SECONDS}s"));
+    let idle_timeout = format!("idle_timeout.timeout_seconds={seconds}");
+    let mut all = vec![
+        // By default, NGINX limits requests to 1 MiB, and buffers a request before it forwards it.
         ("nginx.ingress.kubernetes.io/proxy-body-size", "0"),
         ("nginx.ingress.kubernetes.io/proxy-request-buffering", "off"),
-        ("nginx.ingress.kubernetes.io/proxy-read-timeout", &plain),
-        ("nginx.ingress.kubernetes.io/proxy-send-timeout", &plain),
-        // F5 NGINX Ingress Controller: "Advanced configuration with Annotations" of its documentation.
-        ("nginx.org/ssl-services", service),
+        ("nginx.ingress.kubernetes.io/proxy-read-timeout", &seconds),
+        ("nginx.ingress.kubernetes.io/proxy-send-timeout", &seconds),
         ("nginx.org/client-max-body-size", "0"),
         ("nginx.org/proxy-buffering", "false"),
         ("nginx.org/proxy-read-timeout", &with_unit),
         ("nginx.org/proxy-send-timeout", &with_unit),
-        // HAProxy Kubernetes Ingress Controller: documentation/annotations.md.
-        ("haproxy.org/server-ssl", "true"),
         ("haproxy.org/timeout-server", &with_unit),
-        // AWS Load Balancer Controller: docs/guide/ingress/annotations.md. The API answers its health check with 401,
-        // since it has no credentials.
-        ("alb.ingress.kubernetes.io/backend-protocol", "HTTPS"),
-        ("alb.ingress.kubernetes.io/healthcheck-protocol", "HTTPS"),
+        // The API answers the health check with 401, since it has no credentials.
         ("alb.ingress.kubernetes.io/healthcheck-path", "/v2/"),
         ("alb.ingress.kubernetes.io/success-codes", "200,401"),
         ("alb.ingress.kubernetes.io/load-balancer-attributes", &idle_timeout),
     ];
-    all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    if exposure.plain_http.is_none() {
+        all.extend([
+            ("nginx.ingress.kubernetes.io/backend-protocol", "HTTPS"),
+            ("nginx.org/ssl-services", &service),
+            ("haproxy.org/server-ssl", "true"),
+            ("alb.ingress.kubernetes.io/backend-protocol", "HTTPS"),
+            ("alb.ingress.kubernetes.io/healthcheck-protocol", "HTTPS"),
+        ]);
+        // By default, the router of OpenShift sends plain HTTP.
+        all.extend(context.config.is_openshift.then_some((OPENSHIFT_TERMINATION, "passthrough")));
+    }
+    // By default, an ALB needs a node port, and listens only for plain HTTP. One that the user has set up keeps its listeners.
+    if exposure.service.kind == ServiceType::ClusterIP && !ingress.annotations.contains_key(ALB_TARGET_TYPE) {
+        all.extend([(ALB_TARGET_TYPE, "ip"), ("alb.ingress.kubernetes.io/listen-ports", r#"[{"HTTPS":443}]"#)]);
+    }
+    let own = all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+    own.chain(ingress.annotations.clone()).collect()
 }
 
-/// The annotations of the Service for clients. The controller of GCE reads the protocol of a port from there.
+/// Builds what tells Traefik the name and the CA of the pods. Without it, Traefik expects a public certificate for the IP address of a pod:
+/// <https://doc.traefik.io/traefik/reference/routing-configuration/kubernetes/crd/http/serverstransport/>.
+pub(super) fn traefik_transport(context: &BuildContext<'_>, has_private_ca: bool) -> Option<Value> {
+    if !wants_traefik_transport(context) {
+        return None;
+    }
+    let mut spec = json!({ "serverName": context.registry.spec.hostname });
+    if has_private_ca {
+        // Traefik reads the key `ca.crt`. The newer field `rootCAs` is unknown before Traefik 3.4.
+        spec["rootCAsSecrets"] = json!([context.names.tls_of(context.registry)]);
+    }
+    Some(context.object("ServersTransport", &context.names.registry(), json!({ "spec": spec })))
+}
+
+fn wants_traefik_transport(context: &BuildContext<'_>) -> bool {
+    let exposure = &context.registry.spec.exposure;
+    let has_own = exposure.service.annotations.contains_key(TRAEFIK_TRANSPORT);
+    exposure.ingress.is_some() && exposure.plain_http.is_none() && !has_own
+}
+
+/// The annotations of the Service for clients, from which Traefik and the controller of GCE read how to connect to it.
 pub(super) fn service_annotations(context: &BuildContext<'_>) -> BTreeMap<String, String> {
     let exposure = &context.registry.spec.exposure;
     let mut annotations = BTreeMap::new();
     if exposure.ingress.is_some() {
         annotations.insert("cloud.google.com/app-protocols".to_owned(), json!({ "https": "HTTPS" }).to_string());
+    }
+    if context.observed.has_traefik_transport && wants_traefik_transport(context) {
+        // Traefik joins the words of both names with single hyphens: `Normalize` in its pkg/provider/configuration.go.
+        let words = context.names.namespace.split('-').chain(context.names.name.split('-'));
+        let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
+        annotations.insert(TRAEFIK_TRANSPORT.to_owned(), format!("{name}@kubernetescrd"));
     }
     annotations.extend(exposure.service.annotations.clone());
     annotations

@@ -19,6 +19,7 @@ mod pods;
 mod registry;
 mod restore;
 mod revision;
+mod route;
 pub mod scanner;
 mod services;
 #[cfg(test)]

@@ -1,10 +1,10 @@
-//! Builds the NetworkPolicies: clients may connect to the client port, peers and the operator to the peer port, and all
-//! pods in the cluster to the port for health and metrics.
+//! Builds the NetworkPolicies: clients may connect to the client port, peers and the operator to the peer port, the
+//! proxy to plain HTTP, and all pods in the cluster to the port for health and metrics.
 
 use serde_json::{Value, json};
 
 use super::BuildContext;
-use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT, REGISTRY_LABEL};
+use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT, PLAIN_HTTP_PORT, REGISTRY_LABEL};
 
 pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     if !context.registry.spec.network_policy.enabled {
@@ -12,8 +12,9 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     }
     let ports = |port: u16| json!([{ "port": port, "protocol": "TCP" }]);
     let registry_pods = json!({ "podSelector": { "matchLabels": { REGISTRY_LABEL: context.names.name } } });
+    let namespace = |name: &str| json!({ "matchLabels": { "kubernetes.io/metadata.name": name } });
     let operator = json!({
-        "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": context.config.namespace } },
+        "namespaceSelector": namespace(&context.config.namespace),
         "podSelector": { "matchLabels": { "app.kubernetes.io/name": "roadstead-operator" } },
     });
     let any_pod = json!({ "namespaceSelector": {} });
@@ -27,6 +28,10 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
             } else {
                 // From anywhere, since load balancers preserve the addresses of clients.
                 ingress.push(json!({ "ports": ports(CLIENT_PORT) }));
+                if let Some(plain) = &context.registry.spec.exposure.plain_http {
+                    let proxy = json!({ "namespaceSelector": namespace(&plain.proxy_namespace) });
+                    ingress.push(json!({ "from": [proxy], "ports": ports(PLAIN_HTTP_PORT) }));
+                }
             }
             let body = json!({
                 "spec": {

@@ -22,6 +22,8 @@ pub struct ObservedState {
     /// The template hashes by workload.
     templates: BTreeMap<String, String>,
     pub(super) timeouts: Timeouts,
+    /// Whether the ServersTransport exists, which it can only where Traefik is installed.
+    pub(super) has_traefik_transport: bool,
 }
 
 /// Whether the HTTPRoute can disable the request timeout.
@@ -50,7 +52,8 @@ impl ObservedState {
             };
             templates.extend(template.map(|template| (workload, template)));
         }
-        Self { templates, timeouts: timeouts(&names, observed) }
+        let has_traefik_transport = observed.object("ServersTransport", &names.registry()).is_some();
+        Self { templates, timeouts: timeouts(registry, observed), has_traefik_transport }
     }
 
     /// The template hash of a workload.
@@ -59,9 +62,10 @@ impl ObservedState {
     }
 }
 
-fn timeouts(names: &Names, observed: &Observed) -> Timeouts {
-    // The Gateway API has this kind since 1.4, and the operator creates it after the route.
-    if observed.object("BackendTLSPolicy", &names.registry()).is_none() {
+fn timeouts(registry: &Registry, observed: &Observed) -> Timeouts {
+    let names = Names::of(registry);
+    // The Gateway API has this kind since 1.4, and the operator creates it after the route. Plain HTTP needs none, but needs 1.2.
+    if registry.spec.exposure.plain_http.is_none() && observed.object("BackendTLSPolicy", &names.registry()).is_none() {
         return Timeouts::Unknown;
     }
     let Some(route) = observed.json("HTTPRoute", &names.registry()) else { return Timeouts::Supported };

@@ -11,7 +11,7 @@ use super::{BuildContext, mirrors, placement};
 use crate::crd::pods::Pods;
 use crate::crd::storage::S3;
 use crate::kubernetes::names::{
-    ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, TEMPLATE_ANNOTATION,
+    ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, PLAIN_HTTP_PORT, TEMPLATE_ANNOTATION,
 };
 
 /// The user ID in the container image.
@@ -109,6 +109,10 @@ fn container(
     };
     let port = |name: &str, port: u16| json!({ "name": name, "containerPort": port, "protocol": "TCP" });
     let own_port = if component == Component::Index { port("peers", PEER_PORT) } else { port("clients", CLIENT_PORT) };
+    let mut ports = vec![port("admin", ADMIN_PORT), own_port];
+    if component != Component::Index && context.registry.spec.exposure.plain_http.is_some() {
+        ports.push(port("plain-http", PLAIN_HTTP_PORT));
+    }
     let resources = pods.resources.as_ref().map_or_else(
         // Enough for the scheduler to reserve a fair share. There is no CPU limit, since it would only slow the process
         // down.
@@ -122,7 +126,7 @@ fn container(
         "command": ["/usr/local/bin/roadstead"],
         "args": ["serve"],
         "env": environment::build(context, component, revision),
-        "ports": [port("admin", ADMIN_PORT), own_port],
+        "ports": ports,
         "resources": resources,
         "securityContext": container_security_context(pods),
         "volumeMounts": mounts,

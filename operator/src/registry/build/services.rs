@@ -1,9 +1,39 @@
-//! Builds the Services: one for clients, a headless one that gives each index node a DNS name, and one for metrics.
+//! Builds the Services: one for clients, a headless one that gives each index node a DNS name, one for metrics, and
+//! optionally one with plain HTTP for a proxy.
 
 use serde_json::{Value, json};
 
 use super::{BuildContext, ingress};
 use crate::kubernetes::names::{ADMIN_PORT, Component, METRICS_LABEL, PEER_PORT, REGISTRY_LABEL};
+
+/// The Service to which the proxy of an Ingress or a Gateway connects.
+pub(super) struct Backend {
+    pub service: String,
+    pub port_name: &'static str,
+    pub port: i32,
+}
+
+impl Backend {
+    pub fn of(context: &BuildContext<'_>) -> Self {
+        let exposure = &context.registry.spec.exposure;
+        match exposure.plain_http {
+            Some(_) => Self { service: context.names.plain_http(), port_name: "http", port: 80 },
+            None => Self { service: context.names.registry(), port_name: "https", port: exposure.service.port },
+        }
+    }
+}
+
+/// A Service of its own, so that no node port or load balancer leads to plain HTTP.
+fn plain_http(context: &BuildContext<'_>) -> Option<Value> {
+    context.registry.spec.exposure.plain_http.as_ref()?;
+    let Backend { service, port_name, port } = Backend::of(context);
+    let spec = json!({
+        "type": "ClusterIP",
+        "selector": context.names.selector(Component::for_clients(context.registry)),
+        "ports": [{ "name": port_name, "port": port, "targetPort": "plain-http", "protocol": "TCP" }],
+    });
+    Some(context.object("Service", &service, json!({ "spec": spec })))
+}
 
 pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     let service = &context.registry.spec.exposure.service;
@@ -48,5 +78,6 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
     });
     let mut metrics = context.object("Service", &context.names.metrics(), metrics);
     metrics["metadata"]["labels"][METRICS_LABEL] = json!("true");
-    vec![clients, context.object("Service", &context.names.index(), headless), metrics]
+    let headless = context.object("Service", &context.names.index(), headless);
+    [clients, headless, metrics].into_iter().chain(plain_http(context)).collect()
 }

@@ -96,6 +96,7 @@ fn everything() -> Registry {
         "exposure": {
             "service": { "type": "NodePort", "port": 8443, "nodePort": 30443, "annotations": { "example.com/lb": "a" } },
             "ingress": { "className": "nginx", "annotations": { "nginx.ingress.kubernetes.io/backend-protocol": "HTTPS" } },
+            "route": {},
             "gateway": { "parentRefs": [{ "name": "public", "namespace": "gateways", "sectionName": "https" }] },
         },
         "access": { "anonymous": "Nothing", "kubernetes": { "audience": "registry", "rbac": true }, "ldap": {

@@ -24,6 +24,8 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, same_host: Opti
     problems.extend(live("Service").and_then(|service| missing_address(&name, &service, event)));
     problems.extend(live("Ingress").and_then(|ingress| missing_class(&name, &ingress, observed)));
     problems.extend(live("HTTPRoute").and_then(|route| rejected_route(&name, &route)));
+    let openshift_routes = observed.objects.iter().filter(|((kind, _), _)| kind.kind == "Route");
+    problems.extend(openshift_routes.filter_map(|((_, name), route)| unadmitted_route(name, &route.data)).take(1));
     problems.extend(same_host.map(|other| {
         let host = &registry.spec.hostname;
         let message = format!(
@@ -94,5 +96,20 @@ fn rejected_route(name: &str, route: &Value) -> Option<Problem> {
     };
     let message =
         format!("{why}; check that the Gateway in spec.exposure.gateway.parentRefs exists and allows this namespace");
+    Some(Problem::of_reason("RouteNotAccepted", message).with_grace_period(EXPOSURE_GRACE))
+}
+
+/// A Route of OpenShift that no router has admitted, for example since another namespace has its host name.
+fn unadmitted_route(name: &str, route: &Value) -> Option<Problem> {
+    let routers = route.pointer("/status/ingress").and_then(Value::as_array).into_iter().flatten();
+    let conditions = routers.flat_map(|router| router["conditions"].as_array().into_iter().flatten());
+    let answers: Vec<_> = conditions.filter(|condition| condition["type"] == "Admitted").collect();
+    if answers.iter().any(|answer| answer["status"] == "True") {
+        return None;
+    }
+    let why = answers.first().and_then(|answer| answer["message"].as_str()).unwrap_or("no router has answered");
+    let message = format!(
+        "the Route {name} is not admitted: {why}; check spec.hostname, and that a router serves this namespace"
+    );
     Some(Problem::of_reason("RouteNotAccepted", message).with_grace_period(EXPOSURE_GRACE))
 }

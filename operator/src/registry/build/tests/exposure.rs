@@ -146,3 +146,118 @@ fn the_names_of_groups_are_exposed_and_in_the_certificate() {
     assert_eq!(object(&registry, "HTTPRoute", "r")["spec"]["hostnames"], expected);
     assert_eq!(object(&registry, "Certificate", "r-tls")["spec"]["dnsNames"], expected);
 }
+
+fn exposed(exposure: Value) -> Registry {
+    let mut registry = s3();
+    registry.spec.exposure = serde_json::from_value(exposure).unwrap();
+    registry
+}
+
+fn of_kind(objects: &[Object], kind: &str) -> Vec<Value> {
+    objects.iter().filter(|object| object.kind.kind == kind).map(|object| object.value.clone()).collect()
+}
+
+#[test]
+fn traefik_is_told_the_name_and_the_ca_of_the_pods_once_its_object_exists() {
+    const ANNOTATION: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
+    let built = |registry: &Registry, has_traefik_transport, clients_trust: Option<&str>| {
+        let mut decisions = decisions(registry);
+        decisions.observed.has_traefik_transport = has_traefik_transport;
+        decisions.clients_trust = clients_trust.map(str::to_owned);
+        let objects = build(registry, &operator_config(), &decisions);
+        let transport = of_kind(&objects, "ServersTransport").pop().map(|mut transport| transport["spec"].take());
+        (transport, of_kind(&objects, "Service")[0]["metadata"]["annotations"][ANNOTATION].clone())
+    };
+    let mut registry = exposed(json!({ "ingress": {} }));
+    let private = json!({ "serverName": "r.example.com", "rootCAsSecrets": ["r-tls"] });
+    assert_eq!(built(&registry, false, Some("a CA")), (Some(private.clone()), Value::Null));
+    assert_eq!(built(&registry, true, Some("a CA")), (Some(private), json!("ns-r@kubernetescrd")));
+    assert_eq!(built(&registry, true, None).0, Some(json!({ "serverName": "r.example.com" })), "a public CA");
+    registry.metadata.namespace = Some("team--a".into());
+    assert_eq!(built(&registry, true, None).1, "team-a-r@kubernetescrd");
+    let own = exposed(json!({ "ingress": {}, "service": { "annotations": { ANNOTATION: "mine@file" } } }));
+    assert_eq!(built(&own, true, Some("a CA")), (None, json!("mine@file")));
+    assert_eq!(built(&s3(), true, Some("a CA")), (None, Value::Null), "there is no Ingress");
+}
+
+#[test]
+fn an_alb_reaches_a_service_without_a_node_port_and_one_that_worked_stays_as_it_is() {
+    let alb = |exposure| {
+        let annotations = object(&exposed(exposure), "Ingress", "r")["metadata"]["annotations"].take();
+        ["target-type", "listen-ports"].map(|name| annotations[format!("alb.ingress.kubernetes.io/{name}")].clone())
+    };
+    assert_eq!(alb(json!({ "ingress": {} })), [json!("ip"), json!(r#"[{"HTTPS":443}]"#)]);
+    assert_eq!(alb(json!({ "ingress": {}, "service": { "type": "NodePort" } })), [Value::Null, Value::Null]);
+    let own = json!({ "ingress": { "annotations": { "alb.ingress.kubernetes.io/target-type": "ip" } } });
+    assert_eq!(alb(own), [json!("ip"), Value::Null]);
+}
+
+#[test]
+fn an_ingress_on_openshift_passes_tls_through_and_has_no_path() {
+    let config = OperatorConfig { is_openshift: true, ..operator_config() };
+    let built = |exposure| {
+        let registry = exposed(exposure);
+        let ingress = of_kind(&build(&registry, &config, &decisions(&registry)), "Ingress").remove(0);
+        assert_eq!(read_back::<Ingress>(&ingress), ingress);
+        let termination = &ingress["metadata"]["annotations"]["route.openshift.io/termination"];
+        json!([termination, ingress["spec"]["rules"][0]["http"]["paths"][0]["path"]])
+    };
+    assert_eq!(built(json!({ "ingress": {} })), json!(["passthrough", null]));
+    let own = json!({ "ingress": { "annotations": { "route.openshift.io/termination": "reencrypt" } } });
+    assert_eq!(built(own), json!(["reencrypt", "/"]));
+    assert_eq!(built(json!({ "ingress": {}, "plainHttp": { "proxyNamespace": "p" } })), json!([null, "/"]));
+}
+
+#[test]
+fn each_host_name_has_a_route_and_only_a_router_that_decrypts_gets_the_ca() {
+    let mut registry = exposed(json!({ "route": {} }));
+    let group = json!({ "name": "all", "hosts": ["all.example.com"], "routes": [{ "repositories": ["**"] }] });
+    registry.spec.mirrors = vec![serde_json::from_value(group).unwrap()];
+    let routes = of_kind(&objects(&registry), "Route");
+    let hosts: Vec<_> = routes.iter().map(|route| json!([route["metadata"]["name"], route["spec"]["host"]])).collect();
+    assert_eq!(hosts, [json!(["r", "r.example.com"]), json!(["r.1", "all.example.com"])]);
+    assert_eq!(
+        routes[0]["spec"]["tls"],
+        json!({ "termination": "passthrough", "insecureEdgeTerminationPolicy": "Redirect" })
+    );
+    assert_eq!(routes[0]["spec"]["port"]["targetPort"], object(&registry, "Service", "r")["spec"]["ports"][0]["name"]);
+    let tls = object(&exposed(json!({ "route": { "termination": "Reencrypt" } })), "Route", "r")["spec"]["tls"].take();
+    assert_eq!(tls["termination"], "reencrypt");
+    assert_eq!(tls["destinationCACertificate"].as_str(), decisions(&registry).clients_trust.as_deref());
+}
+
+#[test]
+fn plain_http_is_open_only_to_the_proxy_and_on_no_node() {
+    let registry = exposed(json!({
+        "service": { "type": "LoadBalancer" }, "plainHttp": { "proxyNamespace": "proxy" },
+        "ingress": {}, "gateway": { "parentRefs": [{ "name": "front" }] },
+    }));
+    let service = object(&registry, "Service", "r-http")["spec"].take();
+    assert_eq!((&service["type"], &service["ports"][0]["targetPort"]), (&json!("ClusterIP"), &json!("plain-http")));
+    assert_eq!(object(&registry, "Service", "r")["spec"]["ports"].as_array().unwrap().len(), 1);
+    let ingress = object(&registry, "Ingress", "r");
+    let backend = &ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"];
+    assert_eq!(*backend, json!({ "name": "r-http", "port": { "name": "http" } }));
+    let annotations = ingress["metadata"]["annotations"].to_string();
+    assert!(!annotations.contains("HTTPS") && !annotations.contains("ssl"), "{annotations}");
+    let route = object(&registry, "HTTPRoute", "r");
+    assert_eq!(route["spec"]["rules"][0]["backendRefs"], json!([{ "name": "r-http", "port": 80 }]));
+    for kind in ["BackendTLSPolicy", "ServersTransport"] {
+        assert_eq!(of_kind(&objects(&registry), kind), [Value::Null; 0]);
+    }
+    let rules = object(&registry, "NetworkPolicy", "r")["spec"]["ingress"].take();
+    let sources: Vec<_> = rules
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|rule| rule["ports"][0]["port"] == 5080)
+        .map(|rule| &rule["from"])
+        .collect();
+    assert_eq!(
+        sources,
+        [&json!([{ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": "proxy" } } }])]
+    );
+    let index = |registry: &Registry| object(registry, "StatefulSet", "r-index");
+    assert_eq!(index(&registry), index(&s3()), "index nodes do not restart");
+    assert!(objects(&s3()).iter().all(|object| !object.value.to_string().contains("5080")), "it is off by default");
+}

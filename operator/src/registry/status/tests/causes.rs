@@ -81,6 +81,12 @@ fn problems_of_the_exposure_are_reported_with_a_solution() {
         let condition = json!({ "type": "Accepted", "status": status, "reason": "NotAllowedByListeners", "message": "not from here" });
         json!({ "parents": [{ "conditions": [condition] }] })
     };
+    let openshift_route = |answers: &[&str]| {
+        let router =
+            |status| json!({ "conditions": [{ "type": "Admitted", "status": status, "message": "already claimed" }] });
+        let routers: Vec<_> = answers.iter().map(router).collect();
+        json!({ "kind": "Route", "metadata": { "name": "r" }, "status": { "ingress": routers } })
+    };
     let old = json!({ "kubernetes.io/ingress.class": "nginx" });
     for (what, observed, reason, word) in [
         (
@@ -112,6 +118,14 @@ fn problems_of_the_exposure_are_reported_with_a_solution() {
             "RouteNotAccepted",
             "not from here",
         ),
+        ("no router", with(Observed::default(), &openshift_route(&[])), "RouteNotAccepted", "no router has answered"),
+        (
+            "a router refuses",
+            with(Observed::default(), &openshift_route(&["False"])),
+            "RouteNotAccepted",
+            "already claimed",
+        ),
+        ("one of two routers serves", with(Observed::default(), &openshift_route(&["False", "True"])), "", ""),
         ("a Gateway serves", with(Observed::default(), &route(accepted("True"))), "", ""),
     ] {
         let all = problems::problems(&registry(&json!({})), &observed, &Findings::default());

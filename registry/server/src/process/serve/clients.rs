@@ -51,8 +51,13 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     // Bind the address first, so that a problem with it shows before a long replay of the log.
     let listener = bind(config.server.listen, "server.listen")?;
     let address = listener.local_addr().context("could not get the address of server.listen")?;
-    let mirror_listeners = config.mirrors.listen.iter().map(|address| bind(*address, "mirrors.listen"));
-    let listeners = std::iter::once(Ok(listener)).chain(mirror_listeners).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut listeners = vec![(listener, certificates.clone())];
+    for address in &config.mirrors.listen {
+        listeners.push((bind(*address, "mirrors.listen")?, certificates.clone()));
+    }
+    if let Some(address) = config.server.plain_listen {
+        listeners.push((bind(address, "server.plain_listen")?, None));
+    }
     let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
     let identity = if config.server.role == Role::Registry { Some(peers::identity(&config)?) } else { None };
     CertificateMetrics::register(&process.registry, identity.clone(), certificates.clone())
@@ -62,15 +67,16 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     // The listeners share the open files of the process.
     let limits =
         ConnectionLimits { connections: (process.limits.connections / listeners.len()).max(1), ..process.limits };
-    let service = || ListenerService {
+    let service = |certificates| ListenerService {
         handler: handler.clone(),
         limits,
-        certificates: certificates.clone(),
+        certificates,
         metrics: process.server_metrics.clone(),
         drain: process.drain.clone(),
         requests: TaskTracker::new(),
     };
-    let accepting: Vec<_> = listeners.into_iter().map(|listener| accept::run(listener, service())).collect();
+    let accepting: Vec<_> =
+        listeners.into_iter().map(|(listener, certificates)| accept::run(listener, service(certificates))).collect();
     // Role `registry` accepts clients immediately and reports that the index is unavailable. A registry that only reads
     // its own volume lets clients wait.
     let accepts_early = config.server.role == Role::Registry;
