@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 const MAX_DESCRIPTION_DEPTH: usize = 3;
 
 /// Fields whose words are accepted with a capital and with a small first letter, since the kinds differ in that. Their types have aliases.
-const WORD_FIELDS: [&str; 13] = [
+const WORD_FIELDS: [&str; 14] = [
     "allow",
     "anonymous",
     "count",
@@ -18,6 +18,7 @@ const WORD_FIELDS: [&str; 13] = [
     "orderBy",
     "role",
     "severity",
+    "termination",
     "unscanned",
     "vanished",
     "verbs",

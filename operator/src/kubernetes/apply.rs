@@ -259,12 +259,21 @@ fn owner(object: &impl ResourceExt) -> Option<&str> {
 /// the desired ones.
 fn with_checksum(object: &Object) -> Object {
     let mut marked = object.clone();
-    let sum = checksum_of(&object.value);
+    let sum = short_checksum(object);
     if let Some(metadata) = marked.value.get_mut("metadata").and_then(Value::as_object_mut) {
         let annotations = metadata.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
-        annotations[APPLIED_ANNOTATION] = Value::String(sum.chars().take(16).collect());
+        annotations[APPLIED_ANNOTATION] = Value::String(sum);
     }
     marked
+}
+
+/// Whether `object` is the desired state that was last applied to `live`.
+pub fn was_applied(object: &Object, live: &DynamicObject) -> bool {
+    live.annotations().get(APPLIED_ANNOTATION) == Some(&short_checksum(object))
+}
+
+fn short_checksum(object: &Object) -> String {
+    checksum_of(&object.value).chars().take(16).collect()
 }
 
 fn checksum_of(value: &Value) -> String {

@@ -46,6 +46,8 @@ pub(crate) struct Scanners<'a> {
     pub observed: &'a Observed,
     /// The CA certificates for clients.
     pub trust: Option<&'a str>,
+    /// Those from before an extension of the CA.
+    pub earlier_trust: Option<&'a str>,
     /// `None` while the index has no leader.
     pub admin_client: Option<AdminClient>,
 }
@@ -81,8 +83,11 @@ impl Scanners<'_> {
         self.history.note_scanner_robot(&registry.uid().unwrap_or_default(), true, now());
         let stored = observed.secrets.get(&names.scanner()).and_then(|secret| secrets::text(secret, TOKEN_KEY));
         let token = robot::valid_token(admin_client, stored.as_deref()).await?;
-        let connection = Connection { address, trust: self.trust, token_id: &token.id };
-        let mut objects = scanner::build(registry, self.config, scanning, connection);
+        let connection =
+            Connection { address, trust: self.trust, earlier_trust: self.earlier_trust, token_id: &token.id };
+        let deployment =
+            Kind::named("Deployment").and_then(|kind| observed.scanners.objects.get(&(kind, names.scanner())));
+        let mut objects = scanner::build(registry, self.config, scanning, connection, deployment);
         let data = BTreeMap::from([(TOKEN_KEY.to_owned(), token.text())]);
         objects.push(secrets::secret(registry, &names.scanner(), "Opaque", None, data));
         let live = Live { objects: &observed.scanners.objects, secrets: &observed.secrets };

@@ -46,6 +46,8 @@ metrics! {
         /// The time from which their renewal counts as overdue, in seconds since 1970: 14 days before they expire, or a sixth of their
         /// lifetime if that is less.
         certificates_late: IntGaugeVec = "roadstead_operator_certificates_late_seconds" ["namespace", "name", "secret"],
+        /// The time from which a copy of the operator's CA for clients may no longer work, in seconds since 1970.
+        pub ca_copies_expire: IntGaugeVec = "roadstead_operator_ca_copies_expire_seconds" ["namespace", "name"],
         /// For how long a scheduled backup is overdue.
         backup_overdue: IntGaugeVec = "roadstead_operator_backup_overdue_seconds" ["namespace", "name"],
     } with {
@@ -62,8 +64,8 @@ struct Measured {
 }
 
 impl Metrics {
-    const fn registry_gauges(&self) -> [&IntGaugeVec; 4] {
-        [&self.ready, &self.index_wanted, &self.index_well, &self.index_led]
+    const fn registry_gauges(&self) -> [&IntGaugeVec; 5] {
+        [&self.ready, &self.index_wanted, &self.index_well, &self.index_led, &self.ca_copies_expire]
     }
 
     const fn certificate_gauges(&self) -> [&IntGaugeVec; 2] {

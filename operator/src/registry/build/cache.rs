@@ -21,7 +21,7 @@ impl CacheDisk {
     /// `None` if the pods have no such disk.
     pub fn of(context: &BuildContext<'_>, component: Component, revision: Revision) -> Option<Self> {
         let spec =
-            context.registry.spec.cache.clone().or_else(|| (revision == Revision::Current).then(Cache::default))?;
+            context.registry.spec.cache.clone().or_else(|| (revision >= Revision::Third).then(Cache::default))?;
         let bytes = quantity::size(&spec.size).ok()?;
         (component == Component::Registry && bytes > 0).then_some(Self { spec, bytes })
     }

@@ -146,7 +146,7 @@ fn container(
 fn pre_stop_seconds(component: Component, revision: Revision) -> i64 {
     match (component, revision) {
         (Component::Index, _) => 1,
-        (Component::Registry, Revision::Current) => 10,
+        (Component::Registry, Revision::Third | Revision::Current) => 10,
         _ => 5,
     }
 }

@@ -3,7 +3,7 @@
 //! anyway applies the current form.
 
 /// A form of the pod template.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Revision {
     /// The form of the first release.
     First,
@@ -11,10 +11,12 @@ pub(super) enum Revision {
     /// public URLs.
     Second,
     /// Pods that serve clients have a disk for the cache, and registry pods serve longer after their deletion.
+    Third,
+    /// A single pod has a port for the operator. Scanners request their disk, and know several sources of their databases.
     Current,
 }
 
 impl Revision {
     /// Earlier forms that existing pods may still have.
-    pub const EARLIER: [Self; 2] = [Self::First, Self::Second];
+    pub const EARLIER: [Self; 3] = [Self::First, Self::Second, Self::Third];
 }

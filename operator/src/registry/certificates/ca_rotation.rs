@@ -3,9 +3,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Lifetimes of a CA and of a certificate, in days. Both are renewed after two thirds.
-pub const CA_LIFETIME_DAYS: i64 = 365;
+/// Lifetimes in days. The CA of the peers and all certificates are renewed after two thirds. People copy the CA of the clients by hand, so
+/// it lasts long, and is renewed in its last year.
+pub const PEERS_CA_LIFETIME_DAYS: i64 = 365;
+pub const CLIENTS_CA_LIFETIME_DAYS: i64 = 3653;
 pub const CERTIFICATE_LIFETIME_DAYS: i64 = 90;
+const MAX_RENEWAL_SECONDS: i64 = 365 * SECONDS_PER_DAY;
+/// How many seconds clients have to trust a new CA before it signs, in a requested rotation. Mounted files are up to date by then.
+pub const REQUESTED_CLIENT_TRUST_SECONDS: i64 = 120;
 /// The number of seconds in a day.
 pub const SECONDS_PER_DAY: i64 = 86_400;
 /// The tolerated clock skew, in seconds.
@@ -52,6 +57,17 @@ pub struct CertificateAuthority {
     /// need this time to learn to trust it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switch_after: Option<i64>,
+    /// What clients copied before the CA was extended, until that expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_copy: Option<EarlierCopy>,
+}
+
+/// The CA certificates as they were published before an extension.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierCopy {
+    pub certificates: String,
+    /// When they expire, in seconds since the Unix epoch.
+    pub until: i64,
 }
 
 /// The input for the next step of a rotation.
@@ -83,7 +99,7 @@ pub enum RotationStep {
 
 impl CertificateAuthority {
     pub fn new(pair: CaKeyPair, asked: Option<String>) -> Self {
-        Self { stage: RotationStage::Stable, current: pair, other: None, asked, switch_after: None }
+        Self { stage: RotationStage::Stable, current: pair, other: None, asked, switch_after: None, earlier_copy: None }
     }
 
     /// The CA certificates to trust, as PEM. Their order stays the same during a rotation where possible.
@@ -95,15 +111,13 @@ impl CertificateAuthority {
 
     pub fn next(&self, facts: &RotationFacts<'_>) -> RotationStep {
         let wait = |what: &str, reason: &str| RotationStep::Wait(format!("{what}: {reason}"));
+        let is_requested = facts.requested.is_some() && facts.requested != self.asked.as_deref();
         match self.stage {
-            RotationStage::Stable => {
-                let is_requested = facts.requested.is_some() && facts.requested != self.asked.as_deref();
-                if is_requested || is_renewal_due(&self.current, facts.now) {
-                    RotationStep::Start
-                } else {
-                    RotationStep::Nothing
-                }
-            }
+            RotationStage::Stable if is_requested || is_renewal_due(&self.current, facts.now) => RotationStep::Start,
+            RotationStage::Stable => RotationStep::Nothing,
+            // A renewal waits for months, and a request may be about a stolen key.
+            RotationStage::Trusting if is_requested && self.is_renewal_far(facts.now) => RotationStep::Start,
+            RotationStage::Trusting if self.is_renewal_far(facts.now) => RotationStep::Nothing,
             RotationStage::Trusting if self.switch_after.is_some_and(|after| facts.now < after) => {
                 wait("the new CA does not sign yet", "clients outside of the cluster have time to learn to trust it")
             }
@@ -120,18 +134,29 @@ impl CertificateAuthority {
         }
     }
 
+    /// Whether the new CA signs later than it would in a rotation that was requested at `now`.
+    pub fn is_renewal_far(&self, now: i64) -> bool {
+        self.switch_after.is_some_and(|after| now + REQUESTED_CLIENT_TRUST_SECONDS < after)
+    }
+
     /// Starts a rotation to `pair`.
     #[must_use]
     pub fn start_rotation(self, pair: CaKeyPair, asked: Option<String>) -> Self {
         let asked = asked.or(self.asked);
-        Self { stage: RotationStage::Trusting, current: self.current, other: Some(pair), asked, switch_after: None }
+        Self { stage: RotationStage::Trusting, other: Some(pair), asked, switch_after: None, ..self }
     }
 
     /// Makes the new CA sign.
     #[must_use]
     pub fn switch_signer(self) -> Self {
         match self.other {
-            Some(other) => Self { stage: RotationStage::Issuing, current: other, other: Some(self.current), ..self },
+            Some(other) => Self {
+                stage: RotationStage::Issuing,
+                current: other,
+                other: Some(self.current),
+                earlier_copy: None,
+                ..self
+            },
             None => Self { stage: RotationStage::Stable, ..self },
         }
     }
@@ -143,9 +168,10 @@ impl CertificateAuthority {
     }
 }
 
-/// Whether two thirds of the lifetime of a CA are over.
+/// Whether a CA is in the last third of its lifetime, and in its last year.
 pub fn is_renewal_due(pair: &CaKeyPair, now: i64) -> bool {
-    is_past_two_thirds(pair.from, pair.until, now)
+    let is_early = (pair.from..pair.until - MAX_RENEWAL_SECONDS).contains(&now);
+    is_past_two_thirds(pair.from, pair.until, now) && !is_early
 }
 
 /// Whether two thirds of a validity period are over. A period that starts in the future comes from a wrong clock, and

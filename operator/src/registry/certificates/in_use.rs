@@ -94,7 +94,7 @@ pub fn check_expiry(states: &[CertificateState], now: i64) -> Result<(), (&'stat
     soon
 }
 
-fn format_time(seconds: i64) -> String {
+pub fn format_time(seconds: i64) -> String {
     Timestamp::from_second(seconds).map_or_else(|_| seconds.to_string(), |time| time.to_string())
 }
 
@@ -109,7 +109,7 @@ fn earliest_expiry(secret: &Secret) -> Result<Validity, String> {
 }
 
 /// Reads the validity of the first certificate in a file. The following ones are its issuers.
-fn read(text: &[u8]) -> Result<Validity, String> {
+pub(super) fn read(text: &[u8]) -> Result<Validity, String> {
     let certificates =
         pem::certificates(text).map_err(|error| format!("is not a certificate in PEM format: {error}"))?;
     let period = certificates.first().and_then(validity).ok_or("is not a certificate with an expiry date")?;
@@ -123,7 +123,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::registry::certificates::ca_rotation::CERTIFICATE_LIFETIME_DAYS;
+    use crate::registry::certificates::ca_rotation::{CERTIFICATE_LIFETIME_DAYS, PEERS_CA_LIFETIME_DAYS};
     use crate::registry::certificates::{CertificateRequest, issue};
 
     const NOW: i64 = 1_800_000_000;
@@ -147,7 +147,10 @@ mod tests {
             addresses: Vec::new(),
             role: None,
         };
-        issue::issue_certificate(&issue::create_ca("test", at).unwrap(), &leaf, at).unwrap().0.certificate
+        issue::issue_certificate(&issue::create_ca("test", at, PEERS_CA_LIFETIME_DAYS).unwrap(), &leaf, at)
+            .unwrap()
+            .0
+            .certificate
     }
 
     fn secrets(contents: &[(&str, &[(&str, &str)])]) -> BTreeMap<String, Secret> {

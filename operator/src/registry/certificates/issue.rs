@@ -4,9 +4,7 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use roadstead_protocol::rpc::certificate_params;
 
 use super::CertificateRequest;
-use super::ca_rotation::{
-    CA_LIFETIME_DAYS, CERTIFICATE_LIFETIME_DAYS, CaKeyPair, MAX_CLOCK_SKEW_SECONDS, SECONDS_PER_DAY,
-};
+use super::ca_rotation::{CERTIFICATE_LIFETIME_DAYS, CaKeyPair, MAX_CLOCK_SKEW_SECONDS, SECONDS_PER_DAY};
 
 /// Why a certificate could not be issued.
 #[derive(Debug, thiserror::Error)]
@@ -23,13 +21,22 @@ pub struct IssuedCertificate {
 }
 
 /// Creates a CA. Its name says what it is for, and is unique.
-pub fn create_ca(purpose: &str, now: i64) -> Result<CaKeyPair, IssueError> {
+pub fn create_ca(purpose: &str, now: i64, days: i64) -> Result<CaKeyPair, IssueError> {
     let key = KeyPair::generate()?;
     let name = format!("{purpose} {}", ulid::Ulid::new().to_string().to_lowercase());
-    let until = now + CA_LIFETIME_DAYS * SECONDS_PER_DAY;
+    let until = now + days * SECONDS_PER_DAY;
     let params = authority_params(&name, now, until);
     let certificate = params.self_signed(&key)?.pem();
     Ok(CaKeyPair { name, certificate, key: key.serialize_pem(), from: now, until })
+}
+
+/// Gives a CA a later end. Its name and its key stay, so that its certificates are valid under the old and the new form.
+pub fn extend_ca(pair: &CaKeyPair, until: i64) -> Result<CaKeyPair, IssueError> {
+    let mut params = authority_params(&pair.name, pair.from, until);
+    // By default it follows from the key, but no two certificates of an issuer may have the same (RFC 5280 §4.1.2.2).
+    params.serial_number = Some(until.unsigned_abs().into());
+    let certificate = params.self_signed(&KeyPair::from_pem(&pair.key)?)?.pem();
+    Ok(CaKeyPair { certificate, until, ..pair.clone() })
 }
 
 /// Issues a certificate for `leaf` that is signed by `pair`. Also returns its expiry time.

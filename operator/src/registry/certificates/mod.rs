@@ -3,9 +3,10 @@
 //! it does not trust yet.
 //!
 //! [`ca_rotation`] decides the next step, [`issue`] creates keys and certificates, [`secrets`] builds the Secrets,
-//! [`in_use`] checks the certificates in use.
+//! [`in_use`] checks the certificates in use, and [`copies`] the copies of the clients' CA.
 
 pub mod ca_rotation;
+pub mod copies;
 pub mod in_use;
 pub mod issue;
 pub mod rotation;

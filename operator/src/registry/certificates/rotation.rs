@@ -17,21 +17,18 @@ use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::object::Object;
 use crate::nodes::objects::ReportResult;
 use crate::registry::certificates::ca_rotation::{
-    CertificateAuthority, MAX_CLOCK_SKEW_SECONDS, RotationFacts, RotationStep, SECONDS_PER_DAY,
+    CLIENTS_CA_LIFETIME_DAYS, CertificateAuthority, MAX_CLOCK_SKEW_SECONDS, PEERS_CA_LIFETIME_DAYS,
+    REQUESTED_CLIENT_TRUST_SECONDS, RotationFacts, RotationStep, SECONDS_PER_DAY,
 };
 use crate::registry::certificates::secrets::{self, text};
 use crate::registry::certificates::{
-    CertificateRequest, CertificateSecret, client_certificate, issue, peer_certificates,
+    CertificateRequest, CertificateSecret, client_certificate, copies, issue, peer_certificates,
 };
 use crate::registry::observe::Observed;
 
 /// The annotation on a Registry that requests new CAs, once for each value.
 pub const ROTATE_CA_ANNOTATION: &str = "roadstead.dev/rotate";
 
-/// How many seconds clients outside of the cluster have to trust a new CA before it signs: for a renewal, and for a
-/// requested rotation. Mounted files are up to date within two minutes.
-const CLIENT_TRUST_SECONDS: i64 = 14 * SECONDS_PER_DAY;
-const REQUESTED_CLIENT_TRUST_SECONDS: i64 = 120;
 /// How many seconds before the expiry of a CA its renewal no longer waits for anything.
 const URGENT_RENEWAL_SECONDS: i64 = 7 * SECONDS_PER_DAY;
 
@@ -41,6 +38,10 @@ pub struct Certificates {
     pub objects: Vec<Object>,
     /// The CA certificates for clients, as PEM. `None` means the public CAs.
     pub clients_trust: Option<String>,
+    /// The CA certificates from before an extension, while a running scanner may keep them.
+    pub earlier_trust: Option<String>,
+    /// Until when all copies of the clients' CA work, in seconds since the Unix epoch. `None` means that the CA is not the operator's.
+    pub copies_valid_until: Option<i64>,
     /// The identity of the operator for calls to the index nodes.
     pub identity: Option<Arc<TlsIdentity>>,
     /// What a rotation waits for.
@@ -82,8 +83,12 @@ pub fn rotate(registry: &Registry, observed: &Observed, service: Option<IpAddr>,
     if let Some(wanted) = client_certificate(registry, service) {
         let authority =
             rotate_ca(&mut certificates, registry, observed, &names.clients_ca(), "roadstead", &[wanted], now);
-        certificates.clients_trust =
-            certificates.record_error(authority).map(|authority| authority.trusted_certificates());
+        if let Some(authority) = certificates.record_error(authority) {
+            certificates.clients_trust = Some(authority.trusted_certificates());
+            certificates.copies_valid_until = Some(copies::valid_until(&authority));
+            let earlier = authority.earlier_copy.filter(|copy| now + copies::NOTICE_SECONDS < copy.until);
+            certificates.earlier_trust = earlier.map(|copy| copy.certificates);
+        }
     } else {
         let trust = observed.secrets.get(&names.tls_of(registry)).map_or(Ok(None), user_trust);
         certificates.clients_trust = trust.unwrap_or_else(|why| {
@@ -152,12 +157,19 @@ fn rotate_ca(
     let requested = registry.annotations().get(ROTATE_CA_ANNOTATION).cloned();
     let sign = |error: issue::IssueError| format!("{error:?}");
     let purpose = format!("{purpose} {}/{}", registry.namespace().unwrap_or_default(), registry.name_any());
+    let is_for_clients = wanted.iter().any(|wanted| wanted.is_web);
+    let days = if is_for_clients { CLIENTS_CA_LIFETIME_DAYS } else { PEERS_CA_LIFETIME_DAYS };
     let mut authority = if let Some(authority) = secrets::read_ca(observed.secrets.get(name))? {
         authority
     } else {
         certificates.events.push(format!("created a CA in the Secret {name}"));
-        CertificateAuthority::new(issue::create_ca(&purpose, now).map_err(sign)?, requested.clone())
+        CertificateAuthority::new(issue::create_ca(&purpose, now, days).map_err(sign)?, requested.clone())
     };
+    if is_for_clients && let Some(extended) = copies::extend(&authority, now).map_err(sign)? {
+        certificates.events.push(format!("extended the CA in the Secret {name} by ten years, with the same key"));
+        authority = extended;
+    }
+    authority.earlier_copy.take_if(|copy| copy.until < now);
     // After the expiry of the CA, no pod would trust another, so an urgent renewal does not wait for unresponsive pods.
     let latest = authority.current.until - URGENT_RENEWAL_SECONDS;
     let is_urgent = now > latest || now + MAX_CLOCK_SKEW_SECONDS < authority.current.from;
@@ -174,11 +186,15 @@ fn rotate_ca(
         RotationStep::Start => {
             certificates.events.push(format!("created a new CA in the Secret {name}; it signs once all pods trust it"));
             let is_requested = requested.is_some() && requested != authority.asked;
-            authority = authority.start_rotation(issue::create_ca(&purpose, now).map_err(sign)?, requested);
-            if wanted.iter().any(|wanted| wanted.is_web) && !is_urgent {
-                let wait = if is_requested { REQUESTED_CLIENT_TRUST_SECONDS } else { CLIENT_TRUST_SECONDS };
+            authority = authority.start_rotation(issue::create_ca(&purpose, now, days).map_err(sign)?, requested);
+            if is_for_clients && !is_urgent {
                 // Delay the switch, so that clients that do not report to the operator can learn to trust the new CA.
-                authority.switch_after = Some((now + wait).min(latest));
+                let switch = if is_requested {
+                    now + REQUESTED_CLIENT_TRUST_SECONDS
+                } else {
+                    copies::switch_time(&authority, now)
+                };
+                authority.switch_after = Some(switch.min(latest));
             }
         }
         RotationStep::Switch => {

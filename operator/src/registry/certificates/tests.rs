@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod copies;
 mod rotation;
 
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use rustls::{ClientConnection, RootCertStore, ServerConnection};
 use serde_json::{Value, json};
 
 use super::ca_rotation::{
-    CA_LIFETIME_DAYS, CERTIFICATE_LIFETIME_DAYS, CaKeyPair, CertificateAuthority, RotationFacts, RotationStage,
+    CERTIFICATE_LIFETIME_DAYS, CaKeyPair, CertificateAuthority, PEERS_CA_LIFETIME_DAYS, RotationFacts, RotationStage,
     RotationStep, SECONDS_PER_DAY, is_renewal_due,
 };
 use super::issue::{self, IssuedCertificate};
@@ -37,7 +38,7 @@ fn pair(name: &str, from: i64) -> CaKeyPair {
         certificate,
         key: format!("key of {name}"),
         from,
-        until: from + CA_LIFETIME_DAYS * SECONDS_PER_DAY,
+        until: from + PEERS_CA_LIFETIME_DAYS * SECONDS_PER_DAY,
     }
 }
 
@@ -63,7 +64,7 @@ fn each_step_of_a_rotation_waits_for_the_previous_one() {
     let stable = || CertificateAuthority::new(pair("one", 0), Some("first".into()));
     let trusting = || stable().start_rotation(pair("two", 1), None);
     let issuing = || trusting().switch_signer();
-    let due = CA_LIFETIME_DAYS * SECONDS_PER_DAY / 3 * 2;
+    let due = PEERS_CA_LIFETIME_DAYS * SECONDS_PER_DAY / 3 * 2;
     let wait = |what: &str| RotationStep::Wait(format!("{what}: the pod r-index-1 has not loaded it"));
     let not_loaded = || Err("the pod r-index-1 has not loaded it".to_owned());
     let untrusted = "not every pod trusts the new CA yet";
@@ -137,6 +138,7 @@ fn a_request_causes_one_rotation_that_removes_the_old_ca() {
 #[test]
 fn a_rotation_without_a_new_ca_keeps_the_current_one() {
     let broken = CertificateAuthority {
+        earlier_copy: None,
         other: None,
         ..CertificateAuthority::new(pair("one", 0), None).start_rotation(pair("two", 1), None)
     };
@@ -147,15 +149,15 @@ fn a_rotation_without_a_new_ca_keeps_the_current_one() {
 #[test]
 fn a_ca_is_renewed_after_two_thirds_of_its_lifetime() {
     let authority = pair("one", 1000);
-    let due = 1000 + CA_LIFETIME_DAYS * SECONDS_PER_DAY / 3 * 2;
+    let due = 1000 + PEERS_CA_LIFETIME_DAYS * SECONDS_PER_DAY / 3 * 2;
     assert!(!is_renewal_due(&authority, 1000) && !is_renewal_due(&authority, due - 1));
     assert!(is_renewal_due(&authority, due) && is_renewal_due(&authority, authority.until + 1));
 }
 
 /// A CA in each stage of a rotation that starts now.
 fn stages(at: i64) -> [CertificateAuthority; 4] {
-    let stable = CertificateAuthority::new(issue::create_ca("test", at - 1).unwrap(), None);
-    let trusting = stable.clone().start_rotation(issue::create_ca("test", at).unwrap(), None);
+    let stable = CertificateAuthority::new(issue::create_ca("test", at - 1, PEERS_CA_LIFETIME_DAYS).unwrap(), None);
+    let trusting = stable.clone().start_rotation(issue::create_ca("test", at, PEERS_CA_LIFETIME_DAYS).unwrap(), None);
     let issuing = trusting.clone().switch_signer();
     let finished = issuing.clone().finish_rotation();
     [stable, trusting, issuing, finished]
@@ -240,14 +242,14 @@ fn a_certificate_is_only_valid_for_its_host_and_its_lifetime() {
     assert!(!is_valid(&host(1), at - SECONDS_PER_DAY), "it is not valid yet");
     assert!(!is_valid(&host(0), at), "it belongs to another node");
     assert!(!is_valid("r-index-1", at) && !is_valid("localhost", at));
-    let other_ca = CertificateAuthority::new(issue::create_ca("test", at).unwrap(), None);
+    let other_ca = CertificateAuthority::new(issue::create_ca("test", at, PEERS_CA_LIFETIME_DAYS).unwrap(), None);
     assert!(verify(&leaf, &other_ca.trusted_certificates(), &host(1), at).is_err());
 }
 
 #[test]
 fn no_certificate_outlives_its_ca() {
     let at = now();
-    let authority = issue::create_ca("test", at).unwrap();
+    let authority = issue::create_ca("test", at, PEERS_CA_LIFETIME_DAYS).unwrap();
     let late = authority.until - SECONDS_PER_DAY;
     assert_eq!(
         issue::issue_certificate(&authority, &node_leaf(0), at).unwrap().1,
@@ -308,7 +310,7 @@ fn peers_recognize_the_role_of_a_caller() {
     }
     let wrong_host = handshake(&node, &identity(&node_leaf(1), &authority), &host(2));
     assert!(wrong_host.unwrap_err().starts_with("the client refuses"), "node 0 is not node 2");
-    let other_ca = CertificateAuthority::new(issue::create_ca("test", now()).unwrap(), None);
+    let other_ca = CertificateAuthority::new(issue::create_ca("test", now(), PEERS_CA_LIFETIME_DAYS).unwrap(), None);
     assert!(handshake(&node, &identity(&node_leaf(1), &other_ca), &host(0)).is_err());
 }
 

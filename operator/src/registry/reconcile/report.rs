@@ -16,7 +16,7 @@ use crate::registry::observe::Observed;
 use crate::registry::quick_check::{LastReconciliation, MIN_CHECK_INTERVAL, fingerprint, spec_fingerprint};
 use crate::registry::status::problems::problems;
 use crate::registry::status::spread::spread;
-use crate::registry::status::{Findings, scanning, status};
+use crate::registry::status::{Findings, conditions, scanning, status};
 use crate::registry::{plan, requeue, secret_refs};
 use crate::runtime::clock::now;
 use crate::runtime::metrics::Expiry;
@@ -37,6 +37,7 @@ impl Desired {
             step_failed: outcome.step_failed,
             certificates: certificates.failed.clone().map_or_else(|| Ok(certificates.waiting.clone()), Err),
             unusable_trust: certificates.unusable_trust.clone(),
+            copies_valid_until: certificates.copies_valid_until,
             certificates_in_use: in_use::in_use(registry, &validated.observed.secrets),
             has_trust: certificates.clients_trust.is_some(),
             may_configure_nodes: constraints.may_configure_nodes(),
@@ -112,6 +113,7 @@ impl Reconciler {
     async fn send_warnings(&self, registry: &Registry, observed: &Observed, found: &Findings<'_>) {
         let mut problems = found.problems.clone();
         let others = spread(registry, observed).into_iter().chain(scanning::condition(registry, observed, found));
+        let others = others.chain(conditions::ca_copies(registry, found, observed.at.as_second()));
         let redact = Redact::with_secrets(observed.secrets.values());
         problems.extend(others.filter(|condition| condition.is("False")).map(|it| it.into_problem().redacted(&redact)));
         self.operator.warn_once(registry, EVENT_ACTION, &problems).await;
@@ -127,6 +129,10 @@ impl Reconciler {
             metrics.index_wanted.with_label_values(&labels).set(i64::from(view.wanted));
             metrics.index_well.with_label_values(&labels).set(healthy as i64);
             metrics.index_led.with_label_values(&labels).set(i64::from(view.leader().is_some()));
+        }
+        match found.copies_valid_until {
+            Some(until) => metrics.ca_copies_expire.with_label_values(&labels).set(until),
+            None => drop(metrics.ca_copies_expire.remove_label_values(&labels)),
         }
         let periods = in_use::validity_by_secret(&found.certificates_in_use).into_iter();
         let expiries = periods

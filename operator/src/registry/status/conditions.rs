@@ -11,7 +11,7 @@ use super::{ConditionDraft, Findings, scanning};
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
 use crate::nodes::objects;
-use crate::registry::certificates::in_use;
+use crate::registry::certificates::{copies, in_use};
 use crate::registry::observe::Observed;
 use crate::registry::plan::{self, IndexState};
 use crate::runtime::problem::Problem;
@@ -52,6 +52,7 @@ pub fn all(
     conditions.extend(spread(registry, observed));
     conditions.push(storage_reachable(observed));
     conditions.push(certificates(registry, found, context.now.0.as_second()));
+    conditions.extend(ca_copies(registry, found, context.now.0.as_second()));
     if registry.spec.configures_nodes() {
         conditions.push(nodes(observed, found));
     }
@@ -156,6 +157,20 @@ fn certificates(registry: &Registry, found: &Findings<'_>, now: i64) -> Conditio
         (Ok(Some(why)), Ok(())) => ConditionDraft::new(kind, "True", "Renewing", why),
         (Ok(None), Ok(())) => ConditionDraft::new(kind, "True", "Valid", ""),
     }
+}
+
+/// `CaCopiesValid` exists if the CA for clients is the operator's. It cannot know who has copied it, so this is no reason to be unhealthy.
+pub fn ca_copies(registry: &Registry, found: &Findings<'_>, now: i64) -> Option<ConditionDraft> {
+    let (kind, until) = ("CaCopiesValid", found.copies_valid_until?);
+    let (time, map) = (in_use::format_time(until), Names::of(registry).ca_config_map());
+    Some(if now + copies::NOTICE_SECONDS < until {
+        ConditionDraft::new(kind, "True", "Valid", format!("all copies of the CA work until {time}"))
+    } else {
+        let message = format!(
+            "older copies of the CA stop working at {time}: copy the ConfigMap {map} again to clients, and to nodes without an agent"
+        );
+        ConditionDraft::new(kind, "False", "ReplaceCopies", message)
+    })
 }
 
 fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {

@@ -30,6 +30,7 @@ impl Default for Findings<'_> {
             step_failed: None,
             certificates: Ok(None),
             unusable_trust: None,
+            copies_valid_until: None,
             certificates_in_use: Vec::new(),
             has_trust: false,
             may_configure_nodes: Ok(()),

@@ -22,6 +22,7 @@ async fn reconcile(world: &World, history: &History, scanning: Option<&str>, lev
     let metadata = json!({ "name": "r", "namespace": "images", "uid": "1" });
     let registry: Registry = serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap();
     let scanners = Scanners {
+        earlier_trust: None,
         operator: &world.operator(),
         config: &OperatorConfig::default(),
         history,

@@ -30,7 +30,8 @@ fn the_client_ca_is_renewed_before_it_expires() {
     let (first, authority) = step(&Observed::default(), at);
     let until = authority.current.until;
     for (what, then, switches_by) in [
-        ("in time", until - 60 * SECONDS_PER_DAY, until - 46 * SECONDS_PER_DAY),
+        ("in time", until - 365 * SECONDS_PER_DAY, until - 30 * SECONDS_PER_DAY),
+        ("paused until 40 days before the end", until - 40 * SECONDS_PER_DAY, until - 26 * SECONDS_PER_DAY),
         ("paused until ten days before the end", until - 10 * SECONDS_PER_DAY, until - 7 * SECONDS_PER_DAY + 60),
         ("paused until three days before the end", until - 3 * SECONDS_PER_DAY, until - 3 * SECONDS_PER_DAY + 60),
         ("paused until long after the end", until + 30 * SECONDS_PER_DAY, until + 30 * SECONDS_PER_DAY + 60),
@@ -45,15 +46,15 @@ fn the_client_ca_is_renewed_before_it_expires() {
         assert_eq!(authority.stage, RotationStage::Stable, "{what}");
         assert!(authority.current.until > until || then < at, "{what}: the new one signs");
     }
-    let (observed, _) = step(&first, until - 60 * SECONDS_PER_DAY);
-    let (_, authority) = step(&observed, until - 47 * SECONDS_PER_DAY);
+    let (observed, _) = step(&first, until - 40 * SECONDS_PER_DAY);
+    let (_, authority) = step(&observed, until - 27 * SECONDS_PER_DAY);
     assert_eq!(authority.stage, RotationStage::Trusting, "clients have two weeks to trust it");
 }
 
 #[test]
 fn the_ca_of_a_user_secret_is_only_published_if_it_is_valid() {
     let own = registry(&json!({ "tls": { "secretName": "own" } }));
-    let valid = issue::create_ca("test", now()).unwrap().certificate;
+    let valid = issue::create_ca("test", now(), PEERS_CA_LIFETIME_DAYS).unwrap().certificate;
     for (what, text, trust) in [
         ("none", None, Some(None)),
         ("empty", Some(" \n".to_owned()), Some(None)),

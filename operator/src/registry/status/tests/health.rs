@@ -15,6 +15,7 @@ fn a_registry_is_healthy_only_while_it_does_what_its_spec_says() {
     for (spec, observed, found, expected, reason) in [
         (plain(), serving(), fine(), "Healthy", "Serving"),
         (plain(), serving(), Findings { waits_for_turn: Some("a/b".into()), ..fine() }, "Healthy", "Serving"),
+        (plain(), serving(), Findings { copies_valid_until: Some(NOW), ..fine() }, "Healthy", "Serving"),
         (plain(), serving(), Findings { validation_errors: &typo, ..fine() }, "Stalled", "InvalidSettings"),
         (json!({ "paused": true }), serving(), fine(), "Stalled", "Paused"),
         (plain(), serving(), Findings { is_changed: true, ..fine() }, "Reconciling", "Working"),
@@ -66,4 +67,12 @@ fn a_bucket_that_rejects_writes_is_not_reported_as_the_wrong_bucket() {
     let observed = Observed { stores: stores.map(|(pod, why)| (pod.into(), why.into())).into(), ..Observed::default() };
     let all = problems::problems(&registry(&json!({})), &observed, &Findings::default());
     assert_eq!(all[0].message, "r-index-1 cannot use the object storage: rejects every write");
+}
+
+#[test]
+fn a_condition_says_60_days_ahead_that_copies_of_the_ca_must_be_replaced() {
+    for (seconds, expected) in [(60 * 86_400 + 1, "True Valid"), (60 * 86_400, "False ReplaceCopies")] {
+        let found = Findings { copies_valid_until: Some(NOW + seconds), ..Findings::default() };
+        assert_eq!(condition(&registry(&json!({})), &serving(), &found, "CaCopiesValid"), expected);
+    }
 }
