@@ -158,7 +158,7 @@ impl BackupReconciliation<'_> {
             let made =
                 Timestamp::from_millisecond(other.time.0 as i64).map(|time| time.to_string()).unwrap_or_default();
             let message = format!(
-                "the bucket already has a backup {name} of {made}, which is older than this object: choose another name, or delete that backup by \
+                "the registry already has a backup {name} of {made}, which is older than this object: choose another name, or delete that backup by \
                  setting spec.retention.count to 0"
             );
             return Err(ReconcileError::new(NAME_TAKEN, message));
@@ -331,12 +331,6 @@ impl BackupReconciliation<'_> {
         let registry = registry.ok_or_else(|| {
             ReconcileError::new("RegistryMissing", format!("there is no Registry {name} in the namespace {namespace}"))
         })?;
-        if registry.spec.is_single() {
-            return Err(ReconcileError::new(
-                "NotPossible",
-                "a registry on storage.claim does not support backups: take snapshots of its volume instead",
-            ));
-        }
         let observed = observe::index(client, &registry).await;
         let observed = observed.map_err(|error| ReconcileError::new("ReadFailed", error_text(&error)))?;
         let (leader, dialer) = find_leader(&registry, &observed).await?;

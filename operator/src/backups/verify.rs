@@ -14,9 +14,10 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{BackupReconciliation, MAX_POLL_INTERVAL, schedule};
-use crate::crd::API_VERSION;
 use crate::crd::backup::Verification;
+use crate::crd::{API_VERSION, Registry};
 use crate::kubernetes::error_text::error_text;
+use crate::kubernetes::names::Names;
 use crate::kubernetes::pod_state::last_log_message;
 use crate::kubernetes::redact::Redact;
 use crate::kubernetes::stable_text::stable_text;
@@ -75,10 +76,15 @@ pub(super) async fn reconcile_verification(
     {
         return Ok(MAX_POLL_INTERVAL);
     }
-    let set = format!("{}-index", reconciliation.backup.spec.registry);
-    let set = Api::<StatefulSet>::namespaced(client.clone(), &namespace).get(&set).await;
+    let registry =
+        Api::<Registry>::namespaced(client.clone(), &namespace).get(&reconciliation.backup.spec.registry).await;
+    let registry = registry.map_err(|error| failed("read the Registry for", error))?;
+    let names = Names::of(&registry);
+    let set = Api::<StatefulSet>::namespaced(client.clone(), &namespace).get(&names.stateful_set(&registry)).await;
     let set = set.map_err(|error| failed("read the StatefulSet of the index for", error))?;
-    let job = job(reconciliation, &name, &newest.name, &json!(set));
+    let claim = registry.spec.is_single().then(|| names.claim_of(&registry, 0));
+    let job = template(&newest.name, &json!(set), claim.as_deref())
+        .and_then(|pod| job(reconciliation, &name, &newest.name, &pod));
     let job =
         job.ok_or_else(|| ReconcileError::new("VerifyFailed", "the StatefulSet of the index has no container"))?;
     jobs.create(&PostParams::default(), &job).await.map_err(|error| failed("create", error))?;
@@ -101,26 +107,31 @@ async fn job_error(reconciliation: &BackupReconciliation<'_>, namespace: &str, j
     stable_text(&Redact::default().text(&message))
 }
 
-/// The Job. Its pod has the same template as an index pod, but neither its volume nor its placement.
-fn job(reconciliation: &BackupReconciliation<'_>, name: &str, backup: &str, set: &Value) -> Option<Job> {
+fn job(reconciliation: &BackupReconciliation<'_>, name: &str, backup: &str, template: &Value) -> Option<Job> {
     let owner = json!({
         "apiVersion": API_VERSION, "kind": "RegistryBackup", "name": reconciliation.backup.name_any(),
         "uid": reconciliation.backup.uid(),
     });
     let metadata = json!({ "name": name, "annotations": { BACKUP_ANNOTATION: backup }, "ownerReferences": [owner] });
-    let spec =
-        json!({ "backoffLimit": 2, "activeDeadlineSeconds": JOB_DEADLINE_SECONDS, "template": template(backup, set)? });
+    let spec = json!({ "backoffLimit": 2, "activeDeadlineSeconds": JOB_DEADLINE_SECONDS, "template": template });
     serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).ok()
 }
 
-/// The pod template of the Job. Pure.
-fn template(backup: &str, set: &Value) -> Option<Value> {
+/// The pod template of the Job: that of an index pod, without its volume and its placement. Pure.
+///
+/// The backups of a single pod are on its `claim`, which only pods on the same Kubernetes node can mount, too.
+fn template(backup: &str, set: &Value, claim: Option<&str>) -> Option<Value> {
     let mut spec = set.pointer("/spec/template/spec")?.clone();
     for field in ["affinity", "topologySpreadConstraints", "initContainers"] {
         spec.as_object_mut()?.remove(field);
     }
     spec["restartPolicy"] = json!("Never");
-    let data = json!({ "name": "data", "emptyDir": {} });
+    let mut data = json!({ "name": "data", "emptyDir": {} });
+    if let Some(claim) = claim {
+        data = json!({ "name": "data", "persistentVolumeClaim": { "claimName": claim } });
+        let same_node = json!({ "labelSelector": set["spec"]["selector"], "topologyKey": "kubernetes.io/hostname" });
+        spec["affinity"] = json!({ "podAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [same_node] } });
+    }
     spec["volumes"].as_array_mut()?.push(data);
     let container = spec.pointer_mut("/containers/0")?.as_object_mut()?;
     container.retain(|field, _| !field.ends_with("Probe") && field != "lifecycle" && field != "ports");
@@ -143,6 +154,7 @@ mod tests {
         let template = template(
             "nightly.202612220300",
             &json!({ "spec": { "template": { "metadata": { "labels": {} }, "spec": spec } } }),
+            None,
         )
         .unwrap();
         assert_eq!(

@@ -48,15 +48,14 @@ use super::tls::Tls;
     validation = Rule::new("size(self.metadata.name) <= 40").message("the name may have at most 40 characters: the names of pods and Secrets are derived from it"),
     validation = Rule::new("!self.metadata.name.endsWith('-index') && !self.metadata.name.endsWith('-metrics')").message("the name may not end in -index or -metrics: it could collide with the objects of another Registry"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message("the name must start with a letter and contain no dots: it is also the name of a Service"),
-    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.status) && has(self.status.index) && has(self.status.index.bootstrapped) && self.status.index.bootstrapped)").message("bootstrap can be removed once the registry has been restored from it: wait until status.index.bootstrapped is true")
+    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(self.spec.storage.claim) || (has(self.status) && has(self.status.index) && has(self.status.index.bootstrapped) && self.status.index.bootstrapped)").message("bootstrap can be removed once the registry has been restored from it: wait until status.index.bootstrapped is true")
 )]
 #[x_kube(
     validation = Rule::new("!has(self.storage.claim) || self.replicas == 1").message("storage.claim supports a single pod: set replicas to 1, or use storage.s3").field_path(".replicas"),
     validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use storage.s3").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use storage.s3"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("only a registry on storage.s3 has a cache: remove cache"),
-    validation = Rule::new("!has(self.storage.claim) || !has(self.scanning)").message("the operator cannot create the robot of a scanner on storage.claim: remove scanning, or use storage.s3"),
-    validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim)").message("a registry on storage.claim cannot be restored from a backup: use storage.s3"),
+    validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim) || (has(self.bootstrap.backup) && self.bootstrap.takeOver)").message("on storage.claim, a backup replaces the index on the volume: set bootstrap.backup and bootstrap.takeOver"),
     validation = Rule::new("!has(self.exposure.route) || self.exposure.route.termination in ['Passthrough', 'passthrough'] || !(has(self.tls.secretName) || has(self.tls.certManager))").message("with Reencrypt, clients see the certificate of the router instead of yours: use Passthrough, or remove tls"),
     validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),
@@ -133,7 +132,7 @@ pub struct RegistrySpec {
     /// Restricts the incoming traffic of the Pods to what they need.
     #[serde(default)]
     pub network_policy: NetworkPolicy,
-    /// Restores the registry from a backup or an archive in the bucket instead of starting empty. Only read when the Registry is created.
+    /// Restores the registry from a backup or an archive in its storage instead of starting empty. Only read when the Registry is created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
     /// Stops all changes by the operator. It continues to update the status.
@@ -247,7 +246,7 @@ pub(super) fn yes() -> bool {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
-    /// Name of a backup in the bucket of `storage.s3`.
+    /// Name of a backup in the storage. On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name, once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub backup: Option<String>,

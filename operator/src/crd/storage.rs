@@ -14,7 +14,7 @@ pub struct Storage {
     /// An S3 bucket. Use this in production.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3>,
-    /// A single Pod that stores everything on one volume. Use this for evaluation.
+    /// A single Pod that stores everything on one volume, also its backups. It serves nothing while it restarts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Volume>,
 }

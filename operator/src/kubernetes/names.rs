@@ -54,6 +54,11 @@ impl Component {
         if registry.spec.is_single() { Self::All } else { Self::Registry }
     }
 
+    /// The component whose pods have the index and the volumes.
+    pub fn for_index(registry: &Registry) -> Self {
+        if registry.spec.is_single() { Self::All } else { Self::Index }
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Registry => "registry",
@@ -176,6 +181,16 @@ impl Names {
     /// The address at which peers connect to an index node.
     pub fn node(&self, ordinal: u32) -> String {
         format!("{}:{PEER_PORT}", self.host(ordinal))
+    }
+
+    /// Like [`Self::host`], also for the single pod.
+    pub fn host_of(&self, registry: &Registry, ordinal: u32) -> String {
+        format!("{}-{ordinal}.{}.{}.svc", self.stateful_set(registry), self.index(), self.namespace)
+    }
+
+    /// Like [`Self::node`], also for the single pod.
+    pub fn node_of(&self, registry: &Registry, ordinal: u32) -> String {
+        format!("{}:{PEER_PORT}", self.host_of(registry, ordinal))
     }
 
     /// The addresses of all possible index nodes.

@@ -16,7 +16,7 @@ use roadstead_protocol::rpc::paths::API_RPC_PATH;
 
 use super::certificates::rotation;
 use super::observe::{Observed, index_nodes};
-use super::plan::inputs;
+use super::plan::{self, IndexState, inputs};
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
 use crate::runtime::reconcile_error::ReconcileError;
@@ -108,11 +108,26 @@ pub async fn find_leader(
     let names = Names::of(registry);
     let identity = rotation::identity(registry, observed, Timestamp::now().as_second());
     let identity = identity.map_err(|why| ReconcileError::new("CertificatesFailed", why))?;
-    let dialer = index_nodes::dialer(&names, &observed.pods, identity);
-    let statuses = index_nodes::statuses(&names, observed, &dialer).await;
+    let dialer = index_nodes::dialer(registry, &observed.pods, identity);
+    let statuses = index_nodes::statuses(registry, observed, &dialer).await;
+    if registry.spec.is_single() {
+        let view = inputs::single(registry, observed, &statuses);
+        return Ok((view.leader().cloned().ok_or_else(|| unreachable_pod(&names, &view))?, dialer));
+    }
     let view = inputs::view(registry, observed, &statuses, "", Timestamp::now());
     let why = || format!("the index of {} has no leader that a majority of its nodes follows", names.name);
     Ok((view.leader().cloned().ok_or_else(|| ReconcileError::new("NoLeader", why()))?, dialer))
+}
+
+/// Why the pod of a Registry on `storage.claim` does not answer.
+fn unreachable_pod(names: &Names, view: &IndexState) -> ReconcileError {
+    let why = view.pods.first().map_or(Some("it does not exist"), plan::Pod::why_no_status).unwrap_or("it is starting");
+    let message = format!(
+        "could not reach the pod {}-0: {why}; if it is ready, check that spec.image is Roadstead 0.4 or newer, and restart it by changing \
+         spec.pods.annotations",
+        names.name
+    );
+    ReconcileError::new("RegistryNotReady", message)
 }
 
 fn read<D: Document>(reply: &ApiReply) -> Result<D, ReconcileError> {

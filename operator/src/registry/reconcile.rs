@@ -90,11 +90,11 @@ impl Reconciler {
 }
 
 async fn read_index(registry: &Registry, validated: &Validated) -> IndexNodes {
-    let (names, observed) = (Names::of(registry), &validated.observed);
+    let observed = &validated.observed;
     let identity = validated.certificates.identity.clone();
-    let dialer = identity.map(|identity| index_nodes::dialer(&names, &observed.pods, identity));
+    let dialer = identity.map(|identity| index_nodes::dialer(registry, &observed.pods, identity));
     let statuses = match &dialer {
-        Some(dialer) => index_nodes::statuses(&names, observed, dialer).await,
+        Some(dialer) => index_nodes::statuses(registry, observed, dialer).await,
         None => NodeStatuses::new(),
     };
     IndexNodes { dialer, statuses }

@@ -158,7 +158,7 @@ fn in_use(versions: impl Iterator<Item = String>) -> Option<String> {
     (!versions.is_empty()).then(|| versions.join(", "))
 }
 
-/// The tag of a pod's image. The operator cannot ask a pod on `storage.claim` for its version.
+/// The tag of a pod's image, which stands for the version of a pod on `storage.claim`.
 fn image_tag(pod: &Pod) -> Option<String> {
     let mut containers = pod.spec.as_ref()?.containers.iter();
     let image = containers.find(|container| container.name == CONTAINER)?.image.as_ref()?;

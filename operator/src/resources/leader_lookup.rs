@@ -65,13 +65,6 @@ fn available(registry: Option<Registry>, namespace: &str, name: &str) -> Result<
     if registry.metadata.deletion_timestamp.is_some() {
         return Err(gone(format!("the Registry {name} is being deleted")));
     }
-    if registry.spec.is_single() {
-        let message = format!(
-            "the operator cannot manage the accounts of a Registry on storage.claim: use the CLI in its pod, \
-             kubectl -n {namespace} exec -i {name}-0 -- roadstead user, robot or policy"
-        );
-        return Err(Unavailable::Unsupported(ReconcileError::new("NotSupported", message)));
-    }
     if registry.spec.paused {
         let message = format!("changes are paused: spec.paused of the Registry {name} is set");
         return Err(Unavailable::Temporary(ReconcileError::new("Paused", message)));
@@ -133,13 +126,12 @@ mod tests {
     #[test]
     fn each_obstacle_has_a_reason() {
         let s3 = json!({ "storage": { "s3": { "bucket": "b" } } });
-        let claim = json!({ "storage": { "claim": { "size": "1Gi" } }, "paused": true });
+        let claim = json!({ "storage": { "claim": { "size": "1Gi" } } });
         let paused = json!({ "storage": { "s3": { "bucket": "b" } }, "paused": true });
         let deleted = json!({ "deletionTimestamp": "2026-11-28T12:00:00Z" });
         let cases = vec![
             (None, "RegistryMissing", true),
             (Some(registry(&deleted, &paused)), "RegistryMissing", true),
-            (Some(registry(&json!({}), &claim)), "NotSupported", true),
             (Some(registry(&json!({}), &paused)), "Paused", false),
         ];
         for (registry, reason, is_final) in cases {
@@ -147,7 +139,9 @@ mod tests {
             assert_eq!(!matches!(unavailable, Unavailable::Temporary(_)), is_final, "{unavailable:?}");
             assert_eq!(unavailable.into_error().reason, reason);
         }
-        assert!(available(Some(registry(&json!({}), &s3)), "ns", "images").is_ok());
+        for spec in [s3, claim] {
+            assert!(available(Some(registry(&json!({}), &spec)), "ns", "images").is_ok());
+        }
     }
 
     #[test]

@@ -28,11 +28,10 @@ pub fn identity(config: &Config) -> anyhow::Result<Arc<TlsIdentity>> {
 /// Why the other processes of the cluster would reject the certificate of this one.
 pub fn rejection(config: &Config) -> Option<String> {
     let (role, host) = match config.server.role {
-        roadstead_config::Role::Index => {
+        roadstead_config::Role::Index | roadstead_config::Role::All => {
             (Role::Index, config.cluster.name.as_deref()?.rsplit_once(':').map(|(host, _)| host))
         }
         roadstead_config::Role::Registry => (Role::Registry, None),
-        roadstead_config::Role::All => return None,
     };
     files(config)?.rejection(role, host).map(|error| error.to_string())
 }

@@ -156,6 +156,8 @@ pub enum Role {
 #[serde(default, deny_unknown_fields)]
 pub struct Cluster {
     /// The `host:port` at which peers connect to this index node, written as in `cluster.index`. Its certificate must be valid for `host`.
+    /// With this name and the three files below, a process of role `all` accepts administrators, such as the operator, at
+    /// `server.peer_listen`.
     pub name: Option<String>,
     /// The index nodes, each as `host:port`. A host with several addresses stands for as many nodes.
     #[serde(deserialize_with = "list")]
@@ -383,6 +385,11 @@ impl Config {
     /// Whether the index is archived.
     pub fn is_archive_enabled(&self) -> bool {
         self.archive.enabled.unwrap_or(self.storage.kind == StorageKind::S3)
+    }
+
+    /// Whether the process needs the certificates of `cluster`. A complete registry has them only for administrators on other machines.
+    pub fn has_peers(&self) -> bool {
+        self.server.role != Role::All || (self.cluster.name.is_some() && self.cluster.certificate.is_some())
     }
 
     /// The directory of the directory store.

@@ -46,6 +46,15 @@ pub fn is_managed_key(key: &str) -> bool {
     is_managed && !is_allowed
 }
 
+/// Whether the pods of a component accept connections of peers or of the operator.
+pub(super) fn has_peer_port(component: Component, revision: Revision) -> bool {
+    component == Component::Index || (component == Component::All && revision > Revision::Third)
+}
+
+pub(super) fn has_peer_certificate(component: Component, revision: Revision) -> bool {
+    component == Component::Registry || has_peer_port(component, revision)
+}
+
 /// Builds the variables of a component.
 pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: Revision) -> Vec<Value> {
     let spec = &context.registry.spec;
@@ -58,11 +67,12 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
     set("server.data", DATA_DIR);
     set("server.admin_listen", &format!("{any_address}:{ADMIN_PORT}"));
     set("log.format", "json");
-    if component == Component::Index {
+    if has_peer_port(component, revision) {
         set("server.peer_listen", &format!("{any_address}:{PEER_PORT}"));
         let host = format!("$(POD_NAME).{}.{}.svc", context.names.index(), context.names.namespace);
         set("cluster.name", &format!("{host}:{PEER_PORT}"));
-    } else {
+    }
+    if component != Component::Index {
         set("server.listen", &format!("{any_address}:{CLIENT_PORT}"));
         if spec.exposure.plain_http.is_some() {
             set("server.plain_listen", &format!("{any_address}:{PLAIN_HTTP_PORT}"));
@@ -91,7 +101,9 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
     }
     if component != Component::All {
         set("cluster.index", &context.names.all_nodes().join(","));
-        let file = if component == Component::Index { "$(POD_NAME)" } else { "registry" };
+    }
+    if has_peer_certificate(component, revision) {
+        let file = if component == Component::Registry { "registry" } else { "$(POD_NAME)" };
         set("cluster.certificate", &format!("{PEERS_DIR}/{file}.pem"));
         set("cluster.key", &format!("{PEERS_DIR}/{file}-key.pem"));
         set("cluster.ca", &format!("{PEERS_DIR}/ca.pem"));

@@ -15,7 +15,6 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Va
         if context.is_single() { (1, "RollingUpdate") } else { (decisions.index_pods, "OnDelete") };
     let mut template = pods::template(context, component);
     if decisions.restores
-        && !context.is_single()
         && let Some(container) = restore::container(context, &template["spec"]["containers"][0])
     {
         template["spec"]["initContainers"] = json!([container]);

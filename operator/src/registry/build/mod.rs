@@ -200,7 +200,7 @@ impl BuildContext<'_> {
 
     /// The component whose pods have the volumes.
     fn stateful(&self) -> Component {
-        if self.is_single() { Component::All } else { Component::Index }
+        Component::for_index(self.registry)
     }
 
     /// The labels of the pods or claims of a component. They take precedence over the `own` ones of the user.

@@ -33,6 +33,9 @@ pub(super) fn build(context: &BuildContext<'_>) -> Vec<Value> {
                     ingress.push(json!({ "from": [proxy], "ports": ports(PLAIN_HTTP_PORT) }));
                 }
             }
+            if *component == Component::All {
+                ingress.push(json!({ "from": [operator], "ports": ports(PEER_PORT) }));
+            }
             let body = json!({
                 "spec": {
                     "podSelector": { "matchLabels": context.names.selector(*component) },

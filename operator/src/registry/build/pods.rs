@@ -108,8 +108,9 @@ fn container(
         })
     };
     let port = |name: &str, port: u16| json!({ "name": name, "containerPort": port, "protocol": "TCP" });
-    let own_port = if component == Component::Index { port("peers", PEER_PORT) } else { port("clients", CLIENT_PORT) };
-    let mut ports = vec![port("admin", ADMIN_PORT), own_port];
+    let mut ports = vec![port("admin", ADMIN_PORT)];
+    ports.extend((component != Component::Index).then(|| port("clients", CLIENT_PORT)));
+    ports.extend(environment::has_peer_port(component, revision).then(|| port("peers", PEER_PORT)));
     if component != Component::Index && context.registry.spec.exposure.plain_http.is_some() {
         ports.push(port("plain-http", PLAIN_HTTP_PORT));
     }
@@ -185,7 +186,7 @@ fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision)
     if let Some((name, key)) = spec.storage.s3.as_ref().and_then(S3::ca) {
         read_only(STORAGE_CA_DIR, ca("store", name, key));
     }
-    if component != Component::All {
+    if environment::has_peer_certificate(component, revision) {
         read_only(PEERS_DIR, secret("peers", &context.names.peers(component)));
     }
     if let Some(disk) = CacheDisk::of(context, component, revision) {

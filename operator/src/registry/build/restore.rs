@@ -1,6 +1,8 @@
 //! Builds the init container that restores a registry from a backup. The first index node restores before it starts,
 //! and the others join it as empty nodes. The container is not part of the template hash, so its removal after the
-//! restore restarts no pods.
+//! restore restarts no index pods.
+//!
+//! A single pod has its backups on the same volume as its index. So it replaces that index, once for each backup.
 
 use serde_json::{Value, json};
 
@@ -10,7 +12,11 @@ use crate::crd::registry::Bootstrap;
 /// Builds the init container for the first start of the index.
 pub(super) fn container(context: &BuildContext<'_>, index_container: &Value) -> Option<Value> {
     let Bootstrap { backup, archive, take_over } = context.registry.spec.bootstrap.as_ref()?;
-    let mut args = vec!["restore".to_owned(), "--if-empty".into(), format!("--only-as={}", context.names.node(0))];
+    let mut args = if context.is_single() {
+        vec!["restore".to_owned(), "--force".into(), "--once".into()]
+    } else {
+        vec!["restore".to_owned(), "--if-empty".into(), format!("--only-as={}", context.names.node(0))]
+    };
     args.extend(backup.iter().map(|name| format!("--backup={name}")));
     args.extend(archive.iter().filter_map(|archive| archive.position).map(|position| format!("--position={position}")));
     args.extend(take_over.then(|| "--take-over".into()));

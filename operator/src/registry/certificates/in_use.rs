@@ -9,8 +9,9 @@ use roadstead_config::input::certificates::validity;
 use roadstead_config::input::pem;
 
 use super::ca_rotation::SECONDS_PER_DAY;
+use super::peer_certificates;
 use crate::crd::Registry;
-use crate::kubernetes::names::{Component, Names};
+use crate::kubernetes::names::Names;
 
 /// A renewal is late when less than this time, or less than a sixth of the lifetime, is left.
 const MAX_RENEWAL_MARGIN: i64 = 14 * SECONDS_PER_DAY;
@@ -48,10 +49,8 @@ pub enum CertificateProblem {
 /// The certificates in use. The one that clients see comes first.
 pub fn in_use(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Vec<CertificateState> {
     let names = Names::of(registry);
-    let mut used = vec![names.tls_of(registry)];
-    if !registry.spec.is_single() {
-        used.extend([names.peers(Component::Index), names.peers(Component::Registry)]);
-    }
+    let used = std::iter::once(names.tls_of(registry))
+        .chain(peer_certificates(registry).into_iter().map(|peers| peers.secret));
     let state = |name: String| {
         let validity = secrets
             .get(&name)
@@ -59,7 +58,7 @@ pub fn in_use(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Vec<Ce
             .and_then(|secret| earliest_expiry(secret).map_err(CertificateProblem::Unreadable));
         CertificateState { secret: name, validity }
     };
-    used.into_iter().map(state).collect()
+    used.map(state).collect()
 }
 
 /// The validity periods by Secret.

@@ -40,12 +40,9 @@ pub struct CertificateSecret {
     pub is_web: bool,
 }
 
-/// The certificates for connections between peers.
+/// The certificates for connections between peers. The only peer of a single pod is the operator.
 pub fn peer_certificates(registry: &Registry) -> Vec<CertificateSecret> {
     use roadstead_protocol::rpc::Role;
-    if registry.spec.is_single() {
-        return Vec::new();
-    }
     let names = Names::of(registry);
     let leaf = |file: String, host: String, role| CertificateRequest {
         file,
@@ -53,6 +50,10 @@ pub fn peer_certificates(registry: &Registry) -> Vec<CertificateSecret> {
         addresses: Vec::new(),
         role: Some(role),
     };
+    if registry.spec.is_single() {
+        let pod = leaf(format!("{}-0", names.stateful_set(registry)), names.host_of(registry, 0), Role::Index);
+        return vec![CertificateSecret { secret: names.peers(Component::All), leaves: vec![pod], is_web: false }];
+    }
     let nodes =
         (0..MAX_INDEX_NODES).map(|ordinal| leaf(names.pod(ordinal), names.host(ordinal), Role::Index)).collect();
     let processes = vec![leaf("registry".into(), "registry".into(), Role::Registry)];

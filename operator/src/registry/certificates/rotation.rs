@@ -74,12 +74,9 @@ pub fn rotate(registry: &Registry, observed: &Observed, service: Option<IpAddr>,
     let names = Names::of(registry);
     let mut certificates = Certificates::default();
     let peers = peer_certificates(registry);
-    if !peers.is_empty() {
-        let authority =
-            rotate_ca(&mut certificates, registry, observed, &names.peers_ca(), "roadstead peers", &peers, now);
-        let identity = authority.and_then(|authority| own_identity(&authority, now));
-        certificates.identity = certificates.record_error(identity).map(Arc::new);
-    }
+    let authority = rotate_ca(&mut certificates, registry, observed, &names.peers_ca(), "roadstead peers", &peers, now);
+    let identity = authority.and_then(|authority| own_identity(&authority, now));
+    certificates.identity = certificates.record_error(identity).map(Arc::new);
     if let Some(wanted) = client_certificate(registry, service) {
         let authority =
             rotate_ca(&mut certificates, registry, observed, &names.clients_ca(), "roadstead", &[wanted], now);
@@ -252,11 +249,16 @@ fn all_loaded(
                 (true, true, _) => continue,
                 (true, false, _) => ("ca", "ca.pem".to_owned()),
                 (false, true, _) => ("tls", "tls.crt".to_owned()),
-                (false, false, Component::Index) => ("peer", format!("{pod_name}.pem")),
+                (false, false, Component::Index | Component::All) => ("peer", format!("{pod_name}.pem")),
                 (false, false, _) => ("peer", "registry.pem".to_owned()),
             };
+            let files = observed.loaded.get(&pod_name);
+            // A single pod of Roadstead 0.3 or earlier has no peers.
+            if !wanted.is_web && files.is_some_and(|files| files.keys().eq(["tls"])) {
+                continue;
+            }
             let expected = text(live, &file.1).map(|text| sha256_hex(text.as_bytes()));
-            let loaded = observed.loaded.get(&pod_name).and_then(|loaded| loaded.get(file.0));
+            let loaded = files.and_then(|files| files.get(file.0));
             if expected.is_none() || loaded != expected.as_ref() {
                 return Err(format!("the pod {pod_name} has not loaded it"));
             }

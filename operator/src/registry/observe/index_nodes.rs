@@ -15,6 +15,7 @@ use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_protocol::rpc::paths::STATUS_PATH;
 
 use super::{Observed, ordinal};
+use crate::crd::Registry;
 use crate::kubernetes::names::{Component, MAX_INDEX_NODES, Names, PEER_PORT};
 use crate::kubernetes::pod_state::why_not_running;
 use crate::kubernetes::stable_text::stable_text;
@@ -28,22 +29,26 @@ pub type NodeStatuses = BTreeMap<u32, Result<NodeStatus, String>>;
 
 /// Connects to index nodes by the IP addresses of their pods, since DNS may lag behind. The names are those in the
 /// certificates.
-pub fn dialer(names: &Names, pods: &[Pod], identity: Arc<TlsIdentity>) -> Arc<dyn Dialer> {
+pub fn dialer(registry: &Registry, pods: &[Pod], identity: Arc<TlsIdentity>) -> Arc<dyn Dialer> {
+    let names = Names::of(registry);
     let addresses = pods.iter().filter_map(|pod| {
-        let ordinal = ordinal(&names.index(), &pod.name_any())?;
+        let ordinal = ordinal(&names.stateful_set(registry), &pod.name_any())?;
         let address: IpAddr = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
-        Some((names.node(ordinal), SocketAddr::new(address, PEER_PORT)))
+        Some((names.node_of(registry, ordinal), SocketAddr::new(address, PEER_PORT)))
     });
     Arc::new(TlsDialer { identity, addresses: addresses.collect() })
 }
 
-pub async fn statuses(names: &Names, observed: &Observed, dialer: &Arc<dyn Dialer>) -> NodeStatuses {
-    let requests = observed.pods_of(names, Component::Index).filter_map(|pod| {
+pub async fn statuses(registry: &Registry, observed: &Observed, dialer: &Arc<dyn Dialer>) -> NodeStatuses {
+    let names = Names::of(registry);
+    let requests = observed.pods_of(&names, Component::for_index(registry)).filter_map(|pod| {
         // A pod with a higher ordinal has no certificate, and is not an index node.
-        let ordinal = ordinal(&names.index(), &pod.name_any()).filter(|ordinal| *ordinal < MAX_INDEX_NODES)?;
+        let ordinal =
+            ordinal(&names.stateful_set(registry), &pod.name_any()).filter(|ordinal| *ordinal < MAX_INDEX_NODES)?;
         let has_address = pod.status.as_ref().is_some_and(|status| status.pod_ip.is_some());
         let not_running = why_not_running(pod);
-        let peer = Peer::with_answer_limit(&names.node(ordinal), Arc::clone(dialer), MAX_NODE_RESPONSE_BYTES);
+        let peer =
+            Peer::with_answer_limit(&names.node_of(registry, ordinal), Arc::clone(dialer), MAX_NODE_RESPONSE_BYTES);
         Some(async move {
             if !has_address {
                 return (ordinal, Err(not_running.unwrap_or_else(|| "its pod does not run yet".into())));

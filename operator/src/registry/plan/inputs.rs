@@ -55,11 +55,6 @@ pub fn view(
                 reason: lost.cloned().unwrap_or(reason),
                 is_lost: lost.is_some() || is_given_up(&names.claim(ordinal)),
             });
-            let reply = match statuses.get(&ordinal) {
-                Some(Ok(status)) => NodeReply::Status(Box::new(status.clone())),
-                Some(Err(why)) => NodeReply::Missing(why.clone()),
-                None => NodeReply::default(),
-            };
             Some(Pod {
                 ordinal,
                 uid: pod.uid().unwrap_or_default(),
@@ -68,7 +63,7 @@ pub fn view(
                 terminating: pod.metadata.deletion_timestamp.is_some(),
                 template: pod.annotations().get(TEMPLATE_ANNOTATION).cloned(),
                 unplaced,
-                reply,
+                reply: reply(statuses, ordinal),
             })
         })
         .collect();
@@ -89,8 +84,33 @@ pub fn view(
     }
 }
 
-/// Builds the state of the volumes only. The plan needs no more for a Registry with a single pod.
-pub fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
+/// Builds the state of a Registry with a single pod, whose index bootstraps itself.
+pub fn single(registry: &Registry, observed: &Observed, statuses: &NodeStatuses) -> IndexState {
+    let names = Names::of(registry);
+    let pods = observed.pods_of(&names, Component::All).filter_map(|pod| {
+        let ordinal = ordinal(&names.stateful_set(registry), &pod.name_any())?;
+        Some(Pod { ordinal, uid: pod.uid().unwrap_or_default(), reply: reply(statuses, ordinal), ..Pod::default() })
+    });
+    let pods: Vec<Pod> = pods.collect();
+    IndexState {
+        cluster: pods.iter().find_map(|pod| pod.node_status()?.cluster.clone()),
+        is_bootstrapped: true,
+        enables_levels: registry.spec.index.feature_level == FeatureLevel::Automatic,
+        pods,
+        ..volumes(registry, observed)
+    }
+}
+
+fn reply(statuses: &NodeStatuses, ordinal: u32) -> NodeReply {
+    match statuses.get(&ordinal) {
+        Some(Ok(status)) => NodeReply::Status(Box::new(status.clone())),
+        Some(Err(why)) => NodeReply::Missing(why.clone()),
+        None => NodeReply::default(),
+    }
+}
+
+/// Builds the state of the volumes only.
+fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
     let set = stateful_set(registry, observed);
     let volume = set.as_ref().and_then(volume_template);
     IndexState {
@@ -100,7 +120,6 @@ pub fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
         statefulset_size: volume.as_ref().and_then(|volume| bytes(&volume.size)).unwrap_or_default(),
         class: registry.spec.volume().storage_class_name.clone(),
         set_class: volume.and_then(|volume| volume.storage_class_name),
-        pods: if registry.spec.is_single() { single_pod(registry, observed) } else { Vec::new() },
         ..IndexState::default()
     }
 }
@@ -169,16 +188,6 @@ pub fn is_unprovisioned(claim: &PersistentVolumeClaim) -> bool {
         claim.spec.as_ref().is_some_and(|spec| spec.volume_name.as_ref().is_some_and(|name| !name.is_empty()));
     let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());
     !has_volume && phase == Some("Pending")
-}
-
-/// The pod of a Registry on a claim, with the fields that the plan for its volume needs.
-fn single_pod(registry: &Registry, observed: &Observed) -> Vec<Pod> {
-    let names = Names::of(registry);
-    let pods = observed.pods_of(&names, Component::All).filter_map(|pod| {
-        let ordinal = ordinal(&names.stateful_set(registry), &pod.name_any())?;
-        Some(Pod { ordinal, uid: pod.uid().unwrap_or_default(), ..Pod::default() })
-    });
-    pods.collect()
 }
 
 #[cfg(test)]

@@ -193,9 +193,12 @@ pub fn plan(view: &IndexState) -> Plan {
 }
 
 /// Plans the next step for a Registry on `storage.claim`. Kubernetes rolls out changes to its only pod, but does not
-/// expand volumes.
+/// expand volumes, and does not know feature levels.
 pub fn plan_single(view: &IndexState) -> Plan {
-    run_parts(&[volumes::recreate_claim, volumes::grow, volumes::update_claim_template, volumes::keep_class], view)
+    run_parts(
+        &[volumes::recreate_claim, volumes::grow, volumes::update_claim_template, volumes::keep_class, upgrade::next],
+        view,
+    )
 }
 
 fn run_parts(parts: &[Part], view: &IndexState) -> Plan {

@@ -39,13 +39,13 @@ impl Desired {
             index_pods: registry.spec.index.replicas.max(1) as u32,
             clients_trust: certificates.clients_trust.clone(),
             is_bootstrapped: false,
-            restores: false,
+            restores: registry.spec.is_single(),
             set_volume: inputs::stateful_set(registry, observed).as_ref().and_then(inputs::volume_template),
             keys: secret_refs::checksums(registry, &observed.secrets),
             observed: ObservedState::of(registry, observed),
         };
         let view = if registry.spec.is_single() {
-            inputs::volumes(registry, observed)
+            inputs::single(registry, observed, &index.statuses)
         } else {
             let set = index_stateful_set(registry, settings, &decisions);
             let template = template_hash(&set.value).unwrap_or_default();

@@ -43,7 +43,7 @@ pub(super) fn check_files(config: &Config) -> FileFindings {
         // A Secret may come later, and public images need no credentials.
         findings.warn("mirrors.credentials", CredentialFiles::new(&config.mirrors.credentials).check().err());
     }
-    if role != Role::All {
+    if config.has_peers() {
         match peers::identity(config) {
             Ok(identity) => {
                 findings.warn("cluster.certificate", identity.warning());

@@ -2,6 +2,8 @@
 
 pub(crate) mod recommended_command;
 
+use std::fs::File;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -16,6 +18,9 @@ use roadstead_index::archive::restore::{Restore, RestoreSummary, RestoreTarget};
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::raft::restore::{cluster_of, has_complete_index, index_files, remove_interrupted_restore};
 use roadstead_store::Store;
+
+/// The file in the data directory with the names of the backups that `--once` has restored, one in each line.
+const RESTORED_ONCE_FILE: &str = "restored-backups";
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
@@ -44,6 +49,9 @@ pub(crate) struct RestoreArgs {
     /// Replace an index in the data directory. It is kept in a directory next to the new one.
     #[arg(long)]
     force: bool,
+    /// Do nothing if this option has restored this backup into the data directory before. For scripts that replace an index at a start.
+    #[arg(long, requires = "backup", requires = "force")]
+    once: bool,
     #[command(flatten)]
     config: ConfigArgs,
 }
@@ -73,6 +81,14 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         && has_complete_index(&directory).with_context(|| format!("could not read {}", directory.display()))?
     {
         println!("nothing to restore: the data directory already contains an index");
+        return Ok(());
+    }
+    let (once, record) =
+        (arguments.backup.clone().filter(|_| arguments.once), config.server.data.join(RESTORED_ONCE_FILE));
+    if let Some(name) = &once
+        && has_line(&record, name).with_context(|| format!("could not read {}", record.display()))?
+    {
+        println!("nothing to restore: the backup {name} was restored here before, as {} says", record.display());
         return Ok(());
     }
     // Open the store before the old index is moved: if the store is unavailable, the index stays in place.
@@ -108,6 +124,9 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         }
         (restored, _) => restored.context("could not restore")?,
     };
+    if let Some(name) = &once {
+        append_line(&record, name).with_context(|| format!("restored, but could not write {}", record.display()))?;
+    }
     if let Some(aside) = aside {
         println!("the previous index is in {} now; delete it when you no longer need it", aside.display());
     }
@@ -122,6 +141,19 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("images that were deleted after position {position} are listed again");
     }
     Ok(())
+}
+
+fn has_line(file: &Path, line: &str) -> io::Result<bool> {
+    Ok(file.try_exists()? && std::fs::read_to_string(file)?.lines().any(|found| found == line))
+}
+
+/// The line is durable before the registry accepts pushes, which a second restore would lose.
+fn append_line(file: &Path, line: &str) -> io::Result<()> {
+    let mut opened = File::options().create(true).append(true).open(file)?;
+    // A line that a crash has cut must not swallow this one.
+    opened.write_all(format!("\n{line}\n").as_bytes())?;
+    opened.sync_all()?;
+    File::open(file.with_file_name("."))?.sync_all()
 }
 
 /// Refuses to replace the index that owns the store by a copy: nothing could then delete the backups and objects of the

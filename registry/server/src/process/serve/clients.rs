@@ -15,6 +15,7 @@ use crate::features::mirrors::configured::ConfiguredMirrors;
 use crate::features::scans::scanner::Scanner;
 use crate::http::service;
 use crate::http::service::Services;
+use crate::process::admin_socket::AdminSocket;
 use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open::{self, OpenRegistry};
 use crate::process::readiness::{Dependencies, IndexDependency};
@@ -26,6 +27,9 @@ use roadstead_core::listener::accept::{self, ListenerService};
 use roadstead_core::listener::drain::{Drain, Signals};
 use roadstead_core::listener::tls::ServerCertificate;
 use roadstead_index::Index;
+use roadstead_index::rpc_server::NodeRpcServer;
+use roadstead_protocol::rpc::identity::TlsIdentity;
+use roadstead_protocol::rpc::server::{TlsListener, serve_peers};
 
 /// How often to check whether the index still runs.
 const INDEX_HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +63,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         listeners.push((bind(address, "server.plain_listen")?, None));
     }
     let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
-    let identity = if config.server.role == Role::Registry { Some(peers::identity(&config)?) } else { None };
+    let identity = config.has_peers().then(|| peers::identity(&config)).transpose()?;
     CertificateMetrics::register(&process.registry, identity.clone(), certificates.clone())
         .context("could not set up the metrics of certificates")?;
     let handler = service::ApiHandler::default();
@@ -87,7 +91,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         }
     });
     let opening = async {
-        let opened = match identity {
+        let opened = match identity.clone().filter(|_| config.server.role == Role::Registry) {
             Some(identity) => {
                 let drain = process.drain.clone();
                 Box::pin(open::open_remote(config, &process.registry, identity, &process.readiness, drain)).await?
@@ -122,11 +126,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let started = opened.work.map(|work| work.start(&app.config, &stop_background));
     let (archiving, mut background) = started.unwrap_or_default();
     background.extend(archiving);
-    let everyone = app.config.access.anonymous_access();
-    if let Some(socket) = opened.socket {
-        socket.answers.set_admin_handler(admin_rpc(app.index.clone(), Arc::clone(&app.store), &app.config, everyone));
-        background.push(tokio::spawn(socket.serve(stop_background.clone())));
-    }
+    background.extend(serve_administrators(&app, opened.socket, identity, &stop_background)?);
     if let Some(certificates) = certificates {
         let stop = stop_background.clone();
         background.push(tokio::spawn(async move {
@@ -180,6 +180,31 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let ended = ended.and(app.index.close().await.context("could not close the index"));
     process.stop(app).await;
     ended
+}
+
+/// Serves the administrators of an index in this process: those on this host, and those with a certificate of the cluster.
+fn serve_administrators(
+    app: &App,
+    socket: Option<AdminSocket>,
+    identity: Option<Arc<TlsIdentity>>,
+    stop: &CancellationToken,
+) -> anyhow::Result<Vec<JoinHandle<()>>> {
+    let Some(local) = app.index.local() else { return Ok(Vec::new()) };
+    let config = &app.config;
+    let handler = admin_rpc(app.index.clone(), Arc::clone(&app.store), config, config.access.anonymous_access());
+    let mut tasks = Vec::new();
+    if let Some(socket) = socket {
+        socket.answers.set_admin_handler(handler.clone());
+        tasks.push(tokio::spawn(socket.serve(stop.clone())));
+    }
+    if let (Some(identity), Some(name)) = (identity, &config.cluster.name) {
+        let listener = bind(config.server.peer_listen, "server.peer_listen")?;
+        tracing::info!(address = %listener.local_addr()?, "accepting administrators");
+        let answers = Arc::new(NodeRpcServer::new(local.clone(), name));
+        answers.set_admin_handler(handler);
+        tasks.push(tokio::spawn(serve_peers(TlsListener { listener, identity }, answers, stop.clone())));
+    }
+    Ok(tasks)
 }
 
 fn certificates(config: &Config) -> anyhow::Result<Option<ServerCertificate>> {
