@@ -410,11 +410,14 @@ pub struct Log {
     /// allowed. The name of a failed login is in `tried`. Protect the file like passwords, since users sometimes type them as a name. The
     /// file is opened again for each batch, so it can be renamed at any time.
     pub audit: Option<PathBuf>,
+    /// Writes the lines of `log.audit` to standard output, after the first two lines of `serve` and without the field `tried`. This needs
+    /// no file.
+    pub audit_stdout: bool,
 }
 
 impl Default for Log {
     fn default() -> Self {
-        Self { audit: None, format: LogFormat::Text, filter: "info,openraft=off,fjall=warn,lsm_tree=warn".into() }
+        Self { audit: None, audit_stdout: false, format: LogFormat::Text, filter: "info,openraft=off,fjall=warn,lsm_tree=warn".into() }
     }
 }
 

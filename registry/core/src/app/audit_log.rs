@@ -1,4 +1,4 @@
-//! The audit log: a file with one JSON line for each answered request, including reads and rejected requests. Changes
+//! The audit log: one JSON line in a file or on standard output for each answered request, including reads and rejected requests. Changes
 //! are also recorded in the index, in their order (`registry/index/src/state/access/audit.rs`).
 //!
 //! A line that cannot be written is reported in the process log. Requests wait if lines arrive faster than the file can
@@ -9,20 +9,27 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use crate::login::authenticate::Credentials;
+use roadstead_config::Log;
 
 /// The maximum number of lines that wait to be written.
 const MAX_QUEUED_AUDIT_LINES: usize = 4096;
 /// The maximum number of characters that are kept of an attempted user name.
 const MAX_AUDIT_NAME_CHARS: usize = 255;
 
-/// The destination of the lines. `None` means that the audit log is off.
-#[derive(Clone, Debug)]
-pub struct AuditLog(Option<mpsc::Sender<String>>);
+/// The queues to the destinations of the lines. By default, there are none.
+#[derive(Debug, Default)]
+pub struct AuditLog {
+    file: Option<mpsc::Sender<String>>,
+    stdout: Option<mpsc::Sender<String>>,
+    /// Is set when standard output is free for the lines.
+    is_stdout_free: Arc<OnceLock<()>>,
+}
 
 /// One line of the audit log.
 #[derive(Debug, Serialize)]
@@ -78,15 +85,67 @@ impl AuditedCaller {
 }
 
 impl AuditLog {
-    pub const fn disabled() -> Self {
-        Self(None)
-    }
-
-    /// Writes to `file`. The file is opened for each batch of lines, so it can be renamed at any time.
+    /// The file is opened for each batch of lines, so it can be renamed at any time.
     ///
     /// # Errors
     /// If the file cannot be opened now.
-    pub fn open(file: &Path) -> std::io::Result<Self> {
+    pub fn open(config: &Log) -> std::io::Result<Self> {
+        let mut log = Self::default();
+        if let Some(file) = config.audit.clone() {
+            open(&file)?;
+            log.file = Some(start_writer(move |batch| write(&file, batch)));
+        }
+        if config.audit_stdout {
+            let is_free = Arc::clone(&log.is_stdout_free);
+            log.stdout = Some(start_writer(move |batch| {
+                is_free.wait();
+                if let Err(error) = std::io::stdout().write_all(batch.as_bytes()) {
+                    tracing::error!(%error, lines = batch.lines().count(), "could not write the audit log to standard output");
+                }
+            }));
+        }
+        Ok(log)
+    }
+
+    /// Lets the lines follow what the process has printed at its start. Until then, they wait.
+    pub fn start_stdout(&self) {
+        self.is_stdout_free.get_or_init(|| ());
+    }
+
+    pub const fn is_on(&self) -> bool {
+        self.file.is_some() || self.stdout.is_some()
+    }
+
+    pub async fn write(&self, line: AuditLine<'_>) {
+        send(self.file.as_ref(), &line).await;
+        // Many people can read the output of a container, and a user may have typed a password in place of a name.
+        send(self.stdout.as_ref(), &AuditLine { tried: None, ..line }).await;
+    }
+}
+
+/// Starts a thread that writes the lines of its queue in batches.
+fn start_writer(write: impl Fn(&str) + Send + 'static) -> mpsc::Sender<String> {
+    let (sender, mut lines) = mpsc::channel::<String>(MAX_QUEUED_AUDIT_LINES);
+    std::thread::spawn(move || {
+        while let Some(mut batch) = lines.blocking_recv() {
+            while let Ok(next) = lines.try_recv() {
+                batch.push_str(&next);
+            }
+            write(&batch);
+        }
+    });
+    sender
+}
+
+async fn send(queue: Option<&mpsc::Sender<String>>, line: &AuditLine<'_>) {
+    let Some(queue) = queue else { return };
+    match serde_json::to_string(line) {
+        Ok(text) => drop(queue.send(text + "\n").await), // the writer runs as long as the process
+        Err(error) => tracing::error!(%error, "could not serialize a line of the audit log"),
+    }
+}
+
+fn open(file: &Path) -> std::io::Result<Self> {
         open(file)?;
         let (sender, mut lines) = mpsc::channel::<String>(MAX_QUEUED_AUDIT_LINES);
         let file = file.to_owned();

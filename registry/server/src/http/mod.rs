@@ -216,7 +216,7 @@ where
             allowed: !matches!(status, 401 | 403 | 421)
                 && response.extensions().get::<audit_log::Concealed>().is_none(),
         };
-        app.audit.write(&line).await;
+        app.audit.write(line).await;
     }
     span.in_scope(|| {
         tracing::debug!(status = response.status().as_u16(), method = %parts.method, path = parts.uri.path(), "answered");

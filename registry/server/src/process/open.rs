@@ -163,8 +163,7 @@ async fn app(
     Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls, pull_counts, drain }))
 }
 
-/// The audit log file, if one is configured.
 fn audit(config: &Config) -> anyhow::Result<AuditLog> {
-    let Some(file) = &config.log.audit else { return Ok(AuditLog::disabled()) };
-    AuditLog::open(file).with_context(|| format!("could not open {} (log.audit)", file.display()))
+    let file = config.log.audit.clone().unwrap_or_default();
+    AuditLog::open(&config.log).with_context(|| format!("could not open {} (log.audit)", file.display()))
 }

@@ -158,10 +158,11 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     handler.set_services(services);
     let _ = opened_now.send(()); // fails if the process accepts clients already
     startup_message::print_addresses(scheme, address, process.admin_address);
+    app.audit.start_stdout();
     systemd::notify_ready();
     // With TLS, clients must use the name in the certificate and trust its CA. Both are unknown here, so there are no
     // examples.
-    if scheme == "http" {
+    if scheme == "http" && !app.config.log.audit_stdout {
         startup_message::print(&startup_message::examples(address, &before_push(&app).await));
     }
 
