@@ -1,6 +1,7 @@
 //! Reads the settings with which containerd pulls the images of Pods, from `config.toml` and the files that it imports.
 //!
-//! Sources in containerd: `LoadConfig` in cmd/containerd/server/config/config.go, and `migrateConfig` in plugins/cri/images/plugin.go.
+//! Sources in containerd: `LoadConfig` and `LoadConfigWithPlugins` in cmd/containerd/server/config/config.go, `New` in
+//! cmd/containerd/server/server.go, and `configMigration` in plugins/cri/images/plugin.go.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -13,16 +14,41 @@ use toml::{Table, Value};
 pub type Version = (u32, u32, u32);
 
 /// The plugin that pulls images, up to version 2 of the file and from version 3 on.
-const OLD_PLUGIN: &str = "io.containerd.grpc.v1.cri";
-const NEW_PLUGIN: &str = "io.containerd.cri.v1.images";
+pub const OLD_PLUGIN: &str = "io.containerd.grpc.v1.cri";
+pub const NEW_PLUGIN: &str = "io.containerd.cri.v1.images";
+/// containerd 2 migrates the old plugin in files that are older than its own format. That is version 3 before this release, and 4 since.
+pub const FIRST_WITH_FORMAT_4: Version = (2, 3, 0);
+
+/// What a file says about pulling images.
+struct Sections {
+    /// The version of the file.
+    format: i64,
+    old: Option<Table>,
+    new: Table,
+}
 
 /// The settings of the plugin that pulls images. `path` is `config.toml` as this process sees it, and `on_node` is its directory on the
 /// node. The error says why the settings are unknown.
 pub fn image_settings(path: &Path, on_node: &Path, version: Option<Version>) -> Result<Table, String> {
+    let files = read_with_imports(path, on_node)?;
+    let newest_format = files.iter().map(|file| file.format).max();
+    match version {
+        // containerd 1 replaces the whole section of a plugin.
+        Some((0 | 1, ..)) => Ok(files.into_iter().rev().find_map(|file| file.old).unwrap_or_default()),
+        Some(version) if version < FIRST_WITH_FORMAT_4 => Ok(merged_then_migrated(&files)),
+        None if newest_format == Some(3) && merged_then_migrated(&files) != migrated_then_merged(&files) => {
+            Err(format!(
+                "the effect of the section {OLD_PLUGIN} depends on the version of containerd, which the agent could not read"
+            ))
+        }
+        _ => Ok(migrated_then_merged(&files)),
+    }
+}
+
+/// The files in the order in which containerd loads them.
+fn read_with_imports(path: &Path, on_node: &Path) -> Result<Vec<Sections>, String> {
     let mounted = path.parent().unwrap_or(path);
-    let (mut pending, mut loaded) = (VecDeque::from([path.to_owned()]), Vec::new());
-    let (mut settings, mut root_format) = (Table::new(), None);
-    let is_first_major = version.is_some_and(|(major, ..)| major < 2);
+    let (mut pending, mut loaded, mut sections) = (VecDeque::from([path.to_owned()]), Vec::new(), Vec::new());
     while let Some(path) = pending.pop_front() {
         if loaded.contains(&path) {
             continue;
@@ -31,14 +57,7 @@ pub fn image_settings(path: &Path, on_node: &Path, version: Option<Version>) -> 
         let text = fs::read_to_string(&path).map_err(|error| format!("could not read {}: {error}", shown.display()))?;
         // The message of the parser quotes the line, which may have a password.
         let file: Table = text.parse().map_err(|_| format!("could not parse {}", shown.display()))?;
-        let format = file.get("version").and_then(Value::as_integer).or(root_format).unwrap_or(1);
-        root_format.get_or_insert(format);
-        if !is_first_major {
-            merge(&mut settings, migrated(&file, format));
-        } else if let Some(plugin) = old_plugin(&file) {
-            // containerd 1 replaces the whole section of a plugin.
-            settings.clone_from(plugin);
-        }
+        sections.push(Sections::of(&file));
         for import in file.get("imports").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
             let pattern = shown.with_file_name("").join(import);
             let files = pattern.strip_prefix(on_node).ok().and_then(|inner| expand(&mounted.join(inner)));
@@ -46,7 +65,7 @@ pub fn image_settings(path: &Path, on_node: &Path, version: Option<Version>) -> 
         }
         loaded.push(path);
     }
-    Ok(settings)
+    Ok(sections)
 }
 
 /// The files of an import, in order. `None` if they are unknown, or the pattern has more than one `*` or one in a directory.
@@ -67,26 +86,49 @@ fn expand(pattern: &Path) -> Option<Vec<PathBuf>> {
     Some(files)
 }
 
-fn plugin<'t>(file: &'t Table, name: &str) -> Option<&'t Table> {
-    file.get("plugins")?.get(name)?.as_table()
+impl Sections {
+    fn of(file: &Table) -> Self {
+        let plugin = |name: &str| file.get("plugins")?.get(name)?.as_table().cloned();
+        let format = file.get("version").and_then(Value::as_integer).unwrap_or(1);
+        let old = plugin(OLD_PLUGIN).or_else(|| plugin("cri").filter(|_| format < 2));
+        Self { format, old, new: plugin(NEW_PLUGIN).unwrap_or_default() }
+    }
+
+    /// The settings after a migration to `format`. It takes only some from the old plugin, and each replaces that of the new plugin as a
+    /// whole, even the table `registry`.
+    fn migrated_to(&self, format: i64) -> Table {
+        let mut settings = self.new.clone();
+        let Some(old) = self.old.as_ref().filter(|_| self.format < format) else { return settings };
+        let mut copy = |from: &Table, keys: &[&str]| {
+            settings.extend(keys.iter().filter_map(|key| Some(((*key).to_owned(), from.get(*key)?.clone()))));
+        };
+        copy(old, &["registry", "max_concurrent_downloads", "image_pull_with_sync_fs"]);
+        // Without `runtimes`, the migration ends before it reaches these.
+        let inner = old.get("containerd").and_then(Value::as_table);
+        if let Some(inner) = inner.filter(|inner| inner.contains_key("runtimes")) {
+            copy(inner, &["disable_snapshot_annotations", "discard_unpacked_layers"]);
+        }
+        settings
+    }
 }
 
-fn old_plugin(file: &Table) -> Option<&Table> {
-    plugin(file, OLD_PLUGIN).or_else(|| plugin(file, "cri"))
+/// The settings of containerd 2.0 to 2.2, where the last version of a file counts for all. A file of version 1 takes the version so far
+/// without a migration of its plugins.
+fn merged_then_migrated(files: &[Sections]) -> Table {
+    let (mut old, mut new) = (Table::new(), Table::new());
+    for file in files {
+        merge(&mut old, file.old.clone().unwrap_or_default());
+        merge(&mut new, file.new.clone());
+    }
+    let format = files.iter().map(|file| file.format).rfind(|format| *format > 1).unwrap_or(3);
+    Sections { format, old: Some(old), new }.migrated_to(3)
 }
 
-/// The settings of one file, as containerd 2 reads them. It takes only some from the old plugin, and none in a file of version 3.
-fn migrated(file: &Table, format: i64) -> Table {
-    let mut settings = plugin(file, NEW_PLUGIN).cloned().unwrap_or_default();
-    let Some(old) = old_plugin(file).filter(|_| format < 3) else { return settings };
-    let mut copy = |from: &Table, keys: &[&str]| {
-        settings.extend(keys.iter().filter_map(|key| Some(((*key).to_owned(), from.get(*key)?.clone()))));
-    };
-    copy(old, &["registry", "max_concurrent_downloads", "image_pull_with_sync_fs"]);
-    // Without `runtimes`, the migration ends before it reaches these.
-    if let Some(inner) = old.get("containerd").and_then(Value::as_table).filter(|inner| inner.contains_key("runtimes"))
-    {
-        copy(inner, &["disable_snapshot_annotations", "discard_unpacked_layers"]);
+/// The settings of containerd 2.3 and later, where each file has its own version.
+fn migrated_then_merged(files: &[Sections]) -> Table {
+    let mut settings = Table::new();
+    for file in files {
+        merge(&mut settings, file.migrated_to(4));
     }
     settings
 }
@@ -105,13 +147,18 @@ fn merge(into: &mut Table, from: Table) {
 mod tests {
     use super::*;
 
-    fn settings(version: Version, files: &[(&str, &str)]) -> Result<String, String> {
+    fn read(version: Option<Version>, files: &[(&str, &str)]) -> Result<Table, String> {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("conf.d")).unwrap();
         for (name, text) in files {
             fs::write(directory.path().join(name), text.replace("OLD", OLD_PLUGIN).replace("NEW", NEW_PLUGIN)).unwrap();
         }
-        let found = image_settings(&directory.path().join("config.toml"), Path::new("/etc/containerd"), Some(version))?;
+        image_settings(&directory.path().join("config.toml"), Path::new("/etc/containerd"), version)
+    }
+
+    /// The names of the settings.
+    fn settings(version: Version, files: &[(&str, &str)]) -> Result<String, String> {
+        let found = read(Some(version), files)?;
         let mut keys: Vec<&str> = found.keys().map(String::as_str).collect();
         keys.sort_unstable();
         Ok(keys.join(" "))
@@ -123,7 +170,14 @@ mod tests {
         for (version, text, keys) in [
             ((2, 2, 2), format!("version = 2\n{old}"), "registry"),
             ((2, 2, 2), format!("version = 3\n{old}"), ""),
-            ((2, 2, 2), "[plugins.cri.registry]".into(), "registry"),
+            ((2, 3, 0), format!("version = 2\n{old}"), "registry"),
+            ((2, 3, 0), format!("version = 3\n{old}"), "registry"),
+            ((2, 4, 3), format!("version = 3\n{old}"), "registry"),
+            ((2, 3, 0), format!("version = 4\n{old}"), ""),
+            ((1, 7, 0), "[plugins.cri.registry]".into(), "registry"),
+            ((2, 2, 2), "[plugins.cri.registry]".into(), ""),
+            ((2, 3, 0), "[plugins.cri.registry]".into(), "registry"),
+            ((2, 3, 0), "version = 3\n[plugins.cri.registry]".into(), ""),
             ((1, 7, 0), "version = 2\n[plugins.'NEW'.registry]".into(), ""),
             (
                 (2, 1, 0),
@@ -133,6 +187,48 @@ mod tests {
         ] {
             assert_eq!(settings(version, &[("config.toml", &text)]).unwrap(), keys, "{version:?} {text}");
         }
+    }
+
+    const BOTH_SECTIONS: &str = "[plugins.'NEW'.registry]\nconfig_path = '/new'\n[plugins.'OLD'.registry.mirrors.a]\n";
+
+    #[test]
+    fn a_migrated_registry_section_replaces_the_new_one_as_a_whole() {
+        for (version, format, key) in [
+            ((2, 2, 7), 2, "mirrors"),
+            ((2, 2, 7), 3, "config_path"),
+            ((2, 3, 0), 3, "mirrors"),
+            ((2, 3, 0), 4, "config_path"),
+        ] {
+            let text = format!("version = {format}\n{BOTH_SECTIONS}");
+            let found = read(Some(version), &[("config.toml", &text)]).unwrap();
+            let keys: Vec<&str> = found["registry"].as_table().unwrap().keys().map(String::as_str).collect();
+            assert_eq!(keys, [key], "{version:?} {format}");
+        }
+    }
+
+    #[test]
+    fn the_last_version_counts_for_all_files_before_containerd_2_3_and_each_has_its_own_since() {
+        for (version, root, import, keys) in [
+            ((2, 2, 7), "version = 3", "", ""),
+            ((2, 2, 7), "version = 2", "version = 3", ""),
+            ((2, 2, 7), "version = 3", "version = 2", "max_concurrent_downloads registry"),
+            ((2, 3, 0), "version = 3", "", "max_concurrent_downloads registry"),
+            ((2, 3, 0), "version = 4", "version = 3", "max_concurrent_downloads"),
+        ] {
+            let root = format!("{root}\nimports = ['conf.d/a.toml']\n[plugins.'OLD'.registry]");
+            let import = format!("{import}\n[plugins.'OLD']\nmax_concurrent_downloads = 9");
+            let files = [("config.toml", root.as_str()), ("conf.d/a.toml", import.as_str())];
+            assert_eq!(settings(version, &files).unwrap(), keys, "{version:?} {files:?}");
+        }
+    }
+
+    #[test]
+    fn without_the_version_of_containerd_only_settings_that_depend_on_it_are_unknown() {
+        let is_known = |text: String| read(None, &[("config.toml", &text)]).is_ok();
+        assert!(!is_known(format!("version = 3\n{BOTH_SECTIONS}")));
+        assert!(is_known(format!("version = 2\n{BOTH_SECTIONS}")));
+        assert!(is_known(format!("version = 4\n{BOTH_SECTIONS}")));
+        assert!(is_known("version = 3\n[plugins.'OLD']\nstream_server_port = '0'\n[plugins.'NEW'.registry]".into()));
     }
 
     #[test]
@@ -149,6 +245,7 @@ mod tests {
             ("conf.d/b.toml.off", "[plugins.'OLD']\nimage_pull_with_sync_fs = true"),
         ];
         assert_eq!(settings((2, 2, 2), &files).unwrap(), "max_concurrent_downloads registry");
+        assert_eq!(settings((2, 3, 0), &files).unwrap(), "max_concurrent_downloads registry");
         assert_eq!(settings((1, 7, 0), &files).unwrap(), "max_concurrent_downloads");
     }
 

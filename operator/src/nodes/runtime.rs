@@ -5,7 +5,7 @@ use std::path::Path;
 
 use toml::{Table, Value};
 
-use super::containerd_config::Version;
+use super::containerd_config::{FIRST_WITH_FORMAT_4, NEW_PLUGIN, OLD_PLUGIN, Version};
 
 /// Whether the runtime reads the directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +76,14 @@ pub fn reads_certs_directory(
 }
 
 fn check_containerd(version: Option<Version>, settings: &Table, certs_directory: &str) -> Result<(), String> {
-    let advice = format!("set config_path to {certs_directory} in its config.toml and restart it");
+    let since = |first: Version| version.is_some_and(|version| version >= first);
+    // After an upgrade, a forgotten old section hides a `config_path` that used to work.
+    let hint = if since(FIRST_WITH_FORMAT_4) {
+        format!(" (before `version = 4`, a table `registry` in {OLD_PLUGIN} replaces that in {NEW_PLUGIN})")
+    } else {
+        String::new()
+    };
+    let advice = format!("set config_path to {certs_directory} in its config.toml{hint} and restart it");
     if let Some(inline) = excludes_config_path(version, settings) {
         return Err(format!(
             "containerd has {inline} in its config.toml, so it does not read {certs_directory}, and with config_path as well it would run \
@@ -84,7 +91,6 @@ fn check_containerd(version: Option<Version>, settings: &Table, certs_directory:
              use `roadstead-operator snippet` instead"
         ));
     }
-    let since = |first: Version| version.is_some_and(|version| version >= first);
     let written = settings.get("registry").and_then(|registry| registry.get("config_path")?.as_str());
     let (setting, paths) = match written {
         None if since(FIRST_WITH_DEFAULT_PATH) => ("the default config_path", DEFAULT_PATH),
@@ -182,6 +188,7 @@ mod tests {
         for (runtime, settings, cause) in [
             ("containerd://2.1.0", "PATH = 'LIST'", "several directories"),
             ("containerd://2.2.1", "", "the default config_path"),
+            ("containerd://2.3.0", "registry = {}", "in io.containerd.grpc.v1.cri replaces"),
             (
                 "containerd://2.2.2",
                 "max_concurrent_downloads = 3\nregistry = { mirrors = {}, configs = {} }",
