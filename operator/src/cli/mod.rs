@@ -138,7 +138,7 @@ pub fn run(commit: &str) -> ExitCode {
             print!("{}", rbac::template());
             Ok(())
         }
-        Command::Snippet(args) => snippet::text(&args).map(|text| print!("{text}")),
+        Command::Snippet(args) => snippet::print(&args),
         Command::Report(args) => run_single_threaded(support_bundle::run(args)),
         Command::Probe(args) => run_single_threaded(smoke_test::run(args)),
         Command::ReportUses(args) => run_reporter(args),

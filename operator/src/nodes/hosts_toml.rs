@@ -8,8 +8,8 @@ use super::NodeMirror;
 use super::conflicts::HEADER;
 use super::peers::PeerEndpoint;
 
-/// The time limit for connecting to the IP address of the Service.
-const SERVICE_DIAL_TIMEOUT: &str = "3s";
+/// The time limit for connecting to the IP address of the Service, or to a mirror.
+pub const SERVICE_DIAL_TIMEOUT: &str = "3s";
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
