@@ -7,9 +7,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::objects::Object;
-use super::{Entry, settings};
+use super::{CommandError, Entry, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, scan_prefix, scan_prefix_decoded};
-use roadstead_protocol::command::{ForgetBackup, Outcome, PinBackup, Refusal, Reply, StoredSnapshot};
+use roadstead_protocol::command::{ForgetBackup, Outcome, PinBackup, Refusal, StoredSnapshot};
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_types::time::Time;
 
@@ -40,7 +40,7 @@ pub(super) fn pin(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     pin: &PinBackup,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let key = pin.name.as_bytes();
     let known: Option<BackupPin> = load(transaction, Table::Backups, key)?;
     let backup = match (known, &pin.snapshot) {
@@ -54,21 +54,21 @@ pub(super) fn pin(
         (Some(backup), Some(snapshot)) if backup.snapshot.is_none() && snapshot.position >= backup.position => {
             BackupPin { snapshot: Some(snapshot.clone()), ..backup }
         }
-        (Some(_), _) => return Ok(Err(Refusal::BackupExists)),
-        (None, Some(_)) => return Ok(Err(Refusal::BackupUnknown)),
+        (Some(_), _) => return Err(Refusal::BackupExists.into()),
+        (None, Some(_)) => return Err(Refusal::BackupUnknown.into()),
     };
     transaction.save(Table::Backups, key, &backup);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub(super) fn remove(transaction: &mut Transaction<'_>, forget: &ForgetBackup) -> Result<Reply, RecordsError> {
+pub(super) fn remove(transaction: &mut Transaction<'_>, forget: &ForgetBackup) -> Result<Outcome, CommandError> {
     let key = forget.name.as_bytes();
     match load::<BackupPin>(transaction, Table::Backups, key)? {
         Some(backup) if forget.position.is_none_or(|position| position == backup.position) => {}
-        _ => return Ok(Err(Refusal::BackupUnknown)),
+        _ => return Err(Refusal::BackupUnknown.into()),
     }
     transaction.remove(Table::Backups, key);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Decodes a record of [`Table::Backups`], from the state or from a snapshot.

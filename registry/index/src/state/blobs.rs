@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::uploads::{self, UploadState};
-use super::{Entry, links, mirrors, settings};
+use super::{CommandError, Entry, links, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, try_scan};
-use roadstead_protocol::command::{CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments, Reply};
+use roadstead_protocol::command::{CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
@@ -60,38 +60,35 @@ pub fn commit(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     commit: &CommitBlob,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut segments = Vec::new();
     if let Some(finished) = &commit.upload {
         match uploads::get_unexpired(transaction, entry.time, &commit.repository, &finished.upload, finished.expires)? {
-            Err(refusal) => return Ok(Err(refusal)),
-            Ok(None) if finished.expected_offset == 0 => {}
-            Ok(None) => return Ok(Err(Refusal::OffsetMismatch { offset: 0 })),
-            Ok(Some(upload)) => match &upload.state {
+            None if finished.expected_offset == 0 => {}
+            None => return Err(Refusal::OffsetMismatch { offset: 0 }.into()),
+            Some(upload) => match &upload.state {
                 // A retry: the client did not get the reply to the first request. The segment of this one is not needed.
                 UploadState::Finished(digest)
                     if *digest == commit.digest && has_intact_blob(transaction, &commit.repository, digest)? =>
                 {
                     objects::condemn(transaction, entry, commit.segment.as_slice())?;
                     links::add_or_renew(transaction, entry, &commit.repository, digest, commit.size)?;
-                    return Ok(Ok(Outcome::Blob { known: true }));
+                    return Ok(Outcome::Blob { known: true });
                 }
-                UploadState::Finished(_) | UploadState::Cancelled => return Ok(Err(Refusal::UploadUnknown)),
+                UploadState::Finished(_) | UploadState::Cancelled => return Err(Refusal::UploadUnknown.into()),
                 UploadState::Open if upload.offset != finished.expected_offset => {
-                    return Ok(Err(Refusal::OffsetMismatch { offset: upload.offset }));
+                    return Err(Refusal::OffsetMismatch { offset: upload.offset }.into());
                 }
                 UploadState::Open => segments = uploads::take_segments(transaction, &finished.upload, &upload)?,
             },
         }
     }
     if let Some(segment) = &commit.segment {
-        if let Err(refusal) = objects::check_new(transaction, segment)? {
-            return Ok(Err(refusal));
-        }
+        objects::check_new(transaction, segment)?;
         segments.push(segment.clone());
     }
     if segments.iter().map(|segment| segment.length).sum::<u64>() != commit.size {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     if let Some(finished) = &commit.upload {
         uploads::end(transaction, &commit.repository, finished, UploadState::Finished(commit.digest))?;
@@ -99,7 +96,7 @@ pub fn commit(
     let blob = Blob { size: commit.size, segments, damaged: false, is_mirrored: false };
     let known = store(transaction, entry, &commit.digest, blob)?;
     links::add_or_renew(transaction, entry, &commit.repository, &commit.digest, commit.size)?;
-    Ok(Ok(Outcome::Blob { known }))
+    Ok(Outcome::Blob { known })
 }
 
 /// Stores verified bytes as a blob. If it exists already, they are condemned instead, and the result is `true`.
@@ -137,8 +134,8 @@ pub fn pin(transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), Rec
     Ok(())
 }
 
-pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &MountBlob) -> Result<Reply, RecordsError> {
-    let Some(blob) = get(transaction, &mount.digest)? else { return Ok(Err(Refusal::MountSourceUnknown)) };
+pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &MountBlob) -> Result<Outcome, CommandError> {
+    let blob = get(transaction, &mount.digest)?.ok_or(Refusal::MountSourceUnknown)?;
     for from in std::iter::once(&mount.repository).chain(&mount.from) {
         if let Some(link) = links::get(transaction, from, &mount.digest)? {
             // Otherwise it would count for the source again.
@@ -146,20 +143,20 @@ pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &Mount
                 links::add_or_renew(transaction, entry, from, &mount.digest, blob.size)?;
             }
             links::add_or_renew(transaction, entry, &mount.repository, &mount.digest, blob.size)?;
-            return Ok(Ok(Outcome::Mounted { from: from.clone() }));
+            return Ok(Outcome::Mounted { from: from.clone() });
         }
     }
-    Ok(Err(Refusal::MountSourceUnknown))
+    Err(Refusal::MountSourceUnknown.into())
 }
 
-pub fn mark_damaged(transaction: &mut Transaction<'_>, mark: &MarkDamaged) -> Result<Reply, RecordsError> {
+pub fn mark_damaged(transaction: &mut Transaction<'_>, mark: &MarkDamaged) -> Result<Outcome, CommandError> {
     match get(transaction, &mark.digest)? {
         Some(mut blob) if objects::keys(&blob.segments).any(|key| *key == mark.key) => {
             blob.damaged = true;
             save(transaction, &mark.digest, &blob)?;
-            Ok(Ok(Outcome::Done))
+            Ok(Outcome::Done)
         }
-        _ => Ok(Err(Refusal::Outdated)),
+        _ => Err(Refusal::Outdated.into()),
     }
 }
 
@@ -194,17 +191,13 @@ pub fn replace(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     replace: &ReplaceSegments,
-) -> Result<Reply, RecordsError> {
-    let Some(blob) = get(transaction, &replace.digest)? else {
-        return Ok(Err(Refusal::BlobUnknown { digest: replace.digest }));
-    };
+) -> Result<Outcome, CommandError> {
+    let blob = get(transaction, &replace.digest)?.ok_or(Refusal::BlobUnknown { digest: replace.digest })?;
     if !objects::keys(&blob.segments).eq(&replace.old) || blob.size != replace.new.length {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
-    if let Err(refusal) = objects::check_new(transaction, &replace.new)? {
-        return Ok(Err(refusal));
-    }
+    objects::check_new(transaction, &replace.new)?;
     objects::condemn_as(transaction, entry, &blob.segments, blob.is_mirrored)?;
     save(transaction, &replace.digest, &Blob { segments: vec![replace.new.clone()], ..blob })?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::CommandError;
 use super::query::Query;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{Outcome, Reply};
+use roadstead_protocol::command::Outcome;
 use roadstead_protocol::statistics::day_of;
 use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
 use roadstead_types::time::Time;
@@ -28,11 +29,11 @@ fn days(records: &dyn Records, now: Time) -> Result<Days, RecordsError> {
     })
 }
 
-pub fn add(transaction: &mut Transaction<'_>, now: Time, traffic: CacheTraffic) -> Result<Reply, RecordsError> {
+pub fn add(transaction: &mut Transaction<'_>, now: Time, traffic: CacheTraffic) -> Result<Outcome, CommandError> {
     let mut days = days(transaction, now)?;
     days.current = days.current.plus(traffic);
     transaction.save(Table::Settings, TRAFFIC_KEY, &days);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 impl Query for GetCacheTraffic {

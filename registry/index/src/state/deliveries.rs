@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::queries::list_page;
 use super::query::Query;
-use super::{Entry, settings};
+use super::{CommandError, Entry, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, load, scan_named, scan_prefix};
 use roadstead_protocol::changes::EventCursor;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{
     Attempt, DeliveryState, Failure, ListAttempts, ListFailures, MAX_FAILURES, MAX_RECORDED_FAILURES,
     MAX_STORED_ATTEMPTS, Progress, RecordDeliveries,
@@ -91,13 +91,12 @@ pub fn record<T: serde::Serialize>(
     RecordDeliveries { name, revision, state, failed, resent, attempts }: &RecordDeliveries,
     mut record: Option<T>,
     parts: fn(&mut T) -> (u64, &mut DeliveryState, &mut u64),
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if failed.len().max(resent.len()) > MAX_RECORDED_FAILURES {
-        return Ok(Err(Refusal::TooManyChanges { what: "failures".into(), most: MAX_RECORDED_FAILURES as u64 }));
+        return Err(Refusal::TooManyChanges { what: "failures".into(), most: MAX_RECORDED_FAILURES as u64 }.into());
     }
-    let Some((_, recorded, failures)) = record.as_mut().map(parts).filter(|(current, ..)| current == revision) else {
-        return Ok(Err(Refusal::Outdated));
-    };
+    let (_, recorded, failures) =
+        record.as_mut().map(parts).filter(|(current, ..)| current == revision).ok_or(Refusal::Outdated)?;
     let table = table(name);
     for failure in failed {
         *failures += u64::from(!has_failure(transaction, name, failure.event.cursor)?);
@@ -119,7 +118,7 @@ pub fn record<T: serde::Serialize>(
     }
     recorded.clone_from(state);
     record.inspect(|record| transaction.save(table, &key(name), record));
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 impl Query for ListFailures {

@@ -4,11 +4,11 @@
 use super::access::{people, quotas, sessions};
 use super::queue::{self, Item};
 use super::{
-    Entry, deleted, gates, image_list, latest, links, manifests, mirrors, referrers, replications, scans, settings,
-    statistics, tag_history, uploads,
+    CommandError, Entry, deleted, gates, image_list, latest, links, manifests, mirrors, referrers, replications, scans,
+    settings, statistics, tag_history, uploads,
 };
-use crate::db::records::{RecordsError, Transaction};
-use roadstead_protocol::command::{Expire, Outcome, Reply};
+use crate::db::records::Transaction;
+use roadstead_protocol::command::{Expire, Outcome};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, SCALE_LEVEL};
 
 /// The most queue items that one entry processes, whatever limit the command has.
@@ -19,7 +19,7 @@ const MAX_EXPIRY_CHANGES: usize = 2000;
 /// The same below [`SCALE_LEVEL`].
 const OLD_MAX_EXPIRY_CHANGES: usize = 20_000;
 
-pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Expire) -> Result<Reply, RecordsError> {
+pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Expire) -> Result<Outcome, CommandError> {
     let limit = expire.limit.min(MAX_EXPIRED_ITEMS);
     let due = queue::due(transaction, entry.time, limit as usize)?;
     let most_changes = if entry.level >= SCALE_LEVEL { MAX_EXPIRY_CHANGES } else { OLD_MAX_EXPIRY_CHANGES };
@@ -69,5 +69,5 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
     let next = queue::next_due(transaction)?;
     clock.expired_until = next.map_or(entry.time, |head| head.min(entry.time));
     settings::save_clock(transaction, &clock);
-    Ok(Ok(Outcome::Expired { done, more: next.is_some_and(|head| head <= entry.time) }))
+    Ok(Outcome::Expired { done, more: next.is_some_and(|head| head <= entry.time) })
 }

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use super::gates::promotions;
 use super::manifests::{MAX_TAGS_PER_DELETION, ManifestRecord};
-use super::{Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags};
+use super::{CommandError, Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
-use roadstead_protocol::command::{GcSettings, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{GcSettings, Outcome, Refusal};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -101,7 +101,7 @@ pub fn mount(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     mount: &MountManifest,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     mount_except(transaction, entry, mount, &|_| false)
 }
 
@@ -111,13 +111,14 @@ pub fn mount_except(
     entry: &Entry<'_>,
     mount: &MountManifest,
     is_excepted: &dyn Fn(&Tag) -> bool,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let MountManifest { repository, from, digest } = mount;
     // Each image of a promotion has the whole limit.
     let before = transaction.changes_since_savepoint();
     if manifests::get(transaction, from, digest)?.is_none() {
         let has_repository = repositories::exists(transaction, from)?;
-        return Ok(Err(if has_repository { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown }));
+        let refusal = if has_repository { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown };
+        return Err(refusal.into());
     }
     let mut changed = Changed { position: entry.position, ..Changed::default() };
     let (mut left, mut seen) = (vec![*digest], BTreeSet::new());
@@ -128,10 +129,10 @@ pub fn mount_except(
         // A manifest that an image index lists may be missing (sparse option).
         let Some(manifest) = manifests::get(transaction, from, &next)? else { continue };
         if transaction.changes_since_savepoint() > before + MAX_IMAGE_CHANGES {
-            return Ok(Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }));
+            return Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }.into());
         }
         if let Some(digest) = mirrors::fetched::missing_part(transaction, from, &next, &manifest)? {
-            return Ok(Err(Refusal::NotFetched { digest }));
+            return Err(Refusal::NotFetched { digest }.into());
         }
         promotions::guard_copy(transaction, entry, (from, &next), &manifest)?;
         left.extend(parts(transaction, from, &next, &manifest)?);
@@ -159,14 +160,14 @@ pub fn mount_except(
     for manifest in &seen {
         manifests::schedule_untagged_expiry(transaction, entry, repository, manifest)?;
     }
-    Ok(Ok(Outcome::Changed(changed)))
+    Ok(Outcome::Changed(changed))
 }
 
 pub fn delete(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     delete: &DeleteImages,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let at_once = GcSettings { undo: 0, grace: 0, ..entry.gc.clone() };
     let (usual, entry) = (entry, Entry { gc: if delete.now { &at_once } else { entry.gc }, ..*entry });
     let name = &delete.repository;
@@ -177,9 +178,7 @@ pub fn delete(
     let mut changed = Changed { position: entry.position, ..Changed::default() };
     if let Some(digest) = &delete.digest {
         let entry_for = |part: &Digest| if shared.contains(part) { *usual } else { entry };
-        if let Err(refusal) = delete_image(transaction, entry_for, name, digest, &mut changed)? {
-            return Ok(Err(refusal));
-        }
+        delete_image(transaction, entry_for, name, digest, &mut changed)?;
     } else {
         delete_repository(transaction, &entry, name, &mut changed)?;
     }
@@ -187,10 +186,10 @@ pub fn delete(
         forget_deleted(transaction, &entry, delete, &shared, &mut changed)?;
     }
     if transaction.changes_since_savepoint() > 0 {
-        return Ok(Ok(Outcome::Changed(changed)));
+        return Ok(Outcome::Changed(changed));
     }
     let is_known = delete.digest.is_some() && repositories::exists(transaction, name)?;
-    Ok(Err(if is_known { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown }))
+    Err(CommandError::Refused(if is_known { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown }))
 }
 
 /// Deletes one image, if the repository has it. `entry_for` gives the policy for each of its manifests.
@@ -200,12 +199,12 @@ pub fn delete_image<'e>(
     name: &RepositoryName,
     digest: &Digest,
     changed: &mut Changed,
-) -> Result<Result<(), Refusal>, RecordsError> {
+) -> Result<(), CommandError> {
     if let Some(parent) = manifests::parent(transaction, name, digest)? {
-        return Ok(Err(Refusal::ManifestInUse { parent }));
+        return Err(Refusal::ManifestInUse { parent }.into());
     }
     if tags::tags_of(transaction, name, digest, MAX_TAGS_PER_DELETION + 1)?.len() > MAX_TAGS_PER_DELETION {
-        return Ok(Err(Refusal::TooManyTags { most: MAX_TAGS_PER_DELETION as u32 }));
+        return Err(Refusal::TooManyTags { most: MAX_TAGS_PER_DELETION as u32 }.into());
     }
     let (mut left, mut is_first) = (vec![*digest], true);
     while let Some(next) = left.pop() {
@@ -224,11 +223,9 @@ pub fn delete_image<'e>(
         changed.tags += tags::tags_of(transaction, name, &next, usize::MAX)?.len() as u64;
         manifests::remove(transaction, entry, name, &next, entry.time)?;
         changed.manifests += 1;
-        if let Err(refusal) = check_size(transaction) {
-            return Ok(Err(refusal));
-        }
+        check_size(transaction)?;
     }
-    Ok(Ok(()))
+    Ok(())
 }
 
 /// Deletes the manifests, tags and links of a repository, as many as one entry can.

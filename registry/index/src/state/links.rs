@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
 use super::queue::{self, Item};
-use super::{Entry, blobs, mirrors, repositories, settings};
+use super::{CommandError, Entry, blobs, mirrors, repositories, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, load, try_scan_prefix};
-use roadstead_protocol::command::{BlobLink, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{BlobLink, Outcome, Refusal};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -354,22 +354,20 @@ pub fn remove_referenced(
     remove(transaction, entry, name, digest)
 }
 
-pub fn renew(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Reply, RecordsError> {
-    let Some(link) = get(transaction, &name.repository, &name.digest)? else {
-        return Ok(Err(Refusal::BlobUnknown { digest: name.digest }));
-    };
+pub fn renew(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Outcome, CommandError> {
+    let link = get(transaction, &name.repository, &name.digest)?.ok_or(Refusal::BlobUnknown { digest: name.digest })?;
     restart_grace(transaction, entry, &name.repository, &name.digest, link);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Deletes a blob from one repository on a client's request, without a grace period. Other repositories keep it.
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Outcome, CommandError> {
     match get(transaction, &name.repository, &name.digest)? {
-        None => Ok(Err(Refusal::BlobUnknown { digest: name.digest })),
-        Some(link) if link.references > 0 => Ok(Err(Refusal::BlobInUse { digest: name.digest })),
+        None => Err(Refusal::BlobUnknown { digest: name.digest }.into()),
+        Some(link) if link.references > 0 => Err(Refusal::BlobInUse { digest: name.digest }.into()),
         Some(_) => {
             remove(transaction, entry, &name.repository, &name.digest)?;
-            Ok(Ok(Outcome::Done))
+            Ok(Outcome::Done)
         }
     }
 }

@@ -8,14 +8,14 @@ use super::gates;
 use super::gates::admissions::{self, Admission};
 use super::queue::{self, Item};
 use super::{
-    Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories, retention, scans,
-    settings, tags,
+    CommandError, Entry, blobs, deleted, events, links, mirrors, pulls, referrers, replications, repositories,
+    retention, scans, settings, tags,
 };
 use crate::db::keys;
 use crate::db::records::{
     Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_keys, try_scan_prefix,
 };
-use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal, Reply};
+use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -77,10 +77,10 @@ pub fn digests_in(
 const MAX_REPORTED_PARTS: usize = 32;
 
 /// Refuses a manifest with parts that are missing in the repository, or whose size differs from their descriptor.
-fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<Result<(), Refusal>, RecordsError> {
+fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<(), CommandError> {
     let mut missing = Vec::new();
     let differs = |part: &ManifestPart, actual: u64| {
-        Err(Refusal::SizeMismatch { digest: part.digest, claimed: part.size, actual })
+        CommandError::Refused(Refusal::SizeMismatch { digest: part.digest, claimed: part.size, actual })
     };
     let blobs = put.blobs.iter().map(|part| (part, put.sparse));
     for (part, may_lack) in blobs.chain(put.foreign.iter().map(|part| (part, true))) {
@@ -91,45 +91,41 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<Result<(), Re
         } else if let Some(blob) = blobs::get(records, &part.digest)?
             && blob.size != part.size
         {
-            return Ok(differs(part, blob.size));
+            return Err(differs(part, blob.size));
         }
     }
     for part in &put.children {
         match get(records, &put.repository, &part.digest)? {
             None if !put.sparse => missing.push(part.digest),
-            Some(child) if child.size != part.size => return Ok(differs(part, child.size)),
+            Some(child) if child.size != part.size => return Err(differs(part, child.size)),
             None | Some(_) => {}
         }
     }
     // The refusal is stored with the replies to recent requests, and a manifest may list tens of thousands of parts.
     missing.truncate(MAX_REPORTED_PARTS);
-    Ok(if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }) })
+    if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
 }
 
-pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<Reply, RecordsError> {
+pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<Outcome, CommandError> {
     let name = &put.repository;
-    if let Some(tag) = put.tags.first()
-        && let Err(refusal) = tags::check(transaction, name, tag, put.condition.as_ref())?
-    {
-        return Ok(Err(refusal));
+    if let Some(tag) = put.tags.first() {
+        tags::check(transaction, name, tag, put.condition.as_ref())??;
     }
     let before = get(transaction, name, &put.digest)?;
     if let Some(stored) = &before
         && stored.media_type != put.media_type
     {
-        return Ok(Err(Refusal::MediaTypeMismatch { stored: stored.media_type.clone() }));
+        return Err(Refusal::MediaTypeMismatch { stored: stored.media_type.clone() }.into());
     }
     if before.is_none() {
-        if let Err(refusal) = check_parts(transaction, put)? {
-            return Ok(Err(refusal));
-        }
+        check_parts(transaction, put)?;
         add(transaction, entry, put)?;
     }
     for tag in &put.tags {
         tags::set(transaction, entry, name, tag, &put.digest)?;
     }
     schedule_untagged_expiry(transaction, entry, name, &put.digest)?;
-    Ok(Ok(Outcome::Manifest { existed: before.is_some() }))
+    Ok(Outcome::Manifest { existed: before.is_some() })
 }
 
 /// Adds a manifest that the repository lacks, whatever parts it has.
@@ -243,20 +239,21 @@ pub fn delete(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     delete: &DeleteManifest,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let (name, digest) = (&delete.repository, &delete.digest);
     if get(transaction, name, digest)?.is_none() {
         let has_repository = repositories::exists(transaction, name)?;
-        return Ok(Err(if has_repository { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown }));
+        let refusal = if has_repository { Refusal::ManifestUnknown } else { Refusal::RepositoryUnknown };
+        return Err(refusal.into());
     }
     if let Some(parent) = parent(transaction, name, digest)? {
-        return Ok(Err(Refusal::ManifestInUse { parent }));
+        return Err(Refusal::ManifestInUse { parent }.into());
     }
     if tags::tags_of(transaction, name, digest, MAX_TAGS_PER_DELETION + 1)?.len() > MAX_TAGS_PER_DELETION {
-        return Ok(Err(Refusal::TooManyTags { most: MAX_TAGS_PER_DELETION as u32 }));
+        return Err(Refusal::TooManyTags { most: MAX_TAGS_PER_DELETION as u32 }.into());
     }
     remove(transaction, entry, name, digest, entry.time.after(entry.gc.untagged.unwrap_or_default()))?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Removes a manifest with its tags and releases its blobs and children. Within the undo window, it can be restored. Its referrers are

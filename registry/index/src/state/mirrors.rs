@@ -14,9 +14,9 @@ pub mod restore;
 pub mod restrictions;
 pub mod usage;
 
-use super::Entry;
-use crate::db::records::{RecordsError, Transaction};
-use roadstead_protocol::command::Reply;
+use super::{CommandError, Entry};
+use crate::db::records::Transaction;
+use roadstead_protocol::command::Outcome;
 use roadstead_protocol::mirror::{MirrorCommand, split_mirror};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -61,7 +61,7 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &MirrorCommand,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     match command {
         MirrorCommand::PutManifest(fetched) => fetched::put(transaction, entry, fetched),
         MirrorCommand::CheckTag(check) => fetched::check_tag(transaction, entry, check),

@@ -13,6 +13,7 @@ pub mod blobs;
 mod browse;
 mod cache_traffic;
 mod change_queries;
+mod command_error;
 mod dedup;
 mod deleted;
 mod deleted_parts;
@@ -57,11 +58,12 @@ mod uses;
 mod webhooks;
 
 use crate::db::records::{Records, RecordsError, Transaction};
+use command_error::{CommandError, catch_refusal};
 use dedup::RequestStatus;
 pub use settings::{FIRST_EPOCH, cluster, draft, level};
 
 use roadstead_protocol::access::caller::Caller;
-use roadstead_protocol::command::{Command, GcSettings, Proposal, Refusal, Reply};
+use roadstead_protocol::command::{Command, GcSettings, Outcome, Proposal, Refusal, Reply};
 use roadstead_protocol::gate::GateDecision;
 use roadstead_protocol::query::Cluster;
 use roadstead_types::repository_name::RepositoryName;
@@ -110,7 +112,7 @@ pub fn apply(transaction: &mut Transaction<'_>, position: u64, proposal: &Propos
     let gc = settings::gc(transaction)?;
     let level = settings::level(transaction)?;
     let entry = Entry { who: proposal.who.as_deref(), ..Entry::new(position, clock.time, &gc, level) };
-    let mut reply = dispatch(transaction, &entry, &proposal.command)?;
+    let mut reply = catch_refusal(dispatch(transaction, &entry, &proposal.command))?;
     if let Some(refusal) = transaction.take_refusal() {
         reply = reply.and(Err(refusal));
     }
@@ -166,22 +168,22 @@ pub fn begin_restored_epoch(
     others.into_iter().chain(own).try_for_each(|backup| backups::adopt(transaction, backup))
 }
 
-fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Command) -> Result<Reply, RecordsError> {
+fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Command) -> Result<Outcome, CommandError> {
     let now = entry.time;
     if let Command::Bootstrap(bootstrap) = command {
         return settings::bootstrap(transaction, entry, bootstrap);
     }
     if !settings::is_bootstrapped(transaction)? {
-        return Ok(Err(Refusal::NotBootstrapped));
+        return Err(Refusal::NotBootstrapped.into());
     }
     let needed = command.traits().level;
     if needed > entry.level {
-        return Ok(Err(Refusal::LevelNotInForce { needed, in_force: entry.level }));
+        return Err(Refusal::LevelNotInForce { needed, in_force: entry.level }.into());
     }
     if let Some(repository) = pushed_repository(command)
         && let Some(refusal) = push_refusal(transaction, entry, repository)?
     {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
     match command {
         Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, entry, bootstrap),
@@ -207,7 +209,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::OnBehalf(on_behalf) => {
             match access::guard::authorize_command(transaction, &on_behalf.caller, &on_behalf.command)? {
                 Ok(command) => dispatch(transaction, &Entry { caller: Some(&on_behalf.caller), ..*entry }, &command),
-                Err(denial) => Ok(Err(Refusal::Forbidden { denial })),
+                Err(denial) => Err(Refusal::Forbidden { denial }.into()),
             }
         }
         Command::MoveTags(moves) => tag_moves::apply(transaction, entry, moves),

@@ -4,10 +4,10 @@ use super::access::invalid;
 use super::query::Query;
 use super::retention;
 use super::retention::evaluation::Evaluator;
-use super::{repositories, tags};
+use super::{CommandError, repositories, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::notes::{Deprecation, GetNotes, MAX_DEPRECATION_BYTES, MAX_DESCRIPTION_BYTES, Notes};
 use roadstead_protocol::retention::{Newest, Notice};
 use roadstead_types::reference::Tag;
@@ -32,28 +32,24 @@ fn deprecations(records: &dyn Records, name: &RepositoryName) -> Result<Vec<Depr
 }
 
 /// Refuses a note that is too long, or new for a repository that does not exist.
-fn refusal(
-    records: &dyn Records,
-    name: &RepositoryName,
-    text: &str,
-    most: usize,
-) -> Result<Option<Reply>, RecordsError> {
+fn check(records: &dyn Records, name: &RepositoryName, text: &str, most: usize) -> Result<(), CommandError> {
     if text.len() > most {
-        return Ok(Some(invalid(format!("this note can have at most {most} bytes"))));
+        return Err(invalid(format!("this note can have at most {most} bytes")));
     }
-    Ok((!text.is_empty() && !repositories::exists(records, name)?).then_some(Err(Refusal::RepositoryUnknown)))
+    if !text.is_empty() && !repositories::exists(records, name)? {
+        return Err(Refusal::RepositoryUnknown.into());
+    }
+    Ok(())
 }
 
-pub fn describe(transaction: &mut Transaction<'_>, name: &RepositoryName, text: &str) -> Result<Reply, RecordsError> {
-    if let Some(refused) = refusal(transaction, name, text, MAX_DESCRIPTION_BYTES)? {
-        return Ok(refused);
-    }
+pub fn describe(transaction: &mut Transaction<'_>, name: &RepositoryName, text: &str) -> Result<Outcome, CommandError> {
+    check(transaction, name, text, MAX_DESCRIPTION_BYTES)?;
     if text.is_empty() {
         transaction.remove_existing(Table::Notes, &key(DESCRIPTION_KIND, name))?;
     } else {
         transaction.save(Table::Notes, &key(DESCRIPTION_KIND, name), &text);
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn deprecate(
@@ -61,15 +57,13 @@ pub fn deprecate(
     name: &RepositoryName,
     tags: &str,
     text: &str,
-) -> Result<Reply, RecordsError> {
-    if let Some(refused) = refusal(transaction, name, text, MAX_DEPRECATION_BYTES)? {
-        return Ok(refused);
-    }
+) -> Result<Outcome, CommandError> {
+    check(transaction, name, text, MAX_DEPRECATION_BYTES)?;
     let mut all = deprecations(transaction, name)?;
     all.retain(|known| known.tags != tags);
     all.extend((!text.is_empty()).then(|| Deprecation { tags: tags.to_owned(), text: text.to_owned() }));
     if all.len() > MAX_DEPRECATIONS {
-        return Ok(invalid(format!(
+        return Err(invalid(format!(
             "a repository can have at most {MAX_DEPRECATIONS} deprecations; use a pattern such as 1.*"
         )));
     }
@@ -78,7 +72,7 @@ pub fn deprecate(
     } else {
         transaction.save(Table::Notes, &key(DEPRECATIONS_KIND, name), &all);
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// What a client is told with a manifest. `tag` is absent for a pull by digest.

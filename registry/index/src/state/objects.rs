@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::backups::ObjectHolds;
-use super::{Entry, queue, settings};
+use super::{CommandError, Entry, queue, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{CloseDay, ForgetObjects, Outcome, Refusal, Reply, UploadId};
+use roadstead_protocol::command::{CloseDay, ForgetObjects, Outcome, Refusal, UploadId};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -79,13 +79,13 @@ pub fn keys(segments: &[Segment]) -> impl Iterator<Item = &ObjectKey> {
 }
 
 /// Refuses a new object whose day is closed. The search for orphans may have listed that day already, and would delete the object.
-pub fn check_new(transaction: &Transaction<'_>, segment: &Segment) -> Result<Result<(), Refusal>, RecordsError> {
-    let Some(key) = key_of(segment) else { return Ok(Ok(())) };
+pub fn check_new(transaction: &Transaction<'_>, segment: &Segment) -> Result<(), CommandError> {
+    let Some(key) = key_of(segment) else { return Ok(()) };
     let closed = settings::clock(transaction)?.closed_day;
-    Ok(match key.day() {
+    match key.day() {
         Some(day) if day > closed => Ok(()),
-        day => Err(Refusal::DayClosed { day: day.unwrap_or_default() }),
-    })
+        day => Err(Refusal::DayClosed { day: day.unwrap_or_default() }.into()),
+    }
 }
 
 /// Whether a blob or an upload has the object.
@@ -159,7 +159,7 @@ pub fn condemn_as(
 }
 
 /// Removes the records of objects that the reclaimer has deleted. A record of an object in use stays.
-pub fn forget(transaction: &mut Transaction<'_>, forget: &ForgetObjects) -> Result<Reply, RecordsError> {
+pub fn forget(transaction: &mut Transaction<'_>, forget: &ForgetObjects) -> Result<Outcome, CommandError> {
     for key in &forget.keys {
         if let Some(Object::Condemned { due, .. }) = load(transaction, Table::Objects, key.0.as_bytes())? {
             transaction.remove(Table::Objects, key.0.as_bytes());
@@ -170,13 +170,13 @@ pub fn forget(transaction: &mut Transaction<'_>, forget: &ForgetObjects) -> Resu
     let mut clock = settings::clock(transaction)?;
     clock.forgotten_until = queue::next_condemned(transaction)?.map_or(clock.time, |head| head.min(clock.time));
     settings::save_clock(transaction, &clock);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Closes a day and all days before it.
-pub fn close_day(transaction: &mut Transaction<'_>, close: &CloseDay) -> Result<Reply, RecordsError> {
+pub fn close_day(transaction: &mut Transaction<'_>, close: &CloseDay) -> Result<Outcome, CommandError> {
     let mut clock = settings::clock(transaction)?;
     clock.closed_day = clock.closed_day.max(close.day);
     settings::save_clock(transaction, &clock);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

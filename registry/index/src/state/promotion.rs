@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use super::access::guard;
 use super::query::Query;
-use super::{Entry, images, tag_moves};
+use super::{CommandError, Entry, catch_refusal, images, tag_moves};
 use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::changes::{CheckPromotion, Promote};
-use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_types::reference::Tag;
 
 /// The cause of the events of what comes with a promoted tag: its manifests, and the tags of their attachments. An undo leaves them.
 pub const CAUSE: &str = "promotion";
 
-pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Promote) -> Result<Reply, RecordsError> {
+pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Promote) -> Result<Outcome, CommandError> {
     let Promote { mounts, moves } = promote;
     let (mut moved, mut wanted) = (BTreeSet::new(), BTreeSet::new());
     for tag_move in &moves.moves {
@@ -32,18 +32,16 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Pro
         // An entry changes a tag once, and its moves take precedence.
         let is_moved = |tag: &Tag| moves.moves.iter().any(|one| one.repository == mount.repository && one.tag == *tag);
         match images::mount_except(transaction, &mounting, mount, &is_moved)? {
-            Ok(Outcome::Changed(mounted)) => manifests += mounted.manifests,
-            refused => return Ok(refused),
+            Outcome::Changed(mounted) => manifests += mounted.manifests,
+            other => return Ok(other),
         }
-        if let Err(refusal) = images::check_size(transaction) {
-            return Ok(Err(refusal));
-        }
+        images::check_size(transaction)?;
     }
-    let mut reply = tag_moves::apply(transaction, entry, moves)?;
-    if let Ok(Outcome::Changed(changed)) = &mut reply {
+    let mut outcome = tag_moves::apply(transaction, entry, moves)?;
+    if let Outcome::Changed(changed) = &mut outcome {
         changed.manifests += manifests;
     }
-    Ok(reply)
+    Ok(outcome)
 }
 
 /// Applies a promotion to a transaction that is never written.
@@ -59,7 +57,7 @@ impl Query for CheckPromotion {
             return Ok(Err(Refusal::Forbidden { denial }));
         }
         super::trial(records, |transaction, entry| {
-            let reply = apply(transaction, entry, &self.promote)?;
+            let reply = catch_refusal(apply(transaction, entry, &self.promote))?;
             Ok(reply.and(transaction.take_refusal().map_or(Ok(()), Err)))
         })
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::Entry;
+use super::{CommandError, Entry};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::uses::{MAX_RECORDED_PULLS, PULL_RESOLUTION_MS, RecordPulls};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -52,9 +52,9 @@ pub fn record(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     pulls: &RecordPulls,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if pulls.manifests.len() > MAX_RECORDED_PULLS {
-        return Ok(Err(Refusal::TooManyChanges { what: "pulls".into(), most: MAX_RECORDED_PULLS as u64 }));
+        return Err(Refusal::TooManyChanges { what: "pulls".into(), most: MAX_RECORDED_PULLS as u64 }.into());
     }
     let is_due =
         |last: Option<Time>| last.is_none_or(|last| last.0 / PULL_RESOLUTION_MS < entry.time.0 / PULL_RESOLUTION_MS);
@@ -73,7 +73,7 @@ pub fn record(
             transaction.save(Table::Pulls, &readers_key(name, digest), &all);
         }
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Forgets the pulls of a manifest that is permanently gone.

@@ -8,14 +8,14 @@ use super::access::invalid;
 use super::access::{authors, delegation};
 use super::query::Query;
 use super::retention::{self, deletions, knowledge};
-use super::{Entry, cache_traffic, notes, replications, settings, statistics, stored, webhooks};
+use super::{CommandError, Entry, cache_traffic, notes, replications, settings, statistics, stored, webhooks};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::access::unknown_names::is_account_name;
-use roadstead_protocol::command::Reply;
+use roadstead_protocol::command::Outcome;
 use roadstead_protocol::resource::{ResourceChange, StoredResource, is_stored_name};
 use roadstead_protocol::worker::{GetRevisions, Revisions, WorkerCommand};
 
@@ -52,14 +52,14 @@ pub fn change(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     change: &ResourceChange,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let is_put = matches!(change, ResourceChange::PutRetention { .. } | ResourceChange::PutWebhook { .. });
     if is_put && !change.subject().is_some_and(|name| is_account_name(name)) {
-        return Ok(invalid("this cannot be the name of a retention or a webhook"));
+        return Err(invalid("this cannot be the name of a retention or a webhook"));
     }
     let most = super::gates::max_bytes(entry, change).unwrap_or(MAX_DEFINITION_BYTES);
     if encode(change).len() > most {
-        return Ok(invalid(format!("a definition can have at most {most} bytes")));
+        return Err(invalid(format!("a definition can have at most {most} bytes")));
     }
     match change {
         ResourceChange::PutRetention { name, retention } => retention::put(transaction, entry, name, retention),
@@ -84,14 +84,14 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &WorkerCommand,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     match command {
         WorkerCommand::ApplyRetention(apply) => deletions::apply(transaction, entry, apply),
         WorkerCommand::SetExceededLimit { repository, revision, exceeded_limit } => {
             retention::set_exceeded_limit(transaction, repository, *revision, exceeded_limit.as_ref())
         }
         WorkerCommand::ResumeImageUsage => knowledge::resume(transaction, entry.time),
-        WorkerCommand::RecordUseGap { until } => knowledge::record_gap(transaction, entry.time.min(*until)),
+        WorkerCommand::RecordUseGap { until } => Ok(knowledge::record_gap(transaction, entry.time.min(*until))?),
         WorkerCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
         WorkerCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
         WorkerCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),

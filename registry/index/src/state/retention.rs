@@ -18,14 +18,14 @@ use super::access::guard::bounds;
 use super::access::{delegation, invalid};
 use super::queries::parse_key_text;
 use super::resources::Summary;
-use super::{Entry, replications, repositories};
+use super::{CommandError, Entry, replications, repositories};
 use crate::db::keys;
 use crate::db::records::{
     Records, RecordsError, Table, Transaction, encode, load, scan_named, scan_prefix, scan_prefix_decoded,
 };
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::pattern::matches_any;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::retention::{Allowance, ExceededLimit, Mode, Retention, Rules};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -101,7 +101,7 @@ fn record_change(
     entry: &Entry<'_>,
     name: &str,
     value: &[u8],
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     Summary::update(transaction, |summary| {
         let mut sum = ContentHash::default();
         for part in [&summary.retention_sum, name.as_bytes(), value] {
@@ -109,7 +109,7 @@ fn record_change(
         }
         (summary.retentions, summary.retention_sum) = (entry.position, Bytes::copy_from_slice(&sum.finish()));
     })?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn put(
@@ -117,22 +117,22 @@ pub fn put(
     entry: &Entry<'_>,
     name: &str,
     retention: &Retention,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if retention.needs_report() && !usage::has_own_report(transaction, entry.time)? {
-        return Ok(Err(Refusal::RunningUnknown));
+        return Err(Refusal::RunningUnknown.into());
     }
     let is_new = get(transaction, name)?.is_none();
     if is_new && scan_prefix(transaction, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.len() >= MAX_RETENTIONS {
-        return Ok(invalid(format!("there can be at most {MAX_RETENTIONS} retentions")));
+        return Err(invalid(format!("there can be at most {MAX_RETENTIONS} retentions")));
     }
     let value = encode(retention);
     transaction.put(Table::Retention, &key(DEFINITION_KIND, name), value.clone());
     record_change(transaction, entry, name, &value)
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Outcome, CommandError> {
     if get(transaction, name)?.is_none() {
-        return Ok(Err(Refusal::RetentionUnknown { name: name.to_owned() }));
+        return Err(Refusal::RetentionUnknown { name: name.to_owned() }.into());
     }
     transaction.remove(Table::Retention, &key(DEFINITION_KIND, name));
     record_change(transaction, entry, name, &[])
@@ -155,9 +155,9 @@ pub fn set_exceeded_limit(
     name: &RepositoryName,
     revision: u64,
     exceeded_limit: Option<&ExceededLimit>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if Summary::load(transaction)?.retentions != revision || !repositories::exists(transaction, name)? {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     match exceeded_limit {
         Some(exceeded_limit) => {
@@ -165,7 +165,7 @@ pub fn set_exceeded_limit(
         }
         None => transaction.remove_existing(Table::Retention, &key(EXCEEDED_LIMIT_KIND, name.as_str()))?,
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn confirm(
@@ -173,9 +173,9 @@ pub fn confirm(
     entry: &Entry<'_>,
     name: &str,
     only: Option<&RepositoryName>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if get(transaction, name)?.is_none() {
-        return Ok(Err(Refusal::RetentionUnknown { name: name.to_owned() }));
+        return Err(Refusal::RetentionUnknown { name: name.to_owned() }.into());
     }
     for (repository, exceeded_limit) in exceeded_limits(transaction)? {
         if exceeded_limit.by == name && only.is_none_or(|only| *only == repository) {
@@ -189,7 +189,7 @@ pub fn confirm(
         }
     }
     Summary::update(transaction, |summary| summary.retentions = entry.position)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn state(records: &dyn Records, name: &RepositoryName) -> Result<Option<RepositoryState>, RecordsError> {

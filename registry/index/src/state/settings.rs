@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Entry;
+use super::{CommandError, Entry};
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 #[cfg(feature = "next-level")]
 use roadstead_protocol::command::UpgradeProbe;
-use roadstead_protocol::command::{Bootstrap, GcSettings, Outcome, RaiseLevel, Refusal, Reply};
+use roadstead_protocol::command::{Bootstrap, GcSettings, Outcome, RaiseLevel, Refusal};
 use roadstead_protocol::feature_level::{
     self, CHANGES_LEVEL, FIRST_LEVEL, RELEASE_0_3_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
@@ -116,14 +116,14 @@ pub fn bootstrap(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     bootstrap: &Bootstrap,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if let Some(known) = cluster(transaction)? {
         let same = known.id == bootstrap.cluster && known.epoch == bootstrap.epoch;
-        return Ok(if same {
+        return if same {
             Ok(Outcome::Done)
         } else {
-            Err(Refusal::OtherCluster { cluster: known.id, epoch: known.epoch })
-        });
+            Err(Refusal::OtherCluster { cluster: known.id, epoch: known.epoch }.into())
+        };
     }
     let new = Cluster {
         id: bootstrap.cluster.clone(),
@@ -133,7 +133,7 @@ pub fn bootstrap(
         claim: None,
     };
     transaction.save(Table::Settings, CLUSTER_KEY, &new);
-    bootstrap.level.map_or(Ok(Ok(Outcome::Done)), |level| raise_level(transaction, entry, &RaiseLevel { level }))
+    bootstrap.level.map_or(Ok(Outcome::Done), |level| raise_level(transaction, entry, &RaiseLevel { level }))
 }
 
 /// Starts a new epoch of the cluster, after a restore.
@@ -147,7 +147,7 @@ pub fn raise_level(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     raise: &RaiseLevel,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if raise.level > entry.level {
         transaction.save(Table::Settings, LEVEL_KEY, &raise.level);
         if let Some(draft) = feature_level::draft_of(raise.level) {
@@ -172,22 +172,25 @@ pub fn raise_level(
         super::statistics::begin(transaction, entry.time);
         super::replications::record_restore(transaction)?;
     }
-    Ok(Ok(Outcome::Done))
-}
-
-#[cfg(feature = "next-level")]
-#[allow(clippy::unnecessary_wraps)] // every command returns a reply
-pub fn upgrade_probe(transaction: &mut Transaction<'_>, note: &UpgradeProbe) -> Reply {
-    transaction.save(Table::Settings, b"note", &note.text);
     Ok(Outcome::Done)
 }
 
+#[cfg(feature = "next-level")]
+pub fn upgrade_probe(transaction: &mut Transaction<'_>, note: &UpgradeProbe) -> Outcome {
+    transaction.save(Table::Settings, b"note", &note.text);
+    Outcome::Done
+}
+
 /// Puts a policy in force. Turning on the removal of untagged manifests or changing their age starts a sweep.
-pub fn set_gc_settings(transaction: &mut Transaction<'_>, now: Time, new: &GcSettings) -> Result<Reply, RecordsError> {
+pub fn set_gc_settings(
+    transaction: &mut Transaction<'_>,
+    now: Time,
+    new: &GcSettings,
+) -> Result<Outcome, CommandError> {
     let before = gc(transaction)?;
     transaction.save(Table::Settings, POLICY_KEY, new);
     if new.untagged.is_some() && new.untagged != before.untagged {
         super::queue::push(transaction, now, &super::queue::Item::Sweep { after: Bytes::new() });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

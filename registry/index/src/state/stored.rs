@@ -3,11 +3,11 @@
 use super::access::invalid;
 use super::query::Query;
 use super::resources::Summary;
-use super::{Entry, deliveries, gates, settings};
+use super::{CommandError, Entry, deliveries, gates, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::unknown_names::is_account_name;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::gate::Rule;
@@ -49,18 +49,18 @@ pub fn put(
     name: &str,
     resource: &StoredResource,
     expected: Option<u64>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let Some((kind, _)) = name.split_once('/').filter(|(_, own)| is_account_name(own)) else {
-        return Ok(invalid("this cannot be the name of a resource"));
+        return Err(invalid("this cannot be the name of a resource"));
     };
     let before = get(transaction, name)?;
     let (revision, failures) = before.as_ref().map_or((0, 0), |before| (before.revision, before.failures));
     if expected.is_some_and(|expected| expected != revision) {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     let limit = limit(resource, entry.level);
     if before.is_none() && count(transaction, kind, 1)? > limit {
-        return Ok(invalid(format!("there can be at most {limit} {kind}")));
+        return Err(invalid(format!("there can be at most {limit} {kind}")));
     }
     let rule = before.as_ref().and_then(|before| before.resource.rule.as_ref());
     gates::replace_rule(transaction, entry, name, [rule, resource.rule.as_ref()])?;
@@ -70,21 +70,21 @@ pub fn put(
     let record = StoredRecord { resource: resource.clone(), revision: entry.position, state, failures, level };
     transaction.save(Table::Resources, &deliveries::key(name), &record);
     Summary::update(transaction, |summary| summary.stored = Some(entry.position))?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
-    let Some((before, (kind, _))) = get(transaction, name)?.zip(name.split_once('/')) else {
-        return Ok(Err(Refusal::ResourceUnknown { name: name.to_owned() }));
-    };
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Outcome, CommandError> {
+    let (before, (kind, _)) = get(transaction, name)?
+        .zip(name.split_once('/'))
+        .ok_or_else(|| Refusal::ResourceUnknown { name: name.to_owned() })?;
     count(transaction, kind, -1)?;
     gates::replace_rule(transaction, entry, name, [before.resource.rule.as_ref(), None])?;
     deliveries::remove(transaction, name)?;
     Summary::update(transaction, |summary| summary.stored = Some(entry.position))?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) -> Result<Reply, RecordsError> {
+pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) -> Result<Outcome, CommandError> {
     let record = get(transaction, &deliveries.name)?;
     deliveries::record(transaction, deliveries, record, |it| (it.revision, &mut it.state, &mut it.failures))
 }

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{Entry, deleted, deleted_parts, images, manifests, mirrors, tag_history, tags};
+use super::{CommandError, Entry, deleted, deleted_parts, images, manifests, mirrors, tag_history, tags};
 use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES, MoveTags, SkipReason, Skipped, TagMove};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
-pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, moves: &MoveTags) -> Result<Reply, RecordsError> {
+pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, moves: &MoveTags) -> Result<Outcome, CommandError> {
     if moves.moves.len() > MAX_TAG_MOVES {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }.into());
     }
     let entry = Entry { cause: moves.cause.as_deref(), ..*entry };
     let mut changed = Changed { position: entry.position, ..Changed::default() };
@@ -30,20 +30,19 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, moves: &MoveT
             Ok(restored) => {
                 changed.tags += 1;
                 changed.manifests += restored;
-                if let Err(refusal) = images::check_size(transaction) {
-                    return Ok(Err(refusal));
-                }
+                images::check_size(transaction)?;
             }
             Err(reason) => {
                 let skipped = Skipped { repository: repository.clone(), tag: Some(tag.clone()), digest: *to, reason };
                 if !moves.partial {
-                    return Ok(Err(Refusal::ChangeFailed { skipped: Box::new(skipped) }));
+                    return Err(Refusal::ChangeFailed { skipped: Box::new(skipped) }.into());
                 }
                 changed.skip(skipped);
             }
         }
     }
-    Ok(mover.finish(transaction, &entry, &mut changed)?.map(|()| Outcome::Changed(changed)))
+    mover.finish(transaction, &entry, &mut changed)?;
+    Ok(Outcome::Changed(changed))
 }
 
 /// Evaluates the conditions of a move.
@@ -117,7 +116,7 @@ impl TagMover {
         transaction: &mut Transaction<'_>,
         entry: &Entry<'_>,
         changed: &mut Changed,
-    ) -> Result<Result<(), Refusal>, RecordsError> {
+    ) -> Result<(), CommandError> {
         while let Some((name, tag, digest)) = self.attachments.pop() {
             if last_change(transaction, &name, &tag)? != Some(entry.position)
                 && let Ok(restored) = self.point(transaction, entry, &name, &tag, Some(&digest))?
@@ -125,10 +124,8 @@ impl TagMover {
                 changed.tags += 1;
                 changed.manifests += restored;
             }
-            if let Err(refusal) = images::check_size(transaction) {
-                return Ok(Err(refusal));
-            }
+            images::check_size(transaction)?;
         }
-        Ok(Ok(()))
+        Ok(())
     }
 }

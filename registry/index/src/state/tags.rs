@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::access::quotas;
 use super::gates::admissions;
 use super::queue::{self, Item};
-use super::{Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo};
+use super::{
+    CommandError, Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo,
+};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, has_prefix, load, try_scan_prefix};
-use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Condition, DeleteTag, Outcome, Refusal};
 use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RETENTION_LEVEL};
 use roadstead_protocol::mirror::TagCheck;
 use roadstead_protocol::retention::{Notice, PushOrder};
@@ -199,17 +201,20 @@ pub fn remove(
     tag_history::append(transaction, entry, name, tag, None, Some((*digest, before.and_then(|before| before.copied))))
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, delete: &DeleteTag) -> Result<Reply, RecordsError> {
-    if let Err(refusal) = check(transaction, &delete.repository, &delete.tag, delete.condition.as_ref())? {
-        return Ok(Err(refusal));
-    }
+pub fn delete(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    delete: &DeleteTag,
+) -> Result<Outcome, CommandError> {
+    check(transaction, &delete.repository, &delete.tag, delete.condition.as_ref())??;
     let Some(record) = get(transaction, &delete.repository, &delete.tag)? else {
         let has_repository = repositories::exists(transaction, &delete.repository)?;
-        return Ok(Err(if has_repository { Refusal::TagUnknown } else { Refusal::RepositoryUnknown }));
+        let refusal = if has_repository { Refusal::TagUnknown } else { Refusal::RepositoryUnknown };
+        return Err(refusal.into());
     };
     remove(transaction, entry, &delete.repository, &delete.tag, &record.digest)?;
     manifests::schedule_untagged_expiry(transaction, entry, &delete.repository, &record.digest)?;
-    Ok(Ok(Outcome::TagDeleted { digest: record.digest }))
+    Ok(Outcome::TagDeleted { digest: record.digest })
 }
 
 /// The tags of a repository, at most `limit`.

@@ -4,11 +4,11 @@
 use super::access::guard;
 use super::query::Query;
 use super::settings::{self, ClockRecord};
-use super::{Entry, deleted, events, images, manifests, promotion, tag_history, tag_moves};
+use super::{CommandError, Entry, deleted, events, images, manifests, promotion, tag_history, tag_moves};
 use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::changes::{Changed, CheckUndo, SkipReason, Skipped, Undo};
-use roadstead_protocol::command::{Command, Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -119,10 +119,10 @@ pub fn plan(records: &dyn Records, undo: &Undo) -> Result<Vec<Step>, RecordsErro
     Ok(manifests)
 }
 
-pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) -> Result<Reply, RecordsError> {
+pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) -> Result<Outcome, CommandError> {
     let steps = plan(transaction, undo)?;
     if steps.is_empty() {
-        return Ok(Err(Refusal::NothingToUndo { position: undo.position }));
+        return Err(Refusal::NothingToUndo { position: undo.position }.into());
     }
     let cause = format!("undo:{}", undo.position);
     let entry = Entry { cause: Some(&cause), ..*entry };
@@ -151,11 +151,10 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, undo: &Undo) 
             Ok(restored) => changed.manifests += restored,
             Err(reason) => changed.skip(Skipped { repository, tag, digest, reason }),
         }
-        if let Err(refusal) = images::check_size(transaction) {
-            return Ok(Err(refusal));
-        }
+        images::check_size(transaction)?;
     }
-    Ok(mover.finish(transaction, &entry, &mut changed)?.map(|()| Outcome::Changed(changed)))
+    mover.finish(transaction, &entry, &mut changed)?;
+    Ok(Outcome::Changed(changed))
 }
 
 /// Refuses an undo that the caller may not do, before it is submitted.

@@ -8,11 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::queue::{self, Item};
-use super::{Entry, settings};
+use super::{CommandError, Entry, settings};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
-use roadstead_protocol::command::{
-    CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, Reply, UploadId,
-};
+use roadstead_protocol::command::{CancelUpload, FinishedUpload, HashState, Outcome, RecordUpload, Refusal, UploadId};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 use roadstead_protocol::is_zero;
 use roadstead_types::digest::Digest;
@@ -97,17 +95,17 @@ pub fn get_unexpired(
     repository: &RepositoryName,
     id: &UploadId,
     expires: Time,
-) -> Result<Result<Option<Upload>, Refusal>, RecordsError> {
+) -> Result<Option<Upload>, CommandError> {
     let found = get(transaction, id)?;
     let expires = match &found {
         Some(upload) if settings::level(transaction)? >= SCALE_LEVEL => upload.expires,
         _ => expires,
     };
-    Ok(match found {
-        _ if expires <= now => Err(Refusal::UploadUnknown),
-        Some(upload) if upload.repository != *repository => Err(Refusal::UploadUnknown),
+    match found {
+        _ if expires <= now => Err(Refusal::UploadUnknown.into()),
+        Some(upload) if upload.repository != *repository => Err(Refusal::UploadUnknown.into()),
         found => Ok(found),
-    })
+    }
 }
 
 fn add(transaction: &mut Transaction<'_>, id: &UploadId, upload: &Upload) -> Result<(), RecordsError> {
@@ -116,22 +114,17 @@ fn add(transaction: &mut Transaction<'_>, id: &UploadId, upload: &Upload) -> Res
     settings::update_counts(transaction, |counts| counts.uploads += 1)
 }
 
-pub fn record(transaction: &mut Transaction<'_>, now: Time, record: &RecordUpload) -> Result<Reply, RecordsError> {
-    let row = match get_unexpired(transaction, now, &record.repository, &record.upload, record.expires)? {
-        Err(refusal) => return Ok(Err(refusal)),
-        Ok(row) => row,
-    };
+pub fn record(transaction: &mut Transaction<'_>, now: Time, record: &RecordUpload) -> Result<Outcome, CommandError> {
+    let row = get_unexpired(transaction, now, &record.repository, &record.upload, record.expires)?;
     let offset = match &row {
-        Some(upload) if upload.state != UploadState::Open => return Ok(Err(Refusal::UploadUnknown)),
+        Some(upload) if upload.state != UploadState::Open => return Err(Refusal::UploadUnknown.into()),
         Some(upload) => upload.offset,
         None => 0,
     };
     if offset != record.expected_offset {
-        return Ok(Err(Refusal::OffsetMismatch { offset }));
+        return Err(Refusal::OffsetMismatch { offset }.into());
     }
-    if let Err(refusal) = objects::check_new(transaction, &record.segment)? {
-        return Ok(Err(refusal));
-    }
+    objects::check_new(transaction, &record.segment)?;
     let new = row.is_none();
     let mut upload = row.unwrap_or_else(|| Upload::new(&record.repository, record.expires));
     if settings::level(transaction)? >= SCALE_LEVEL {
@@ -151,7 +144,7 @@ pub fn record(transaction: &mut Transaction<'_>, now: Time, record: &RecordUploa
     } else {
         save(transaction, &record.upload, &upload);
     }
-    Ok(Ok(Outcome::Upload { offset: upload.offset }))
+    Ok(Outcome::Upload { offset: upload.offset })
 }
 
 /// Removes the segments from an upload that is about to end, and returns them.
@@ -196,17 +189,14 @@ pub fn cancel(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     cancel: &CancelUpload,
-) -> Result<Reply, RecordsError> {
-    let row = match get_unexpired(transaction, entry.time, &cancel.repository, &cancel.upload, cancel.expires)? {
-        Err(refusal) => return Ok(Err(refusal)),
-        Ok(row) => row,
-    };
+) -> Result<Outcome, CommandError> {
+    let row = get_unexpired(transaction, entry.time, &cancel.repository, &cancel.upload, cancel.expires)?;
     let (offset, segments) = match row {
-        Some(upload) if upload.state != UploadState::Open => return Ok(Err(Refusal::UploadUnknown)),
+        Some(upload) if upload.state != UploadState::Open => return Err(Refusal::UploadUnknown.into()),
         Some(upload) if upload.recorded > 0 => {
             let mut canceled = Upload { hash: None, state: UploadState::Cancelled, ..upload };
             release_segments(transaction, entry, &cancel.upload, &mut canceled)?;
-            return Ok(Ok(Outcome::Done));
+            return Ok(Outcome::Done);
         }
         Some(upload) => (upload.offset, upload.segments),
         None => (0, Vec::new()),
@@ -214,7 +204,7 @@ pub fn cancel(
     objects::condemn(transaction, entry, &segments)?;
     let finished = FinishedUpload { upload: cancel.upload.clone(), expected_offset: offset, expires: cancel.expires };
     end(transaction, &cancel.repository, &finished, UploadState::Cancelled)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Condemns the objects of an upload that has expired or was canceled, a bounded number in each step, and removes its record when it

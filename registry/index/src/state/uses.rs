@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use super::access::authors;
 use super::access::guard::ResolvedCaller;
 use super::retention::knowledge::Silences;
-use super::{Entry, retention, scans};
+use super::{CommandError, Entry, retention, scans};
 use crate::db::keys;
 use crate::db::records::{
     Records, RecordsError, Table, Transaction, exists, has_prefix, load, scan_prefix, scan_prefix_decoded,
 };
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::changes::Changed;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::uses::{
     ForgetImageUsage, ImageUse, MAX_CLUSTERS, MAX_CLUSTERS_PER_ACCOUNT, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
@@ -116,7 +116,7 @@ fn check(report: &ReportImageUsage) -> Result<(), Refusal> {
 }
 
 /// The record of a cluster that reports for the first time, if there is room for it.
-fn new_cluster(records: &dyn Records, entry: &Entry<'_>) -> Result<Result<ClusterRecord, Refusal>, RecordsError> {
+fn new_cluster(records: &dyn Records, entry: &Entry<'_>) -> Result<ClusterRecord, CommandError> {
     let owner = entry.who.map(str::to_owned);
     let repository_admins: Vec<_> =
         authors::caller(records, entry)?.iter().flat_map(ResolvedCaller::repository_admins).collect();
@@ -131,32 +131,27 @@ fn new_cluster(records: &dyn Records, entry: &Entry<'_>) -> Result<Result<Cluste
         ("clusters of one repository administrator", delegated.count(), MAX_DELEGATED_CLUSTERS),
     ] {
         if count as u64 >= most {
-            return Ok(Err(if entry.level < RELEASE_0_3_LEVEL {
+            return Err(CommandError::Refused(if entry.level < RELEASE_0_3_LEVEL {
                 Refusal::TooManyChanges { what: what.into(), most }
             } else {
                 Refusal::AccessInvalid { reason: format!("at most {most} {what} can report; forget one that is gone") }
             }));
         }
     }
-    Ok(Ok(ClusterRecord { owner, repository_admins, ..ClusterRecord::default() }))
+    Ok(ClusterRecord { owner, repository_admins, ..ClusterRecord::default() })
 }
 
 pub fn report(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     report: &ReportImageUsage,
-) -> Result<Reply, RecordsError> {
-    if let Err(refusal) = check(report) {
-        return Ok(Err(refusal));
-    }
+) -> Result<Outcome, CommandError> {
+    check(report)?;
     let name = report.cluster.as_str();
     let mut cluster = match cluster(transaction, name)? {
         Some(cluster) if cluster.revision == report.revision => cluster,
-        None if report.revision == 0 => match new_cluster(transaction, entry)? {
-            Ok(cluster) => cluster,
-            Err(refusal) => return Ok(Err(refusal)),
-        },
-        _ => return Ok(Err(Refusal::Outdated)),
+        None if report.revision == 0 => new_cluster(transaction, entry)?,
+        _ => return Err(Refusal::Outdated.into()),
     };
     for image in &report.remove {
         let key = image_key(image, name);
@@ -178,7 +173,7 @@ pub fn report(
         transaction.save(Table::Uses, &key, used);
     }
     if cluster.images > MAX_USED_IMAGES {
-        return Ok(Err(Refusal::TooManyChanges { what: "images of a cluster".into(), most: MAX_USED_IMAGES }));
+        return Err(Refusal::TooManyChanges { what: "images of a cluster".into(), most: MAX_USED_IMAGES }.into());
     }
     // Log positions never repeat, even if a cluster is removed and reports again.
     cluster.revision = entry.position;
@@ -190,7 +185,7 @@ pub fn report(
         cluster.reported = Some(entry.time);
     }
     transaction.save(Table::Uses, &cluster_key(name), &cluster);
-    Ok(Ok(Outcome::Changed(Changed { position: entry.position, ..Changed::default() })))
+    Ok(Outcome::Changed(Changed { position: entry.position, ..Changed::default() }))
 }
 
 /// Removes the list of a cluster, a part of it with each entry.
@@ -198,11 +193,9 @@ pub fn forget(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     forget: &ForgetImageUsage,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let name = forget.cluster.as_str();
-    let Some(mut cluster) = cluster(transaction, name)? else {
-        return Ok(Err(Refusal::ClusterUnknown { name: name.to_owned() }));
-    };
+    let mut cluster = cluster(transaction, name)?.ok_or_else(|| Refusal::ClusterUnknown { name: name.to_owned() })?;
     let prefix = list_prefix(name);
     let listed = scan_prefix(transaction, Table::Uses, &prefix, FORGOTTEN_IMAGES)?;
     for (listed, _) in &listed {
@@ -219,5 +212,5 @@ pub fn forget(
     cluster.revision = entry.position;
     let more = cluster.images > 0;
     transaction.save_or_remove(Table::Uses, &cluster_key(name), more.then_some(&cluster));
-    Ok(Ok(Outcome::Changed(Changed { position: entry.position, more, ..Changed::default() })))
+    Ok(Outcome::Changed(Changed { position: entry.position, more, ..Changed::default() }))
 }

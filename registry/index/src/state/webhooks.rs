@@ -3,9 +3,9 @@
 use super::access::invalid;
 use super::query::Query;
 use super::resources::Summary;
-use super::{Entry, deliveries};
+use super::{CommandError, Entry, deliveries};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
 use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
 
@@ -15,8 +15,8 @@ pub fn get(records: &dyn Records, name: &str) -> Result<Option<WebhookRecord>, R
     load(records, Table::Webhooks, &deliveries::key(name))
 }
 
-fn unknown(name: &str) -> Reply {
-    Err(Refusal::WebhookUnknown { name: name.to_owned() })
+fn unknown(name: &str) -> CommandError {
+    Refusal::WebhookUnknown { name: name.to_owned() }.into()
 }
 
 /// Stores a change by a user, which enables the webhook and restarts its follower.
@@ -26,13 +26,13 @@ fn restart(
     name: &str,
     webhook: Webhook,
     before: Option<WebhookRecord>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let failures = before.as_ref().map_or(0, |before| before.failures);
     let state = deliveries::restarted(transaction, entry, before.map(|before| before.state))?;
     let record = WebhookRecord { webhook, revision: entry.position, state, failures };
     transaction.save(Table::Webhooks, &deliveries::key(name), &record);
     Summary::update(transaction, |summary| summary.webhooks = entry.position)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn put(
@@ -40,10 +40,10 @@ pub fn put(
     entry: &Entry<'_>,
     name: &str,
     webhook: &Webhook,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let before = get(transaction, name)?;
     if before.is_none() && ListWebhooks.answer(transaction)?.len() >= MAX_WEBHOOKS {
-        return Ok(invalid(format!("there can be at most {MAX_WEBHOOKS} webhooks")));
+        return Err(invalid(format!("there can be at most {MAX_WEBHOOKS} webhooks")));
     }
     restart(transaction, entry, name, webhook.clone(), before)
 }
@@ -53,12 +53,12 @@ pub fn resend(
     entry: &Entry<'_>,
     name: &str,
     resend: Resend,
-) -> Result<Reply, RecordsError> {
-    let Some(mut record) = get(transaction, name)? else { return Ok(unknown(name)) };
+) -> Result<Outcome, CommandError> {
+    let Some(mut record) = get(transaction, name)? else { return Err(unknown(name)) };
     if let Resend::One(cursor) = resend
         && !deliveries::has_failure(transaction, name, cursor)?
     {
-        return Ok(invalid(format!("the webhook {name} has no failure {cursor}")));
+        return Err(invalid(format!("the webhook {name} has no failure {cursor}")));
     }
     // An earlier request may not be done yet.
     record.state.resend =
@@ -66,16 +66,16 @@ pub fn resend(
     restart(transaction, entry, name, record.webhook.clone(), Some(record))
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Outcome, CommandError> {
     if get(transaction, name)?.is_none() {
-        return Ok(unknown(name));
+        return Err(unknown(name));
     }
     deliveries::remove(transaction, name)?;
     Summary::update(transaction, |summary| summary.webhooks = entry.position)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) -> Result<Reply, RecordsError> {
+pub fn record(transaction: &mut Transaction<'_>, deliveries: &RecordDeliveries) -> Result<Outcome, CommandError> {
     let record = get(transaction, &deliveries.name)?;
     deliveries::record(transaction, deliveries, record, |it| (it.revision, &mut it.state, &mut it.failures))
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::Entry;
+use super::super::{CommandError, Entry};
 use super::record_cache::RecordCache;
 use super::{invalid, is_account_name, limits, load_counters, save_counters, tokens};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
@@ -13,7 +13,7 @@ use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccountExpiry, AccountKind, PutAccount, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};
 use roadstead_protocol::access::secret::PasswordHash;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
 /// The most accounts, and the most grants of each.
@@ -81,17 +81,17 @@ fn replace(
     name: &str,
     before: Option<&Account>,
     after: Option<&Account>,
-) -> Result<Result<(), Refusal>, RecordsError> {
+) -> Result<(), CommandError> {
     let mut access = load_counters(transaction)?;
     let was = u64::from(before.is_some_and(Account::is_permanent_administrator));
     let is = u64::from(after.is_some_and(Account::is_permanent_administrator));
     let administrators = (access.administrators + is).saturating_sub(was);
     if was > is && administrators == 0 {
-        return Ok(Err(Refusal::LastAdministrator));
+        return Err(Refusal::LastAdministrator.into());
     }
     access.accounts = (access.accounts + u64::from(after.is_some())).saturating_sub(u64::from(before.is_some()));
     if access.accounts > MAX_ACCOUNTS {
-        return Ok(Err(Refusal::AccessInvalid { reason: format!("there are {MAX_ACCOUNTS} accounts already") }));
+        return Err(Refusal::AccessInvalid { reason: format!("there are {MAX_ACCOUNTS} accounts already") }.into());
     }
     if administrators > 0 {
         access.first = None;
@@ -99,22 +99,22 @@ fn replace(
     access.administrators = administrators;
     save_counters(transaction, &access);
     transaction.save_or_remove(Table::Accounts, name.as_bytes(), after);
-    Ok(Ok(()))
+    Ok(())
 }
 
-pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccount) -> Result<Reply, RecordsError> {
+pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccount) -> Result<Outcome, CommandError> {
     let most_groups = limits::in_force(transaction)?.groups;
     if let Some(reason) = problem(put, most_groups) {
-        return Ok(invalid(reason));
+        return Err(invalid(reason));
     }
     let before = get(transaction, &put.name)?;
     if let Some(account) = &before
         && (put.is_new || account.kind != put.kind)
     {
-        return Ok(Err(Refusal::AccountExists { name: put.name.clone(), kind: account.kind }));
+        return Err(Refusal::AccountExists { name: put.name.clone(), kind: account.kind }.into());
     }
     if before.is_none() && !put.is_new {
-        return Ok(Err(Refusal::AccountUnknown { name: put.name.clone() }));
+        return Err(Refusal::AccountUnknown { name: put.name.clone() }.into());
     }
     let mut account = before.clone().unwrap_or_else(|| new(put.kind, entry.time));
     account.description = put.description.clone().unwrap_or(account.description);
@@ -129,7 +129,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccoun
     account.grants = put.grants.clone().unwrap_or(account.grants);
     account.groups = put.groups.clone().map_or(account.groups, Groups::from);
     account.password = if before.is_none() { put.password.clone() } else { account.password };
-    Ok(replace(transaction, &put.name, before.as_ref(), Some(&account))?.map(|()| Outcome::Done))
+    replace(transaction, &put.name, before.as_ref(), Some(&account)).map(|()| Outcome::Done)
 }
 
 fn new(kind: AccountKind, created: Time) -> Account {
@@ -185,17 +185,13 @@ fn problem(put: &PutAccount, most_groups: usize) -> Option<String> {
     is_long.then(|| format!("a description has at most {MAX_DESCRIPTION_BYTES} bytes"))
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Reply, RecordsError> {
-    let Some(account) = get(transaction, name)? else {
-        return Ok(Err(Refusal::AccountUnknown { name: name.to_owned() }));
-    };
-    if let Err(refusal) = replace(transaction, name, Some(&account), None)? {
-        return Ok(Err(refusal));
-    }
+pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Outcome, CommandError> {
+    let account = get(transaction, name)?.ok_or_else(|| Refusal::AccountUnknown { name: name.to_owned() })?;
+    replace(transaction, name, Some(&account), None)?;
     for id in &account.tokens {
         tokens::remove(transaction, id);
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Changes an existing account. `change` must not affect the counters: whether the account is a usable administrator.
@@ -203,22 +199,18 @@ pub fn update(
     transaction: &mut Transaction<'_>,
     name: &str,
     change: impl FnOnce(&mut Account) -> Result<(), Refusal>,
-) -> Result<Reply, RecordsError> {
-    let Some(mut account) = get(transaction, name)? else {
-        return Ok(Err(Refusal::AccountUnknown { name: name.to_owned() }));
-    };
-    if let Err(refusal) = change(&mut account) {
-        return Ok(Err(refusal));
-    }
+) -> Result<Outcome, CommandError> {
+    let mut account = get(transaction, name)?.ok_or_else(|| Refusal::AccountUnknown { name: name.to_owned() })?;
+    change(&mut account)?;
     transaction.save(Table::Accounts, name.as_bytes(), &account);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn set_password(
     transaction: &mut Transaction<'_>,
     name: &str,
     password: Option<&PasswordHash>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     update(transaction, name, |account| {
         if account.kind == AccountKind::Robot {
             return Err(Refusal::AccessInvalid { reason: "a robot has tokens and no password".into() });
@@ -233,36 +225,30 @@ pub fn change_group(
     group: &str,
     add: &[String],
     remove: &[String],
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if !is_account_name(group) {
-        return Ok(invalid(format!("{group:?} cannot be the name of a group")));
+        return Err(invalid(format!("{group:?} cannot be the name of a group")));
     }
     if add.len() + remove.len() > MAX_MEMBERS {
-        return Ok(invalid(format!("at most {MAX_MEMBERS} accounts at once")));
+        return Err(invalid(format!("at most {MAX_MEMBERS} accounts at once")));
     }
     let most = limits::in_force(transaction)?.groups;
     for name in add {
-        let changed = update(transaction, name, |account| {
+        update(transaction, name, |account| {
             if account.groups.len() >= most && !account.groups.contains(group) {
                 return Err(Refusal::AccessInvalid { reason: format!("{name} is in {most} groups already") });
             }
             account.groups.insert(group.to_owned());
             Ok(())
         })?;
-        if changed.is_err() {
-            return Ok(changed);
-        }
     }
     for name in remove {
-        let changed = update(transaction, name, |account| {
+        update(transaction, name, |account| {
             account.groups.remove(group);
             Ok(())
         })?;
-        if changed.is_err() {
-            return Ok(changed);
-        }
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Creates the first administrator, if `hash` is that of the offered token.
@@ -272,13 +258,13 @@ pub fn take_first(
     hash: &Bytes,
     name: &str,
     password: &PasswordHash,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let known = load_counters(transaction)?;
     if known.administrators > 0 {
-        return Ok(Err(Refusal::AdministratorExists));
+        return Err(Refusal::AdministratorExists.into());
     }
     if !known.first.is_some_and(|(offered, expires)| offered == hash && entry.time < expires) {
-        return Ok(Err(Refusal::TokenUnknown));
+        return Err(Refusal::TokenUnknown.into());
     }
     let new = PutAccount {
         is_administrator: Some(true),

@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::{Entry, uses};
+use super::super::{CommandError, Entry, uses};
 use super::content_hash::ContentHash;
 use super::delegation::{self, Action};
 use super::guard::{self, ResolvedCaller};
@@ -16,7 +16,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_p
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccessChange, PutToken, SessionIdentity};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 
 /// The most objects of one repository administrator: a fifth of what a registry can have, and a hundredth of its accounts.
@@ -167,13 +167,14 @@ pub fn repository_admins_of_token(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     put: &PutToken,
-) -> Result<Result<Vec<u64>, Refusal>, RecordsError> {
+) -> Result<Vec<u64>, CommandError> {
     let repository_admins = match caller(transaction, entry)?.filter(|_| entry.level >= RELEASE_0_3_LEVEL) {
         Some(caller) if caller.check_owner(&put.account).is_ok() => caller.repository_admins().collect(),
         Some(_) => authorship(transaction, entry)?.repository_admins,
         None => Vec::new(),
     };
-    Ok(check_depth(&repository_admins).map(|()| repository_admins))
+    check_depth(&repository_admins)?;
+    Ok(repository_admins)
 }
 
 /// Records what a change means for authors. It runs before the change, which may end the credentials of its caller.
@@ -181,9 +182,9 @@ pub fn record(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     change: &AccessChange,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if entry.level < RELEASE_0_3_LEVEL {
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     if let AccessChange::DeleteAccount { name } = change
         && let Some(account) = accounts::get(transaction, name)?
@@ -205,14 +206,12 @@ pub fn record(
         Some((object, Action::Delete)) => forget(transaction, &object)?,
         Some((_, Action::Operate)) | None => {}
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectName) -> Result<Reply, RecordsError> {
+fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectName) -> Result<Outcome, CommandError> {
     let authorship = authorship(transaction, entry)?;
-    if let Err(refusal) = check_depth(&authorship.repository_admins) {
-        return Ok(Err(refusal));
-    }
+    check_depth(&authorship.repository_admins)?;
     let (most, what) = match object.kind {
         ObjectKind::Policy => (MAX_DELEGATED_POLICIES, "policies"),
         ObjectKind::Resource => (MAX_DELEGATED_RESOURCES, "resources"),
@@ -224,7 +223,7 @@ fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectN
         for id in &authorship.repository_admins {
             if objects(transaction, *id, Some(object.kind))?.len() >= most {
                 let subject = &get(transaction, *id)?.subject;
-                return Ok(invalid(format!(
+                return Err(invalid(format!(
                     "{subject} has {most} {what} already; delete one, or ask an administrator"
                 )));
             }
@@ -235,7 +234,7 @@ fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectN
         transaction.save(Table::Settings, &list_key(id, object), object);
     }
     transaction.save(Table::Settings, &object_key(object.kind, &object.name), &authorship);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 fn forget(transaction: &mut Transaction<'_>, object: &ObjectName) -> Result<(), RecordsError> {

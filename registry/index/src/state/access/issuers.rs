@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::Entry;
+use super::super::{CommandError, Entry};
 use super::invalid;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_keys, scan_named};
 use roadstead_protocol::access::issuer::{Issuer, is_issuer_name};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 
 /// The most issuers. Every process that serves clients caches all of them.
 const MAX_ISSUERS: usize = 32;
@@ -30,34 +30,34 @@ pub fn put(
     entry: &Entry<'_>,
     name: &str,
     issuer: &Issuer,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if !is_issuer_name(name) {
-        return Ok(invalid(format!(
+        return Err(invalid(format!(
             "{name:?} cannot be the name of an issuer: use 2 to 32 lowercase letters that are no other kind of subject"
         )));
     }
     let problems = issuer.problems();
     if !problems.is_empty() {
-        return Ok(invalid(problems.join("; ")));
+        return Err(invalid(problems.join("; ")));
     }
     let before: Option<IssuerRecord> = load(transaction, Table::Issuers, name.as_bytes())?;
     // Without a change, the version stays, so that tokens that were issued before remain valid.
     if before.as_ref().is_some_and(|before| before.issuer == *issuer) {
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     let names = scan_keys(transaction, Table::Issuers, (&[], &[]), usize::MAX)?;
     if names.iter().filter(|other| *other != name.as_bytes()).count() >= MAX_ISSUERS {
-        return Ok(invalid(format!("there may be {MAX_ISSUERS} issuers")));
+        return Err(invalid(format!("there may be {MAX_ISSUERS} issuers")));
     }
     let record = IssuerRecord { issuer: issuer.clone(), version: entry.position };
     transaction.save(Table::Issuers, name.as_bytes(), &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Outcome, CommandError> {
     if transaction.get(Table::Issuers, name.as_bytes())?.is_none() {
-        return Ok(Err(Refusal::IssuerUnknown { name: name.to_owned() }));
+        return Err(Refusal::IssuerUnknown { name: name.to_owned() }.into());
     }
     transaction.remove(Table::Issuers, name.as_bytes());
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -1,10 +1,10 @@
 //! The table of keys that sign bearer tokens. An old key is kept as long as tokens that it signed can be valid.
 
-use super::super::Entry;
+use super::super::{CommandError, Entry};
 use super::invalid;
 use crate::db::records::{Records, RecordsError, Table, Transaction, scan_prefix_decoded};
 use roadstead_protocol::access::messages::{RETIRED_KEY_RETENTION_MS, SigningKey};
-use roadstead_protocol::command::{Outcome, Reply};
+use roadstead_protocol::command::Outcome;
 
 /// The most keys.
 const MAX_SIGNING_KEYS: usize = 16;
@@ -25,14 +25,14 @@ pub fn put(
     entry: &Entry<'_>,
     key: &SigningKey,
     unless_younger: u64,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if key.id.is_empty() || key.id.len() > 64 || key.public.len() != 32 || key.private.len() > 256 {
-        return Ok(invalid("this is not a key that signs tokens"));
+        return Err(invalid("this is not a key that signs tokens"));
     }
     let known = all(transaction)?;
     // Another process has added a key in the meantime.
     if known.first().is_some_and(|newest| entry.time < newest.created.after(unless_younger)) {
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     let key = SigningKey { created: entry.time, ..key.clone() };
     transaction.save(Table::Keys, &record_key(&key), &key);
@@ -44,5 +44,5 @@ pub fn put(
         }
         next = old.created;
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

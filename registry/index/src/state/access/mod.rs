@@ -25,11 +25,11 @@ pub mod tokens;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, mirrors, resources};
+use super::{CommandError, Entry, mirrors, resources};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::unknown_names::is_account_name;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 use roadstead_protocol::is_zero;
@@ -77,22 +77,20 @@ const MAX_LOOKUP_NAME_BYTES: usize = 1024;
 ///
 /// The reply with its text is part of the state (see [`super::dedup`]), whose checksum members compare. So members of different
 /// versions must write the same text: changing it needs a new feature level.
-pub fn invalid(reason: impl Into<String>) -> Reply {
-    Err(Refusal::AccessInvalid { reason: reason.into() })
+pub fn invalid(reason: impl Into<String>) -> CommandError {
+    Refusal::AccessInvalid { reason: reason.into() }.into()
 }
 
 pub fn change(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     change: &AccessChange,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     // No valid name is longer, and the store limits the length of keys.
     if names(change).into_iter().any(|name| name.len() > MAX_LOOKUP_NAME_BYTES) {
-        return Ok(invalid(format!("a name has {MAX_LOOKUP_NAME_BYTES} bytes at most")));
+        return Err(invalid(format!("a name has {MAX_LOOKUP_NAME_BYTES} bytes at most")));
     }
-    if let Err(refusal) = authors::record(transaction, entry, change)? {
-        return Ok(Err(refusal));
-    }
+    authors::record(transaction, entry, change)?;
     managed_by::remove_deleted(transaction, entry, change)?;
     match change {
         AccessChange::PutAccount(put) => accounts::put(transaction, entry, put),
@@ -111,7 +109,7 @@ pub fn change(
         AccessChange::DeleteQuota { name } => quotas::delete(transaction, entry, name),
         AccessChange::PutIssuer { name, issuer } => issuers::put(transaction, entry, name, issuer),
         AccessChange::DeleteIssuer { name } => issuers::delete(transaction, name),
-        AccessChange::SetManagedBy(set) => managed_by::set(transaction, set).map(Ok),
+        AccessChange::SetManagedBy(set) => Ok(managed_by::set(transaction, set)?),
         AccessChange::PutKey { key, unless_younger } => keys::put(transaction, entry, key, *unless_younger),
         AccessChange::CreateSetupToken { hash, expires } => offer_first(transaction, hash, *expires),
         AccessChange::CreateFirstAdmin { hash, name, password, .. } => {
@@ -119,7 +117,7 @@ pub fn change(
         }
         AccessChange::PutSession(put) => sessions::put(transaction, entry, put),
         AccessChange::RenewSession { id, step } => sessions::renew(transaction, entry, id, *step),
-        AccessChange::DeleteSession { id } => sessions::end(transaction, id).map(|()| Ok(Outcome::Done)),
+        AccessChange::DeleteSession { id } => Ok(sessions::end(transaction, id).map(|()| Outcome::Done)?),
         AccessChange::SuspendExternalUser { subject } => people::suspend(transaction, subject),
         AccessChange::PutMirror { name, mirror, managed_by } => {
             mirrors::definitions::put(transaction, entry, name, mirror, managed_by)
@@ -166,12 +164,12 @@ fn names(change: &AccessChange) -> Vec<&String> {
 }
 
 /// Stores the hash of the token that creates the first administrator. Refused if there is one already.
-fn offer_first(transaction: &mut Transaction<'_>, hash: &Bytes, expires: Time) -> Result<Reply, RecordsError> {
+fn offer_first(transaction: &mut Transaction<'_>, hash: &Bytes, expires: Time) -> Result<Outcome, CommandError> {
     let mut access = load_counters(transaction)?;
     if access.administrators > 0 {
-        return Ok(Err(Refusal::AdministratorExists));
+        return Err(Refusal::AdministratorExists.into());
     }
     access.first = Some((hash.clone(), expires));
     save_counters(transaction, &access);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -6,15 +6,15 @@ use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::Entry;
 use super::super::queue::{self, Item};
+use super::super::{CommandError, Entry, catch_refusal};
 use super::record_cache::RecordCache;
 use super::{issuers, tokens};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, SessionIdentity};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,15 +92,11 @@ pub fn update_tokens(
     transaction: &mut Transaction<'_>,
     subject: &str,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Refusal>,
-) -> Result<Reply, RecordsError> {
-    let Some(mut person) = get(transaction, subject)? else {
-        return Ok(Err(Refusal::AccountUnknown { name: subject.to_owned() }));
-    };
-    if let Err(refusal) = change(&mut person.tokens) {
-        return Ok(Err(refusal));
-    }
+) -> Result<Outcome, CommandError> {
+    let mut person = get(transaction, subject)?.ok_or_else(|| Refusal::AccountUnknown { name: subject.to_owned() })?;
+    change(&mut person.tokens)?;
     transaction.save(Table::People, subject.as_bytes(), &person);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Forgets a person who has not logged in for a long time.
@@ -112,25 +108,23 @@ pub fn expire(transaction: &mut Transaction<'_>, now: Time, subject: &str) -> Re
         transaction.save(Table::People, subject.as_bytes(), &person);
         return Ok(());
     }
-    delete(transaction, subject).map(drop)
+    catch_refusal(delete(transaction, subject)).map(drop)
 }
 
 /// Suspends the tokens of a person until the next login.
-pub fn suspend(transaction: &mut Transaction<'_>, subject: &str) -> Result<Reply, RecordsError> {
+pub fn suspend(transaction: &mut Transaction<'_>, subject: &str) -> Result<Outcome, CommandError> {
     if let Some(person) = get(transaction, subject)? {
         transaction.save(Table::People, subject.as_bytes(), &ExternalUser { is_suspended: true, ..person });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Deletes a person with all tokens. The item in the queue stays, and does no harm.
-pub fn delete(transaction: &mut Transaction<'_>, subject: &str) -> Result<Reply, RecordsError> {
-    let Some(person) = get(transaction, subject)? else {
-        return Ok(Err(Refusal::AccountUnknown { name: subject.to_owned() }));
-    };
+pub fn delete(transaction: &mut Transaction<'_>, subject: &str) -> Result<Outcome, CommandError> {
+    let person = get(transaction, subject)?.ok_or_else(|| Refusal::AccountUnknown { name: subject.to_owned() })?;
     for id in &person.tokens {
         tokens::remove(transaction, id);
     }
     transaction.remove(Table::People, subject.as_bytes());
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 
-use super::super::settings;
+use super::super::{CommandError, settings};
 use super::content_hash::{ContentHash, HashCache};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use crate::db::records::{Records, RecordsError, Table, Transaction, encode, load, scan_named};
@@ -13,7 +13,7 @@ use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Verb};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 
 static RULES_CACHE: HashCache<Rules> = HashCache::new();
@@ -77,15 +77,11 @@ impl PoliciesInForce {
 }
 
 /// Replaces or removes a policy, and updates the number, size and hash of all.
-fn replace(
-    transaction: &mut Transaction<'_>,
-    name: &str,
-    policy: Option<Bytes>,
-) -> Result<Result<(), Refusal>, RecordsError> {
+fn replace(transaction: &mut Transaction<'_>, name: &str, policy: Option<Bytes>) -> Result<(), CommandError> {
     let is_scaled = settings::level(transaction)? >= SCALE_LEVEL;
     let before = transaction.get(Table::Policies, name.as_bytes())?;
     if is_scaled && before == policy {
-        return Ok(Ok(()));
+        return Ok(());
     }
     match &policy {
         Some(policy) => transaction.put(Table::Policies, name.as_bytes(), policy.clone()),
@@ -114,29 +110,29 @@ fn replace(
     let limits = limits::in_force(transaction)?;
     if policies > limits.policies || bytes > limits.policy_bytes {
         let reason = format!("there may be {} policies with {} bytes together", limits.policies, limits.policy_bytes);
-        return Ok(Err(Refusal::AccessInvalid { reason }));
+        return Err(Refusal::AccessInvalid { reason }.into());
     }
     access.policies = policies;
     access.policy_bytes = bytes;
     access.policy_sum = if policies == 0 { Bytes::new() } else { Bytes::copy_from_slice(&sum.finish()) };
     save_counters(transaction, &access);
-    Ok(Ok(()))
+    Ok(())
 }
 
-pub fn put(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Result<Reply, RecordsError> {
+pub fn put(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Result<Outcome, CommandError> {
     if !is_account_name(name) {
-        return Ok(invalid(format!("{name:?} cannot be the name of a policy")));
+        return Err(invalid(format!("{name:?} cannot be the name of a policy")));
     }
     let problems = policy.problems();
     if !problems.is_empty() {
-        return Ok(invalid(problems.join("; ")));
+        return Err(invalid(problems.join("; ")));
     }
-    Ok(replace(transaction, name, Some(encode(policy)))?.map(|()| Outcome::Done))
+    replace(transaction, name, Some(encode(policy))).map(|()| Outcome::Done)
 }
 
-pub fn edit(transaction: &mut Transaction<'_>, edit: &PolicyEdit) -> Result<Reply, RecordsError> {
+pub fn edit(transaction: &mut Transaction<'_>, edit: &PolicyEdit) -> Result<Outcome, CommandError> {
     if get(transaction, &edit.name)? != edit.before {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     match &edit.after {
         Some(policy) => put(transaction, &edit.name, policy),
@@ -144,9 +140,9 @@ pub fn edit(transaction: &mut Transaction<'_>, edit: &PolicyEdit) -> Result<Repl
     }
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Outcome, CommandError> {
     if transaction.get(Table::Policies, name.as_bytes())?.is_none() {
-        return Ok(Err(Refusal::PolicyUnknown { name: name.to_owned() }));
+        return Err(Refusal::PolicyUnknown { name: name.to_owned() }.into());
     }
-    Ok(replace(transaction, name, None)?.map(|()| Outcome::Done))
+    replace(transaction, name, None).map(|()| Outcome::Done)
 }

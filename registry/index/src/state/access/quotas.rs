@@ -12,12 +12,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::super::queue::{self, Item};
-use super::super::{Entry, blobs, links, manifests};
+use super::super::{CommandError, Entry, blobs, links, manifests};
 use super::{invalid, is_account_name, limits, load_counters, save_counters};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix_end, scan_keys, scan_named};
 use roadstead_protocol::access::quota::Quota;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -99,12 +99,12 @@ pub fn put(
     entry: &Entry<'_>,
     name: &str,
     quota: &Quota,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if !is_account_name(name) {
-        return Ok(invalid(format!("{name:?} cannot be the name of a quota")));
+        return Err(invalid(format!("{name:?} cannot be the name of a quota")));
     }
     if quota.bytes.is_none() && quota.tags.is_none() {
-        return Ok(invalid("a quota limits bytes, tags or both"));
+        return Err(invalid("a quota limits bytes, tags or both"));
     }
     let before: Option<QuotaRecord> = load(transaction, Table::Quotas, name.as_bytes())?;
     let record = match before {
@@ -120,7 +120,7 @@ pub fn put(
             }
             let most = limits::in_force(transaction)?.quotas;
             if access.quotas > most {
-                return Ok(invalid(format!("there are {most} quotas already")));
+                return Err(invalid(format!("there are {most} quotas already")));
             }
             save_counters(transaction, &access);
             queue::push(transaction, entry.time, &Item::CountQuota { name: name.to_owned(), id: entry.position });
@@ -129,20 +129,19 @@ pub fn put(
     };
     transaction.save(Table::Quotas, name.as_bytes(), &record);
     in_force::update_sum(transaction, name)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Reply, RecordsError> {
-    let Some(record) = load::<QuotaRecord>(transaction, Table::Quotas, name.as_bytes())? else {
-        return Ok(Err(Refusal::QuotaUnknown { name: name.to_owned() }));
-    };
+pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Outcome, CommandError> {
+    let record = load::<QuotaRecord>(transaction, Table::Quotas, name.as_bytes())?
+        .ok_or_else(|| Refusal::QuotaUnknown { name: name.to_owned() })?;
     transaction.remove(Table::Quotas, name.as_bytes());
     let mut access = load_counters(transaction)?;
     access.quotas = access.quotas.saturating_sub(1);
     save_counters(transaction, &access);
     in_force::update_sum(transaction, name)?;
     queue::push(transaction, entry.time, &Item::ForgetQuota { id: record.id });
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Counts a digest that was added to a repository, as a linked blob or as a manifest.

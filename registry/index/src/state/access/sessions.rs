@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::Entry;
 use super::super::queue::{self, Item};
+use super::super::{CommandError, Entry};
 use super::{invalid, people};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
 use roadstead_protocol::access::messages::{
@@ -14,7 +14,7 @@ use roadstead_protocol::access::messages::{
     SessionView,
 };
 use roadstead_protocol::access::secret::SessionSecret;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
 /// The most sessions of a person. The next one ends the oldest.
@@ -75,17 +75,17 @@ pub fn of_person(records: &dyn Records, subject: &str, now: Time) -> Result<Vec<
     Ok(own)
 }
 
-pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSession) -> Result<Reply, RecordsError> {
+pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSession) -> Result<Outcome, CommandError> {
     let refresh_bytes = put.refresh.as_ref().map_or(0, Bytes::len);
     if put.hash.len() != 32 || !put.id.starts_with(&SessionSecret::group(&put.identity.subject)) {
-        return Ok(invalid("this is not the hash of a session"));
+        return Err(invalid("this is not the hash of a session"));
     }
     let before = get(transaction, &put.id, entry.time)?;
     let created = match &before {
-        Some(_) if put.is_new => return Ok(invalid("there is a session of this id already")),
-        None if !put.is_new => return Ok(Err(Refusal::TokenUnknown)),
+        Some(_) if put.is_new => return Err(invalid("there is a session of this id already")),
+        None if !put.is_new => return Err(Refusal::TokenUnknown.into()),
         Some(session) if session.hash != put.hash || session.identity.subject != put.identity.subject => {
-            return Ok(Err(Refusal::TokenUnknown));
+            return Err(Refusal::TokenUnknown.into());
         }
         Some(session) => session.created,
         None => entry.time,
@@ -112,7 +112,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
     if put.is_new {
         queue::push(transaction, session.last_end(), &Item::Session { id: put.id.clone() });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Lets one request at a time renew a session at its provider.
@@ -121,8 +121,8 @@ pub fn renew(
     entry: &Entry<'_>,
     id: &str,
     step: RenewalStep,
-) -> Result<Reply, RecordsError> {
-    let Some(session) = get(transaction, id, entry.time)? else { return Ok(Err(Refusal::TokenUnknown)) };
+) -> Result<Outcome, CommandError> {
+    let session = get(transaction, id, entry.time)?.ok_or(Refusal::TokenUnknown)?;
     let until = entry.time.after(RENEWAL_LEASE_MS);
     let failing_since = session.renewal.and_then(|renewal| renewal.failing_since);
     let is_free = session.renewal.is_none_or(|renewal| renewal.until <= entry.time);
@@ -133,10 +133,10 @@ pub fn renew(
         RenewalStep::Postpone if session.renewal.is_some() => {
             Renewal { until, is_postponed: true, failing_since: failing_since.or(Some(entry.time)) }
         }
-        RenewalStep::Claim { .. } | RenewalStep::Postpone => return Ok(Err(Refusal::Outdated)),
+        RenewalStep::Claim { .. } | RenewalStep::Postpone => return Err(Refusal::Outdated.into()),
     };
     transaction.save(Table::Sessions, id.as_bytes(), &Session { renewal: Some(renewal), ..session });
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Ends all sessions of a person.

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::Entry;
+use super::super::{CommandError, Entry};
 use super::{accounts, authors, invalid, limits, people};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::{LAST_USED_RESOLUTION_MS, PutToken, has_own_record, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
 /// The most grants that limit a token.
@@ -46,26 +46,23 @@ pub fn remove(transaction: &mut Transaction<'_>, id: &str) {
     transaction.remove(Table::Tokens, id.as_bytes());
 }
 
-pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken) -> Result<Reply, RecordsError> {
+pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken) -> Result<Outcome, CommandError> {
     if put.id.is_empty() || put.id.len() > 64 || put.hash.len() != 32 {
-        return Ok(invalid("this is not the hash of a token"));
+        return Err(invalid("this is not the hash of a token"));
     }
     if put.description.len() > MAX_DESCRIPTION_BYTES {
-        return Ok(invalid(format!("a description has at most {MAX_DESCRIPTION_BYTES} bytes")));
+        return Err(invalid(format!("a description has at most {MAX_DESCRIPTION_BYTES} bytes")));
     }
     if put.limits.as_ref().is_some_and(|limits| limits.len() > MAX_LIMITS) {
-        return Ok(invalid(format!("a token is limited by at most {MAX_LIMITS} grants")));
+        return Err(invalid(format!("a token is limited by at most {MAX_LIMITS} grants")));
     }
     if get(transaction, &put.id)?.is_some() {
-        return Ok(invalid("there is a token of this id already"));
+        return Err(invalid("there is a token of this id already"));
     }
-    let repository_admins = match authors::repository_admins_of_token(transaction, entry, put)? {
-        Ok(repository_admins) => repository_admins,
-        Err(refusal) => return Ok(Err(refusal)),
-    };
+    let repository_admins = authors::repository_admins_of_token(transaction, entry, put)?;
     let most = limits::in_force(transaction)?.tokens;
     let mut replaced = Vec::new();
-    let reply = update_list(transaction, &put.account, |tokens| {
+    update_list(transaction, &put.account, |tokens| {
         if let Some(keep) = put.keep {
             let drop = tokens.len().saturating_sub(keep as usize);
             replaced.extend(tokens.drain(..drop));
@@ -77,9 +74,6 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
         tokens.push(put.id.clone());
         Ok(())
     })?;
-    if reply.is_err() {
-        return Ok(reply);
-    }
     for id in replaced {
         remove(transaction, &id);
     }
@@ -94,7 +88,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
         repository_admins,
     };
     transaction.save(Table::Tokens, put.id.as_bytes(), &token);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Changes the list of tokens of an account or of a person without one.
@@ -102,7 +96,7 @@ fn update_list(
     transaction: &mut Transaction<'_>,
     account: &str,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Refusal>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if has_own_record(account) {
         people::update_tokens(transaction, account, change)
     } else {
@@ -111,19 +105,19 @@ fn update_list(
 }
 
 /// Deletes a token of this account. The token of another account counts as unknown.
-pub fn delete(transaction: &mut Transaction<'_>, account: &str, id: &str) -> Result<Reply, RecordsError> {
+pub fn delete(transaction: &mut Transaction<'_>, account: &str, id: &str) -> Result<Outcome, CommandError> {
     if get(transaction, id)?.is_none_or(|token| token.account != account) {
-        return Ok(Err(Refusal::TokenUnknown));
+        return Err(Refusal::TokenUnknown.into());
     }
-    let reply = update_list(transaction, account, |tokens| {
+    update_list(transaction, account, |tokens| {
         tokens.retain(|known| known != id);
         Ok(())
     })?;
     remove(transaction, id);
-    Ok(reply)
+    Ok(Outcome::Done)
 }
 
-pub fn record_use(transaction: &mut Transaction<'_>, tokens: &[(String, Time)]) -> Result<Reply, RecordsError> {
+pub fn record_use(transaction: &mut Transaction<'_>, tokens: &[(String, Time)]) -> Result<Outcome, CommandError> {
     for (id, time) in tokens {
         if let Some(mut token) = get(transaction, id)?
             && token.last_used.is_none_or(|last| last.after(LAST_USED_RESOLUTION_MS) <= *time)
@@ -132,5 +126,5 @@ pub fn record_use(transaction: &mut Transaction<'_>, tokens: &[(String, Time)]) 
             transaction.save(Table::Tokens, id.as_bytes(), &token);
         }
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

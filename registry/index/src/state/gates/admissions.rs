@@ -16,9 +16,9 @@ use crate::state::mirrors::definitions;
 use crate::state::query::Query;
 use crate::state::resources::Summary;
 use crate::state::scans::{platforms, with_parents};
-use crate::state::{Entry, deleted, events, manifests};
+use crate::state::{CommandError, Entry, deleted, events, manifests};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::gate::{
     Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, GetPullGuard, PullGuard, SecurityEvent,
     SecurityEventKind,
@@ -229,10 +229,10 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &GateCommand,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     match command {
         GateCommand::AdmitPull { revision, .. } if Summary::load(transaction)?.stored != Some(*revision) => {
-            return Ok(Err(Refusal::Outdated));
+            return Err(Refusal::Outdated.into());
         }
         GateCommand::AdmitPull { repository, digests, warning, .. } => {
             let gates = pull_gates(transaction, repository)?;
@@ -250,7 +250,7 @@ pub fn apply(
             record(transaction, entry, SecurityEventKind::GateRefused, (repository, tag.as_ref(), digest), reason);
         }
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 impl Query for GetPullGuard {

@@ -10,9 +10,9 @@ use crate::state::query::Query;
 use crate::state::replications::local_changes;
 use crate::state::retention::usage::{self, UsageReader};
 use crate::state::statistics::space;
-use crate::state::{Entry, images, manifests, mirrors, repositories, tags, trial};
+use crate::state::{CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, tags, trial};
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, MAX_SELECTED, PlanDeletion, Selected, SpareReason};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -85,18 +85,14 @@ impl<'d> Deleter<'d> {
     }
 
     /// Takes the tags of one image together, since each look for its remaining tags passes over all that the entry has removed.
-    fn delete(
-        &mut self,
-        transaction: &mut Transaction<'_>,
-        image: &[Selected],
-    ) -> Result<Result<(), Refusal>, RecordsError> {
+    fn delete(&mut self, transaction: &mut Transaction<'_>, image: &[Selected]) -> Result<(), CommandError> {
         let (entry, name) = (self.entry, self.name);
-        let Some(Selected { digest, .. }) = image.first() else { return Ok(Ok(())) };
+        let Some(Selected { digest, .. }) = image.first() else { return Ok(()) };
         let tags: BTreeSet<_> = image.iter().filter_map(|selected| Some(&selected.tag.as_ref()?.0)).collect();
         if tags.is_empty()
             && let Some(refusal) = local_changes::prune_refusal(transaction, name)?
         {
-            return Ok(Err(refusal));
+            return Err(refusal.into());
         }
         for tag in &tags {
             tags::remove(transaction, entry, name, tag, digest)?;
@@ -107,7 +103,7 @@ impl<'d> Deleter<'d> {
                 || !is_untagged(transaction, name, digest)?
                 || self.has_write_once_tag(transaction, digest)?)
         {
-            return manifests::schedule_untagged_expiry(transaction, entry, name, digest).map(Ok);
+            return Ok(manifests::schedule_untagged_expiry(transaction, entry, name, digest)?);
         }
         images::delete_image(transaction, |_| *entry, name, digest, &mut self.changed)
     }
@@ -121,9 +117,9 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     delete: &DeleteSelected,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if delete.selected.len() > MAX_SELECTED {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_SELECTED as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_SELECTED as u64 }.into());
     }
     let mut deleter = Deleter::new(transaction, entry, &delete.repository, delete.keeps_images)?;
     for image in by_image(&delete.selected) {
@@ -146,11 +142,9 @@ pub fn apply(
                 going.push(selected.clone());
             }
         }
-        if let Err(refusal) = deleter.delete(transaction, &going)? {
-            return Ok(Err(refusal));
-        }
+        deleter.delete(transaction, &going)?;
     }
-    Ok(Ok(Outcome::Changed(deleter.changed)))
+    Ok(Outcome::Changed(deleter.changed))
 }
 
 /// The matches that are old enough, the tags of one image together.
@@ -199,7 +193,7 @@ impl Query for PlanDeletion {
                         plan.selected.push(selected);
                     }
                 }
-                let deleted = deleter.delete(transaction, &plan.selected[planned..])?;
+                let deleted = catch_refusal(deleter.delete(transaction, &plan.selected[planned..]))?;
                 if let Some(refusal) = deleted.err().or_else(|| transaction.take_refusal()) {
                     return Ok(Err(refusal));
                 }

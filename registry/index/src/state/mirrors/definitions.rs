@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::{Entry, repositories, settings};
+use super::super::{CommandError, Entry, repositories, settings};
 use super::{MirrorKey, pins, restrictions, usage};
 use crate::db::records::{
     Records, RecordsError, Table, Transaction, exists, go_on_if, has_prefix, load, scan_prefix, scan_prefix_decoded,
 };
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::{
     DefinedMirror, GroupRoute, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror,
@@ -95,10 +95,10 @@ fn new_revision(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
     Ok(())
 }
 
-fn save(transaction: &mut Transaction<'_>, defined: &DefinedMirror) -> Result<Reply, RecordsError> {
+fn save(transaction: &mut Transaction<'_>, defined: &DefinedMirror) -> Result<Outcome, CommandError> {
     transaction.save(Table::Mirrors, &MirrorKey::Definition.key(defined.name.as_bytes()), defined);
     new_revision(transaction)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// A Registry can be renamed, so only the kind of the managing side counts.
@@ -115,14 +115,14 @@ pub fn put(
     name: &str,
     mirror: &Mirror,
     managed_by: &MirrorManagedBy,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let (before, others): (Vec<_>, Vec<_>) = all(transaction)?.into_iter().partition(|other| other.name == name);
     let before = before.into_iter().next();
-    if let Some(Err(refusal)) = before.as_ref().map(|before| check_managed_by(before, managed_by)) {
-        return Ok(Err(refusal));
+    if let Some(before) = &before {
+        check_managed_by(before, managed_by)?;
     }
     if others.len() >= MAX_MIRRORS {
-        return Ok(Err(Refusal::AccessInvalid { reason: format!("there are {MAX_MIRRORS} mirrors already") }));
+        return Err(Refusal::AccessInvalid { reason: format!("there are {MAX_MIRRORS} mirrors already") }.into());
     }
     let had_upstream = before.as_ref().is_some_and(|before| before.mirror.has_upstream());
     let mut limits = before.map(|before| before.limits).unwrap_or_default();
@@ -133,19 +133,19 @@ pub fn put(
         let name = defined.names().find(|name| other.names().any(|taken| taken == *name));
         let host = mirror.hosts.iter().find(|host| other.mirror.hosts.contains(host));
         if let Some(address) = name.or(host.map(String::as_str)) {
-            return Ok(Err(Refusal::MirrorAddressTaken { address: address.to_owned(), other: other.name.clone() }));
+            return Err(Refusal::MirrorAddressTaken { address: address.to_owned(), other: other.name.clone() }.into());
         }
     }
     if mirror.has_upstream()
         && !had_upstream
         && let Some(repository) = pushed_repository(transaction, &defined.name)?
     {
-        return Ok(Err(Refusal::MirrorHasPushed { repository }));
+        return Err(Refusal::MirrorHasPushed { repository }.into());
     }
-    let reply = save(transaction, &defined)?;
+    let outcome = save(transaction, &defined)?;
     update_routes(transaction)?;
     pins::begin(transaction, entry, &defined.name)?;
-    Ok(reply)
+    Ok(outcome)
 }
 
 /// A repository under the name of a mirror with content that was not fetched. Below [`RELEASE_0_3_LEVEL`], one fetched manifest hides the others.
@@ -172,18 +172,16 @@ pub fn delete(
     entry: &Entry<'_>,
     name: &str,
     managed_by: &MirrorManagedBy,
-) -> Result<Reply, RecordsError> {
-    let Some(defined) = get(transaction, name)?.filter(|defined| !defined.is_deleted) else {
-        return Ok(Err(Refusal::MirrorUnknown { name: name.to_owned() }));
-    };
-    if let Err(refusal) = check_managed_by(&defined, managed_by) {
-        return Ok(Err(refusal));
-    }
-    let reply = save(transaction, &DefinedMirror { is_deleted: true, ..defined })?;
+) -> Result<Outcome, CommandError> {
+    let defined = get(transaction, name)?
+        .filter(|defined| !defined.is_deleted)
+        .ok_or_else(|| Refusal::MirrorUnknown { name: name.to_owned() })?;
+    check_managed_by(&defined, managed_by)?;
+    let outcome = save(transaction, &DefinedMirror { is_deleted: true, ..defined })?;
     update_routes(transaction)?;
     pins::begin(transaction, entry, name)?;
     remove_if_empty(transaction, name)?;
-    Ok(reply)
+    Ok(outcome)
 }
 
 /// Whether a mirror has content, or can get it back by an undo. Its restrictions must stay as long.
@@ -210,11 +208,10 @@ pub fn set_limit(
     name: &str,
     url: &str,
     limit: PullLimit,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let has_url = |defined: &DefinedMirror| defined.mirror.from.iter().any(|source| source.url == url);
-    let Some(mut defined) = get(transaction, name)?.filter(has_url) else {
-        return Ok(Err(Refusal::MirrorUnknown { name: name.to_owned() }));
-    };
+    let mut defined =
+        get(transaction, name)?.filter(has_url).ok_or_else(|| Refusal::MirrorUnknown { name: name.to_owned() })?;
     defined.limits.insert(url.to_owned(), limit);
     save(transaction, &defined)
 }

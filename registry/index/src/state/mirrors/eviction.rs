@@ -6,12 +6,12 @@
 use bytes::Bytes;
 
 use super::super::retention::knowledge;
-use super::super::{Entry, images, manifests, settings, tags, use_queries};
+use super::super::{CommandError, Entry, images, manifests, settings, tags, use_queries};
 use super::{MirrorKey, definitions, fetched, mirror_of, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, scan_prefix};
 use crate::state::gates::admissions;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::{DefinedMirror, EVICTION_PROTECTION_MS, MirrorUsage};
 use roadstead_protocol::retention::attached_to;
@@ -45,11 +45,11 @@ pub fn record_use(
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
-) -> Result<Reply, RecordsError> {
-    let Some(before) = fetched::used(transaction, name, digest)? else { return Ok(Err(Refusal::ManifestUnknown)) };
+) -> Result<Outcome, CommandError> {
+    let before = fetched::used(transaction, name, digest)?.ok_or(Refusal::ManifestUnknown)?;
     transaction.remove(Table::Mirrors, &order_key(name, digest, before));
     set_used(transaction, name, digest, entry.time);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Takes a removed manifest out of the order, and puts its attachments back.
@@ -194,14 +194,13 @@ pub fn make_room(
     fits(transaction)
 }
 
-pub fn evict(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mirror: &str) -> Result<Reply, RecordsError> {
-    let Some(defined) = definitions::get(transaction, mirror)? else {
-        return Ok(Err(Refusal::MirrorUnknown { name: mirror.to_owned() }));
-    };
+pub fn evict(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mirror: &str) -> Result<Outcome, CommandError> {
+    let defined =
+        definitions::get(transaction, mirror)?.ok_or_else(|| Refusal::MirrorUnknown { name: mirror.to_owned() })?;
     let done = run(transaction, entry, &defined, 0)?;
     let more = next(transaction, &defined, entry.time, 0)?.is_some();
     if defined.is_deleted {
         definitions::remove_if_empty(transaction, mirror)?;
     }
-    Ok(Ok(Outcome::Expired { done, more }))
+    Ok(Outcome::Expired { done, more })
 }

@@ -3,11 +3,11 @@
 
 use super::super::manifests::{self, ManifestRecord};
 use super::super::tags::{self, TagRecord};
-use super::super::{Entry, blobs, links, settings};
+use super::super::{CommandError, Entry, blobs, links, settings};
 use super::{MirrorKey, definitions, eviction, mirror_of, pins, restrictions, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{ManifestPart, Outcome, PutManifest, Refusal, Reply};
+use roadstead_protocol::command::{ManifestPart, Outcome, PutManifest, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::{CheckTag, FetchedManifest, FetchedState, TagAtUpstream, TagCheck, Vanished};
 use roadstead_protocol::retention::attached_to;
@@ -52,12 +52,12 @@ pub fn record_attachments(
     entry: &Entry<'_>,
     name: &RepositoryName,
     digest: &Digest,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if used(transaction, name, digest)?.is_none() {
-        return Ok(Err(Refusal::ManifestUnknown));
+        return Err(Refusal::ManifestUnknown.into());
     }
     transaction.save(Table::Mirrors, &attachments_key(name, digest), &entry.time);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 fn size_key(name: &RepositoryName, blob: &Digest) -> Vec<u8> {
@@ -119,11 +119,9 @@ pub fn put(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     fetched: &FetchedManifest,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let PutManifest { repository: name, digest, .. } = &fetched.manifest;
-    if let Err(refusal) = definitions::fetching(transaction, name)? {
-        return Ok(Err(refusal));
-    }
+    definitions::fetching(transaction, name)??;
     let cause = cause(name);
     let entry = &Entry { cause: Some(&cause), ..*entry };
     let existed = manifests::get(transaction, name, digest)?.is_some();
@@ -138,11 +136,10 @@ pub fn put(
             break;
         }
     }
-    let reply = match &fetched.tag {
-        Some(tag) => point(transaction, entry, name, tag, digest)?,
-        None => Ok(Outcome::Done),
-    };
-    Ok(reply.map(|_| Outcome::Manifest { existed }))
+    if let Some(tag) = &fetched.tag {
+        point(transaction, entry, name, tag, digest)?;
+    }
+    Ok(Outcome::Manifest { existed })
 }
 
 /// Returns whether it is the only fetched manifest of its repository.
@@ -178,14 +175,14 @@ fn unchanged_tag(
     records: &dyn Records,
     name: &RepositoryName,
     asked: &TagAtUpstream,
-) -> Result<Result<Option<TagRecord>, Refusal>, RecordsError> {
+) -> Result<Option<TagRecord>, CommandError> {
     let record = tags::get(records, name, &asked.tag)?;
     #[cfg(feature = "mutants")]
     if crate::mutants::is_active(crate::mutants::Mutant::LateTagCheck) {
-        return Ok(Ok(record));
+        return Ok(record);
     }
     let revision = record.as_ref().and_then(|record| record.check).map_or(0, |check| check.revision);
-    Ok(if revision == asked.revision { Ok(record) } else { Err(Refusal::Outdated) })
+    if revision == asked.revision { Ok(record) } else { Err(Refusal::Outdated.into()) }
 }
 
 fn save_check(
@@ -194,14 +191,14 @@ fn save_check(
     name: &RepositoryName,
     asked: &TagAtUpstream,
     is_vanished: bool,
-) -> Result<Reply, RecordsError> {
-    let Some(record) = tags::get(transaction, name, &asked.tag)? else { return Ok(Err(Refusal::Outdated)) };
+) -> Result<Outcome, CommandError> {
+    let record = tags::get(transaction, name, &asked.tag)?.ok_or(Refusal::Outdated)?;
     if is_vanished {
         pins::pin_image(transaction, entry, name, &record.digest)?;
     }
     let check = Some(TagCheck { time: asked.time.min(entry.time), revision: entry.position, is_vanished });
     transaction.save(Table::Tags, &keys::tag(name, &asked.tag), &TagRecord { check, ..record });
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 fn point(
@@ -210,11 +207,9 @@ fn point(
     name: &RepositoryName,
     asked: &TagAtUpstream,
     digest: &Digest,
-) -> Result<Reply, RecordsError> {
-    match unchanged_tag(transaction, name, asked)? {
-        Err(refusal) => return Ok(Err(refusal)),
-        Ok(Some(record)) if record.digest == *digest => {}
-        Ok(_) => tags::set(transaction, entry, name, &asked.tag, digest)?,
+) -> Result<Outcome, CommandError> {
+    if unchanged_tag(transaction, name, asked)?.is_none_or(|record| record.digest != *digest) {
+        tags::set(transaction, entry, name, &asked.tag, digest)?;
     }
     save_check(transaction, entry, name, asked, false)
 }
@@ -223,22 +218,20 @@ pub fn check_tag(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     check: &CheckTag,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let (name, asked) = (&check.repository, &check.tag);
-    let defined = match definitions::fetching(transaction, name)? {
-        Ok(defined) => defined,
-        Err(refusal) => return Ok(Err(refusal)),
-    };
+    let defined = definitions::fetching(transaction, name)??;
     let cause = cause(name);
     let entry = &Entry { cause: Some(&cause), ..*entry };
     match (&check.digest, unchanged_tag(transaction, name, asked)?) {
-        (_, Err(refusal)) => Ok(Err(refusal)),
-        (Some(digest), _) if manifests::get(transaction, name, digest)?.is_none() => Ok(Err(Refusal::ManifestUnknown)),
+        (Some(digest), _) if manifests::get(transaction, name, digest)?.is_none() => {
+            Err(Refusal::ManifestUnknown.into())
+        }
         (Some(digest), _) => point(transaction, entry, name, asked, digest),
-        (None, Ok(Some(record))) if defined.mirror.vanished == Vanished::Follow => {
+        (None, Some(record)) if defined.mirror.vanished == Vanished::Follow => {
             tags::remove(transaction, entry, name, &asked.tag, &record.digest)?;
             eviction::requeue(transaction, name, &record.digest)?;
-            Ok(Ok(Outcome::TagDeleted { digest: record.digest }))
+            Ok(Outcome::TagDeleted { digest: record.digest })
         }
         (None, _) => save_check(transaction, entry, name, asked, true),
     }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::super::access::quotas;
 use super::super::objects::{self, ObjectOwner};
 use super::super::queue::{self, Item};
-use super::super::{Entry, blobs, links, queries};
+use super::super::{CommandError, Entry, blobs, links, queries};
 use super::{definitions, eviction, fetched, mirror_of, restrictions, usage};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, prefix_end, scan_map, scan_prefix};
-use roadstead_protocol::command::{HashState, Outcome, Refusal, Reply, UploadId};
+use roadstead_protocol::command::{HashState, Outcome, Refusal, UploadId};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::{
     CacheFill, CacheFillLease, CacheFillState, ClaimFill, FinishFill, GetCacheFill, RecordFill,
@@ -116,35 +116,32 @@ fn shared_fill(records: &dyn Records, name: &RepositoryName, digest: &Digest) ->
     Ok(None)
 }
 
-pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &ClaimFill) -> Result<Reply, RecordsError> {
+pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &ClaimFill) -> Result<Outcome, CommandError> {
     let CacheFillLease { repository: name, digest, holder } = &claim.lease;
-    let defined = match definitions::fetching(transaction, name)? {
-        Ok(defined) => defined,
-        Err(refusal) => return Ok(Err(refusal)),
-    };
+    let defined = definitions::fetching(transaction, name)??;
     let intact = blobs::get(transaction, digest)?.filter(|blob| !blob.damaged);
     let is_linked = links::get(transaction, name, digest)?.is_some();
     let wanted = listed(transaction, name, digest)?.filter(|_| !is_linked || intact.is_none());
-    let Some(Listed { key, size, .. }) = wanted else { return Ok(Ok(Outcome::Done)) };
+    let Some(Listed { key, size, .. }) = wanted else { return Ok(Outcome::Done) };
     if !is_linked && !quotas::has_room(transaction, name, digest, size)? {
-        return Ok(Ok(Outcome::NoSpace));
+        return Ok(Outcome::NoSpace);
     }
     if let Some(blob) = intact
         && let Some(fill) = shared_fill(transaction, name, digest)?
     {
         links::add_fetched(transaction, entry, name, digest, blob.size, fill)?;
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     let until = entry.time.after(claim.duration);
     if let Some(fill) = load::<CacheFillRecord>(transaction, Table::Fills, &key)? {
         if fill.until <= entry.time {
             transaction.save(Table::Fills, &key, &CacheFillRecord { holder: *holder, until, ..fill });
         }
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     // A damaged blob counts already.
     if !is_linked && !eviction::make_room(transaction, entry, &defined, size)? {
-        return Ok(Ok(Outcome::NoSpace));
+        return Ok(Outcome::NoSpace);
     }
     if listed(transaction, name, digest)?.is_some() {
         usage::update(transaction, &defined.name, |usage| {
@@ -156,7 +153,7 @@ pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &Claim
         transaction.save(Table::Fills, &key, &fill);
         queue::push(transaction, due, &Item::CacheFill { key: key.into() });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// The fill whose lease the sender of a command holds, with its key. An expired lease counts until another process takes it.
@@ -170,17 +167,15 @@ pub fn record(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     record: &RecordFill,
-) -> Result<Reply, RecordsError> {
-    let Some((key, mut fill)) = held(transaction, &record.lease)? else { return Ok(Err(Refusal::Outdated)) };
+) -> Result<Outcome, CommandError> {
+    let (key, mut fill) = held(transaction, &record.lease)?.ok_or(Refusal::Outdated)?;
     if let Some((segment, hash)) = &record.segment {
         let offset = fill.offset();
         // The last segment comes with the verified digest.
         if offset.checked_add(segment.length) != Some(hash.length) || segment.length == 0 || hash.length >= fill.size {
-            return Ok(Err(Refusal::OffsetMismatch { offset }));
+            return Err(Refusal::OffsetMismatch { offset }.into());
         }
-        if let Err(refusal) = objects::check_new(transaction, segment)? {
-            return Ok(Err(refusal));
-        }
+        objects::check_new(transaction, segment)?;
         transaction.save(Table::Fills, &segment_key(fill.id, offset), segment);
         let owner = UploadId(format!("fill-{}", fill.id));
         objects::set_owner(transaction, std::slice::from_ref(segment), ObjectOwner::Upload(&owner))?;
@@ -188,7 +183,7 @@ pub fn record(
     }
     fill.until = entry.time.after(record.duration);
     transaction.save(Table::Fills, &key, &fill);
-    Ok(Ok(Outcome::Upload { offset: fill.offset() }))
+    Ok(Outcome::Upload { offset: fill.offset() })
 }
 
 /// Removes a fill, and returns its segments.
@@ -220,14 +215,12 @@ pub fn finish(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     FinishFill { lease, segment }: &FinishFill,
-) -> Result<Reply, RecordsError> {
-    let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
+) -> Result<Outcome, CommandError> {
+    let (key, fill) = held(transaction, lease)?.ok_or(Refusal::Outdated)?;
     if fill.offset().checked_add(segment.length) != Some(fill.size) {
-        return Ok(Err(Refusal::OffsetMismatch { offset: fill.offset() }));
+        return Err(Refusal::OffsetMismatch { offset: fill.offset() }.into());
     }
-    if let Err(refusal) = objects::check_new(transaction, segment)? {
-        return Ok(Err(refusal));
-    }
+    objects::check_new(transaction, segment)?;
     let mut segments = take(transaction, &key, &fill)?;
     segments.push(segment.clone());
     let blob = blobs::Blob { size: fill.size, segments, damaged: false, is_mirrored: true };
@@ -236,7 +229,7 @@ pub fn finish(
     if entry.level >= RELEASE_0_3_LEVEL && definitions::fetching(transaction, &lease.repository)?.is_err() {
         blobs::pin(transaction, &lease.digest)?;
     }
-    Ok(Ok(Outcome::Blob { known }))
+    Ok(Outcome::Blob { known })
 }
 
 pub fn release(
@@ -244,14 +237,14 @@ pub fn release(
     entry: &Entry<'_>,
     lease: &CacheFillLease,
     is_discarded: bool,
-) -> Result<Reply, RecordsError> {
-    let Some((key, fill)) = held(transaction, lease)? else { return Ok(Err(Refusal::Outdated)) };
+) -> Result<Outcome, CommandError> {
+    let (key, fill) = held(transaction, lease)?.ok_or(Refusal::Outdated)?;
     if is_discarded || fill.offset() == 0 {
         discard(transaction, entry, &key, &fill)?;
     } else {
         transaction.save(Table::Fills, &key, &CacheFillRecord { holder: 0, until: entry.time, ..fill });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Discards a fill that has had no holder for long.

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::super::access::content_hash::{ContentHash, HashCache};
-use super::super::settings;
+use super::super::{CommandError, settings};
 use super::MirrorKey;
 use super::definitions::{self, Summary};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -70,12 +70,12 @@ pub fn lift(
     transaction: &mut Transaction<'_>,
     repository: &RepositoryName,
     digest: &Digest,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if get(transaction, repository)? != Some(*digest) {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     set(transaction, repository, None)?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Called when a repository is created. Outside a mirror, it is an ordinary one, also if a deleted mirror had restricted its name.

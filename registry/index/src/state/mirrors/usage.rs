@@ -3,7 +3,8 @@
 use super::{MirrorKey, definitions, mirror_of};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use crate::state::CommandError;
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::mirror::{MirrorTraffic, MirrorUsage};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -61,10 +62,10 @@ pub fn add_traffic(
     transaction: &mut Transaction<'_>,
     mirror: &str,
     traffic: &MirrorTraffic,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if definitions::get(transaction, mirror)?.is_none() {
-        return Ok(Err(Refusal::MirrorUnknown { name: mirror.to_owned() }));
+        return Err(Refusal::MirrorUnknown { name: mirror.to_owned() }.into());
     }
     update(transaction, mirror, |usage| usage.traffic.add(traffic))?;
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -8,9 +8,9 @@ use crate::state::access::invalid;
 use crate::state::manifests::{self, ManifestRecord};
 use crate::state::query::Query;
 use crate::state::tags::{self, Copied};
-use crate::state::{Entry, push_refusal};
+use crate::state::{CommandError, Entry, push_refusal};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
     Commit, CopiedTag, CopyState, Difference, Lease, ListMisses, ListUploads, Miss, ReplicationCommand,
@@ -27,7 +27,7 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &ReplicationCommand,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     use ReplicationCommand::{AddMiss, Claim, CopyTags, SetUpload, SettleMiss};
     let (name, needed_lease) = match command {
         CopyTags { holder: None, repository, tags } => return copy_tags(transaction, entry, None, repository, tags),
@@ -44,13 +44,13 @@ pub fn apply(
         record.finished.is_none()
             && (needed_lease.is_none() || needed_lease == record.lease.as_ref().map(|lease| lease.holder))
     };
-    let Some(mut record) = get(transaction, name)?.filter(is_allowed) else { return Ok(Err(Refusal::Outdated)) };
+    let mut record = get(transaction, name)?.filter(is_allowed).ok_or(Refusal::Outdated)?;
     match command {
         Claim { holder, revision, milliseconds, running, backlog } => {
             if *revision != record.revision
                 || record.lease_at(entry.time).is_some_and(|lease| lease.holder != holder.id)
             {
-                return Ok(Err(Refusal::Outdated));
+                return Err(Refusal::Outdated.into());
             }
             let lease = Lease {
                 holder: holder.id,
@@ -86,7 +86,7 @@ pub fn apply(
         SettleMiss { miss, .. } => {
             let key = item_key(record.created, MISS_KIND, &miss.repository, &miss.reference);
             let Some(before) = load::<Miss>(transaction, Table::Replications, &key)? else {
-                return Ok(Ok(Outcome::Done));
+                return Ok(Outcome::Done);
             };
             record.misses -= u64::from(!before.has_failed);
             if miss.has_failed {
@@ -105,7 +105,7 @@ pub fn apply(
         }
     }
     save(transaction, name, &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 fn end_task(
@@ -115,7 +115,7 @@ fn end_task(
     task: Task,
     report: &Report,
     differences: &[Difference],
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     // A request that came while the task ran is still open.
     let is_answer = record.requests.get(&task) == report.request.as_ref() && record.requests.remove(&task).is_some();
     let is_accepted = report.is_complete() || (report.error.is_none() && record.accepts_missing);
@@ -129,7 +129,7 @@ fn end_task(
             // A client has just got something from the source.
             let has_misses = !ListMisses { name: name.to_owned(), last: None }.answer(transaction)?.is_empty();
             if record.misses > 0 || (has_misses && !record.accepts_missing) {
-                return Ok(Err(Refusal::Outdated));
+                return Err(Refusal::Outdated.into());
             }
             finish(transaction, entry, name, &mut record)?;
         }
@@ -141,7 +141,7 @@ fn end_task(
     record.reports.insert(task, report.clone());
     transaction.save(Table::Replications, &differences_key(name, task), &differences);
     save(transaction, name, &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// An import sets new tags, and replaces only what an import of an earlier state has set.
@@ -167,17 +167,17 @@ fn copy_tags(
     replication: Option<&String>,
     name: &RepositoryName,
     copies: &[CopiedTag],
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if copies.len() > MAX_TAG_MOVES {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }.into());
     }
     if let Some(refusal) = push_refusal(transaction, entry, name)? {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
     let (scope, cause) =
         (scope_of(transaction, name)?, replication.map_or_else(|| "import".to_owned(), |name| subject_of(name)));
     if entry.level >= DRAFT_LEVEL && replication.is_some() && scope.as_ref().map(|scope| &scope.name) != replication {
-        return Ok(invalid(format!("{name} belongs to another replication")));
+        return Err(invalid(format!("{name} belongs to another replication")));
     }
     let (entry, mut changed) =
         (Entry { cause: Some(&cause), ..*entry }, Changed { position: entry.position, ..Changed::default() });
@@ -201,7 +201,7 @@ fn copy_tags(
         )?;
         changed.tags += 1;
     }
-    Ok(Ok(Outcome::Changed(changed)))
+    Ok(Outcome::Changed(changed))
 }
 
 /// Sets a tag as a push does, but with its place in the order of the source.
@@ -210,14 +210,15 @@ fn push_tag(
     entry: &Entry<'_>,
     name: &RepositoryName,
     CopiedTag { tag, digest, pushed, restored, .. }: &CopiedTag,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if let Some(refusal) = push_refusal(transaction, entry, name)? {
-        return Ok(Err(refusal));
+        return Err(refusal.into());
     }
     local_changes::set_tag(transaction, entry, name, tag, digest)?;
     let replication = Some(PUSHING_REPLICATION.to_owned());
     let origin = Copied { replication, pushed: *pushed, export: None, restored: *restored };
-    set_copy(transaction, entry, (name, tag), digest, origin).map(|()| Ok(Outcome::Done))
+    set_copy(transaction, entry, (name, tag), digest, origin)?;
+    Ok(Outcome::Done)
 }
 
 /// Refuses the entry if the manifest is not here.

@@ -8,11 +8,11 @@ use crate::state::access::{guard, invalid, quotas};
 use crate::state::manifests::{self, ManifestRecord};
 use crate::state::query::Query;
 use crate::state::tags::{self, Copied};
-use crate::state::{Entry, push_refusal, repositories, settings};
+use crate::state::{CommandError, Entry, push_refusal, repositories, settings};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
-use roadstead_protocol::command::{Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{Checkpoint, CopyState, ExportedTags, ImportTrial, InventoryItem, TryImport};
 use roadstead_types::repository_name::RepositoryName;
@@ -70,18 +70,18 @@ pub fn import(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     export: &ExportedTags,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     if export.tags.len().max(export.repositories.len()) > MAX_TAG_MOVES {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_TAG_MOVES as u64 }.into());
     }
     for name in export.all_repositories() {
         if let Some(refusal) =
             push_refusal(transaction, entry, name)?.or(local_changes::push_refusal(transaction, entry, name)?)
         {
-            return Ok(Err(refusal));
+            return Err(refusal.into());
         }
         if let Some(problem) = check_age(transaction, entry, export, name)? {
-            return Ok(invalid(problem));
+            return Err(invalid(problem));
         }
     }
     let origin = Copied { export: Some(export.checkpoint.registry.clone()), ..Copied::default() };

@@ -3,12 +3,12 @@
 use super::attachments::{remove_lists_of, without_kept_attachments};
 use super::commands::set_copy;
 use super::{awaits_sync, local_changes, scope_of};
-use crate::db::records::{RecordsError, Transaction};
+use crate::db::records::Transaction;
 use crate::state::access::{invalid, policies};
 use crate::state::tags::{self, Copied};
-use crate::state::{Entry, manifests};
+use crate::state::{CommandError, Entry, manifests};
 use roadstead_protocol::changes::Changed;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::replication::{
     Commit, CopyState, InventoryItem, MAX_COMMITTED_ITEMS, Phase, ReplicationRecord, Task, subject_of,
@@ -19,13 +19,13 @@ pub fn commit(
     entry: &Entry<'_>,
     mut record: ReplicationRecord,
     commit: &Commit,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let (name, cause) = (&commit.holder.name, subject_of(&commit.holder.name));
     if record.following != commit.before {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     if commit.items.len() > MAX_COMMITTED_ITEMS {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_COMMITTED_ITEMS as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_COMMITTED_ITEMS as u64 }.into());
     }
     let (policies, mut items) = (policies::in_force(transaction)?, Vec::new());
     let entry = &Entry { cause: Some(&cause), ..*entry };
@@ -35,7 +35,7 @@ pub fn commit(
             scope = scope_of(transaction, &item.repository)?.filter(|scope| scope.name == *name);
         }
         if scope.is_none() {
-            return Ok(invalid(format!("{} belongs to a mirror here", item.repository)));
+            return Err(invalid(format!("{} belongs to a mirror here", item.repository)));
         }
         if let Some(tag) = &item.tag {
             let state = local_changes::state(transaction, scope.as_ref(), &item.repository, &item.reference())?;
@@ -47,7 +47,7 @@ pub fn commit(
                 && state.digest().is_some_and(|digest| item.deleted || digest != item.digest)
                 && policies.rules.is_write_once(item.repository.as_str(), tag.as_str())
             {
-                return Ok(invalid(format!(
+                return Err(invalid(format!(
                     "{} is write-once here, and the source has changed it; to follow that, run `roadstead replication sync {name} --accept-source`",
                     item.key()
                 )));
@@ -76,7 +76,7 @@ pub(super) fn apply(
     entry: &Entry<'_>,
     mut items: Vec<&InventoryItem>,
     origin: &Copied,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut changed = Changed { position: entry.position, ..Changed::default() };
     // An entry has one event for each tag.
     items.sort_by_cached_key(|item| item.key());
@@ -111,7 +111,7 @@ pub(super) fn apply(
             }
         }
         if items.len() == before {
-            return Ok(Ok(Outcome::Changed(changed)));
+            return Ok(Outcome::Changed(changed));
         }
     }
 }

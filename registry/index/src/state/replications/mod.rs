@@ -20,12 +20,12 @@ use super::access::invalid;
 use super::access::record_cache::RecordCache;
 use super::queue::{self, Item};
 use super::retention::knowledge;
-use super::{Entry, mirrors, settings};
+use super::{CommandError, Entry, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named};
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::unknown_names::is_account_name;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
@@ -136,7 +136,7 @@ pub fn change(
     entry: &Entry<'_>,
     name: &str,
     change: &ReplicationChange,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     match (change, get(transaction, name)?) {
         (ReplicationChange::Put(new), Some(before))
             if before.replication == **new
@@ -149,7 +149,7 @@ pub fn change(
             transaction.remove(Table::Replications, &key(RECORD_KIND, name));
         }
         (_, Some(ReplicationRecord { finished: Some(_), .. })) => {
-            return Ok(invalid(format!("the replication {name} is finished; to copy again, delete it and apply it")));
+            return Err(invalid(format!("the replication {name} is finished; to copy again, delete it and apply it")));
         }
         (ReplicationChange::Put(new), before) => return put(transaction, entry, name, new, before),
         (&ReplicationChange::Request { task, accepts_missing }, Some(mut record)) => {
@@ -161,7 +161,7 @@ pub fn change(
         }
         (ReplicationChange::AcceptSource, Some(mut record)) => {
             if !record.replication.follows_deletions || record.replication.is_outbound {
-                return Ok(invalid("only a replication with `from` and `deletions: follow` can accept its source"));
+                return Err(invalid("only a replication with `from` and `deletions: follow` can accept its source"));
             }
             record.requests.insert(Task::Sync, entry.position);
             record.accepts_source = true;
@@ -171,9 +171,9 @@ pub fn change(
             finish(transaction, entry, name, &mut record)?;
             save(transaction, name, &record);
         }
-        (_, None) => return Ok(Err(Refusal::ResourceUnknown { name: format!("the replication {name}") })),
+        (_, None) => return Err(Refusal::ResourceUnknown { name: format!("the replication {name}") }.into()),
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 fn put(
@@ -182,13 +182,13 @@ fn put(
     name: &str,
     replication: &Replication,
     before: Option<ReplicationRecord>,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let Some(repositories) = replication.local_patterns().filter(|_| is_account_name(name)) else {
-        return Ok(invalid("the name or a pattern of the replication is not valid"));
+        return Err(invalid("the name or a pattern of the replication is not valid"));
     };
     let others: Vec<_> = all(transaction)?.into_iter().filter(|(other, _)| other != name).collect();
     if others.len() >= MAX_REPLICATIONS {
-        return Ok(invalid(format!("there can be at most {MAX_REPLICATIONS} replications")));
+        return Err(invalid(format!("there can be at most {MAX_REPLICATIONS} replications")));
     }
     for (other, ReplicationRecord { replication: theirs, .. }) in
         others.iter().filter(|(_, other)| other.finished.is_none())
@@ -203,10 +203,10 @@ fn put(
                 }
                 _ => "choose other repositories, or set `into`",
             };
-            return Ok(invalid(format!("the replication {other} fills {taken} already; {advice}")));
+            return Err(invalid(format!("the replication {other} fills {taken} already; {advice}")));
         }
         if theirs.is_outbound != replication.is_outbound && theirs.remote.url == replication.remote.url {
-            return Ok(invalid(format!(
+            return Err(invalid(format!(
                 "with the replication {other}, this would send {taken} back to its source; choose other repositories"
             )));
         }
@@ -220,7 +220,7 @@ fn put(
         if earlier.is_outbound != replication.is_outbound
             || (following.is_some() && earlier.is_exact() != replication.is_exact())
         {
-            return Ok(invalid(format!(
+            return Err(invalid(format!(
                 "the replication {name} cannot change its direction, or stop following events; finish it, or delete it and apply it"
             )));
         }
@@ -239,7 +239,7 @@ fn put(
     if entry.level >= DRAFT_LEVEL {
         sort_scopes(transaction)?;
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// A repository belongs to the first scope that matches.
@@ -272,7 +272,7 @@ fn set_scope(
         scopes(transaction)?.iter().cloned().partition(|scope| scope.name == name);
     let is_still_followed = |pattern| new.iter().any(|new| new.follows_deletions && new.repositories.contains(pattern));
     if before.iter().any(|before| before.follows_deletions && !before.repositories.iter().all(is_still_followed)) {
-        knowledge::record_gap(transaction, entry.time).map(drop)?;
+        knowledge::record_gap(transaction, entry.time)?;
     }
     others.extend(new);
     transaction.save(Table::Settings, SCOPES_KEY.as_bytes(), &others);

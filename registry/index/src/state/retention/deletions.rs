@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use super::super::resources::Summary;
 use super::super::retention::{self, CAUSE_PREFIX, RepositoryState};
 use super::super::tags::TagRecord;
-use super::super::{Entry, images, manifests, tag_moves, tags};
+use super::super::{CommandError, Entry, images, manifests, tag_moves, tags};
 use super::evaluation::Evaluator;
 use crate::db::keys;
 use crate::db::records::{RecordsError, Table, Transaction};
 use roadstead_protocol::changes::{Changed, MoveTags, TagMove};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::retention::{Action, ApplyRetention, MAX_RETENTION_BATCH, RetentionDecision, Target};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -35,16 +35,16 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &ApplyRetention,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let ApplyRetention { repository: name, basis, targets } = command;
     if targets.len() > MAX_RETENTION_BATCH {
-        return Ok(Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_RETENTION_BATCH as u64 }));
+        return Err(Refusal::TooManyChanges { what: "tags".into(), most: MAX_RETENTION_BATCH as u64 }.into());
     }
     let all = retention::of_repository(transaction, name)?;
     let evaluator = Evaluator::new(transaction, (&all, None), name, entry.time)?;
     let (state, _) = evaluator.state(transaction)?;
     if basis.revision != Summary::load(transaction)?.retentions || basis.deletions != state.deletions {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     let is_stopped =
         evaluator.pause_reason(transaction)?.is_some() || retention::exceeded_limit(transaction, name)?.is_some();
@@ -53,22 +53,18 @@ pub fn apply(
     for target in targets {
         match target {
             Target::Tag(tag, position) => application.tag(transaction, tag, *position)?,
-            Target::Untagged(digest) => {
-                if let Err(refusal) = application.untagged(transaction, digest)? {
-                    return Ok(Err(refusal));
-                }
-            }
+            Target::Untagged(digest) => application.untagged(transaction, digest)?,
         }
     }
     let Application { moves, mut changed, .. } = application;
     for (by, moves) in moves {
         let moves = MoveTags { moves, partial: true, cause: Some(format!("{CAUSE_PREFIX}{by}")) };
         match tag_moves::apply(transaction, entry, &moves)? {
-            Ok(Outcome::Changed(moved)) => changed.tags += moved.tags,
-            refused => return Ok(refused),
+            Outcome::Changed(moved) => changed.tags += moved.tags,
+            other => return Ok(other),
         }
     }
-    Ok(Ok(Outcome::Changed(changed)))
+    Ok(Outcome::Changed(changed))
 }
 
 impl Application<'_> {
@@ -98,14 +94,10 @@ impl Application<'_> {
         Ok(())
     }
 
-    fn untagged(
-        &mut self,
-        transaction: &mut Transaction<'_>,
-        digest: &Digest,
-    ) -> Result<Result<(), Refusal>, RecordsError> {
+    fn untagged(&mut self, transaction: &mut Transaction<'_>, digest: &Digest) -> Result<(), CommandError> {
         let name = &self.command.repository;
         let Some(record) = manifests::get(transaction, name, digest)?.filter(|_| !self.is_stopped) else {
-            return Ok(Ok(()));
+            return Ok(());
         };
         match self.evaluator.untagged(transaction, digest, &record)? {
             Some((_, Action::Announce)) => retention::record_untagged(transaction, name, digest, self.entry.time),
@@ -119,6 +111,6 @@ impl Application<'_> {
             }
             _ => {}
         }
-        Ok(Ok(()))
+        Ok(())
     }
 }

@@ -3,10 +3,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::{pulls, settings};
+use super::super::{CommandError, pulls, settings};
 use super::usage;
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::command::{Outcome, Reply};
+use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::uses::end_of_day;
 use roadstead_types::time::Time;
@@ -58,20 +58,20 @@ pub fn begin(transaction: &mut Transaction<'_>, now: Time) -> Result<(), Records
     Ok(())
 }
 
-pub fn resume(transaction: &mut Transaction<'_>, now: Time) -> Result<Reply, RecordsError> {
+pub fn resume(transaction: &mut Transaction<'_>, now: Time) -> Result<Outcome, CommandError> {
     if current(transaction)?.is_none() {
         let known = Knowledge { epoch: settings::epoch(transaction)?, since: now, has_gap: false };
         transaction.save(Table::Settings, KNOWLEDGE_KEY, &known);
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Records that uses up to a time may be lost.
-pub fn record_gap(transaction: &mut Transaction<'_>, until: Time) -> Result<Reply, RecordsError> {
+pub fn record_gap(transaction: &mut Transaction<'_>, until: Time) -> Result<Outcome, RecordsError> {
     if let Some(known) = current(transaction)?.filter(|known| known.since < until) {
         transaction.save(Table::Settings, KNOWLEDGE_KEY, &Knowledge { since: until, has_gap: true, ..known });
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// The past times in which a cluster did not report, each with its beginning and its end. The one that ended last is the last.

@@ -9,10 +9,10 @@ use crate::state::access::guard::ResolvedCaller;
 use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
 use crate::state::queue::{self, Item};
-use crate::state::{Entry, events};
+use crate::state::{CommandError, Entry, events};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
 use roadstead_protocol::scan::{LEASE_MS, Lease, MAX_SCAN_ITEMS, Reading, ScanCommand};
 use roadstead_types::digest::Digest;
@@ -46,14 +46,14 @@ pub fn apply(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     command: &ScanCommand,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     match command {
         ScanCommand::Request { digests, .. }
         | ScanCommand::Prioritize { digests }
         | ScanCommand::Requeue { digests, .. }
             if digests.len() > MAX_SCAN_ITEMS =>
         {
-            return Ok(Err(too_many()));
+            return Err(too_many().into());
         }
         ScanCommand::Enable if is_enabled(transaction)? => {}
         ScanCommand::Enable => {
@@ -78,7 +78,7 @@ pub fn apply(
         ScanCommand::DiscardInventory { revision } => return inventory::discard(transaction, entry, *revision),
         ScanCommand::ConfirmDatabase => return inventory::confirm(transaction),
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub(super) fn too_many() -> Refusal {
@@ -110,22 +110,20 @@ fn claim(
     entry: &Entry<'_>,
     digest: &Digest,
     id: u64,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut record = get(transaction, digest)?.unwrap_or_default();
     let is_free = |lease| Lease::holder(lease, entry.time).is_none_or(|holder| holder == id);
-    let Some(pending) = record.pending.as_mut().filter(|pending| is_free(pending.lease)) else {
-        return Ok(Err(Refusal::Outdated));
-    };
+    let pending = record.pending.as_mut().filter(|pending| is_free(pending.lease)).ok_or(Refusal::Outdated)?;
     pending.attempts += u32::from(pending.lease.is_none_or(|lease| lease.id != id));
     pending.lease = Some(Lease { id, until: entry.time.after(LEASE_MS) });
     let is_given_up = pending.attempts > MAX_ATTEMPTS;
     save(transaction, entry, digest, Some(&record))?;
     if !is_given_up {
-        return Ok(Ok(Outcome::Done));
+        return Ok(Outcome::Done);
     }
     let reason = "its scanner stopped during the last attempt; it may need more memory or disk space".to_owned();
-    let reply = finish(transaction, entry, (digest, id), &Reading::Failed { reason })?;
-    Ok(reply.map(|_| Outcome::Expired { done: 1, more: false }))
+    finish(transaction, entry, (digest, id), &Reading::Failed { reason })?;
+    Ok(Outcome::Expired { done: 1, more: false })
 }
 
 fn finish(
@@ -133,23 +131,21 @@ fn finish(
     entry: &Entry<'_>,
     (digest, id): (&Digest, u64),
     reading: &Reading,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut record = get(transaction, digest)?.unwrap_or_default();
-    let Some(mut pending) =
-        record.pending.take().filter(|pending| Lease::holder(pending.lease, entry.time) == Some(id))
-    else {
-        return Ok(Err(Refusal::Outdated));
-    };
+    let mut pending = record
+        .pending
+        .take()
+        .filter(|pending| Lease::holder(pending.lease, entry.time) == Some(id))
+        .ok_or(Refusal::Outdated)?;
     let is_repeated = pending.priority == Priority::Outdated;
     let problem = |is_unsupported, reason: &str| {
         Some(Problem { is_unsupported, reason: reason.chars().take(MAX_REASON_CHARS).collect() })
     };
     match reading {
         Reading::Read { sbom, engine } => {
-            let SegmentLocation::Object(key) = &sbom.place else { return Ok(invalid("an SBOM must be an object")) };
-            if let Err(refusal) = objects::check_new(transaction, sbom)? {
-                return Ok(Err(refusal));
-            }
+            let SegmentLocation::Object(key) = &sbom.place else { return Err(invalid("an SBOM must be an object")) };
+            objects::check_new(transaction, sbom)?;
             objects::set_owner(transaction, std::slice::from_ref(sbom), ObjectOwner::Scans)?;
             let engine = engine.chars().take(64).collect();
             record.read = Some(Read(sbom.length, key.clone(), sbom.sums.clone(), engine, entry.time));
@@ -182,7 +178,7 @@ fn finish(
             format!("could not be scanned: {}", problem.reason),
         )?;
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Adds an event to the repositories of an image.

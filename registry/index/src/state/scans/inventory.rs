@@ -9,8 +9,8 @@ use super::{Problem, Read, get, places, save};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
-use crate::state::{Entry, events};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use crate::state::{CommandError, Entry, events};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
 use roadstead_protocol::scan::{
@@ -36,11 +36,11 @@ pub(super) fn change(
     entry: &Entry<'_>,
     id: u64,
     change: &InventoryChange,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut record = record(transaction)?;
     let holder = Lease::holder(record.lease, entry.time);
     if holder != Some(id).filter(|_| *change != InventoryChange::Claim) {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     match change {
         InventoryChange::Claim | InventoryChange::Renew => {
@@ -54,23 +54,23 @@ pub(super) fn change(
             record.lease = None;
         }
         InventoryChange::Stage(_) if record.staged.len() >= MAX_PARTS => {
-            return Ok(invalid(format!("the inventory can have at most {MAX_PARTS} parts")));
+            return Err(invalid(format!("the inventory can have at most {MAX_PARTS} parts")));
         }
         InventoryChange::Stage(part) => {
-            if let Err(refusal) = objects::check_new(transaction, part)? {
-                return Ok(Err(refusal));
-            }
+            objects::check_new(transaction, part)?;
             objects::set_owner(transaction, std::slice::from_ref(part), ObjectOwner::Scans)?;
             record.staged.push(part.clone());
         }
         InventoryChange::SwitchRecent | InventoryChange::SwitchBase(_) if record.staged.is_empty() => {
-            return Ok(Err(Refusal::Outdated));
+            return Err(Refusal::Outdated.into());
         }
         InventoryChange::SwitchRecent => {
             condemn(transaction, entry, &mut record.recent)?;
             (record.recent, record.revision) = (std::mem::take(&mut record.staged), entry.position);
         }
-        InventoryChange::SwitchBase(rematched) if rematched.found.len() > MAX_SCAN_ITEMS => return Ok(Err(too_many())),
+        InventoryChange::SwitchBase(rematched) if rematched.found.len() > MAX_SCAN_ITEMS => {
+            return Err(too_many().into());
+        }
         InventoryChange::SwitchBase(rematched) => {
             condemn(transaction, entry, &mut record.base)?;
             condemn(transaction, entry, &mut record.recent)?;
@@ -88,7 +88,7 @@ pub(super) fn change(
                 ..record
             };
         }
-        InventoryChange::Count { counts, .. } if counts.len() > MAX_SCAN_ITEMS => return Ok(Err(too_many())),
+        InventoryChange::Count { counts, .. } if counts.len() > MAX_SCAN_ITEMS => return Err(too_many().into()),
         InventoryChange::Count { counts, is_last } => {
             counts.iter().try_for_each(|image| set_counts(transaction, entry, image))?;
             record.needs_counts &= !is_last;
@@ -96,7 +96,7 @@ pub(super) fn change(
         InventoryChange::Hold(held) => record.held = Some(HeldDatabase { is_confirmed: false, ..*held }),
     }
     transaction.save(Table::Settings, INVENTORY_KEY, &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 /// Counts of an SBOM that was replaced meanwhile are ignored.
@@ -170,10 +170,10 @@ pub(super) fn discard(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     revision: u64,
-) -> Result<Reply, RecordsError> {
+) -> Result<Outcome, CommandError> {
     let mut record = record(transaction)?;
     if record.revision != revision {
-        return Ok(Err(Refusal::Outdated));
+        return Err(Refusal::Outdated.into());
     }
     for parts in [&mut record.base, &mut record.recent, &mut record.staged] {
         condemn(transaction, entry, parts)?;
@@ -185,13 +185,13 @@ pub(super) fn discard(
         ..InventoryRecord::default()
     };
     transaction.save(Table::Settings, INVENTORY_KEY, &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
-pub(super) fn confirm(transaction: &mut Transaction<'_>) -> Result<Reply, RecordsError> {
+pub(super) fn confirm(transaction: &mut Transaction<'_>) -> Result<Outcome, CommandError> {
     let mut record = record(transaction)?;
-    let Some(held) = &mut record.held else { return Ok(invalid("no database waits for a confirmation")) };
+    let Some(held) = &mut record.held else { return Err(invalid("no database waits for a confirmation")) };
     held.is_confirmed = true;
     transaction.save(Table::Settings, INVENTORY_KEY, &record);
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use super::image_list::ranks::{self, List};
 use super::queue::{self, Item};
 use super::repositories::Repository;
-use super::{manifests, settings, tags};
+use super::{CommandError, manifests, settings, tags};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
-use roadstead_protocol::command::{Outcome, Refusal, Reply};
+use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::retention::{DAY_MS, is_attachment};
 use roadstead_protocol::statistics::{MAX_PULL_COUNTS, PullCount, STATISTICS_DAYS, day_of};
@@ -133,9 +133,9 @@ fn counted(
     Ok(tags::tags_of(records, name, digest, 1)?.pop().map_or(Counted::Repository, Counted::Tag))
 }
 
-pub fn add_pulls(transaction: &mut Transaction<'_>, now: Time, counts: &[PullCount]) -> Result<Reply, RecordsError> {
+pub fn add_pulls(transaction: &mut Transaction<'_>, now: Time, counts: &[PullCount]) -> Result<Outcome, CommandError> {
     if counts.len() > MAX_PULL_COUNTS {
-        return Ok(Err(Refusal::TooManyChanges { what: "pulls".into(), most: MAX_PULL_COUNTS as u64 }));
+        return Err(Refusal::TooManyChanges { what: "pulls".into(), most: MAX_PULL_COUNTS as u64 }.into());
     }
     for count @ PullCount { repository: name, pulls, .. } in counts {
         let tag = match counted(transaction, count)? {
@@ -154,7 +154,7 @@ pub fn add_pulls(transaction: &mut Transaction<'_>, now: Time, counts: &[PullCou
             update(transaction, now, (name, tag.as_ref()), |days| days.add(now, *pulls))?;
         }
     }
-    Ok(Ok(Outcome::Done))
+    Ok(Outcome::Done)
 }
 
 pub fn expire(

@@ -13,7 +13,7 @@ use crate::state::image_list::is_untagged;
 use crate::state::links::{self, Link};
 use crate::state::queries::{MAX_SCANNED_RECORDS, no_digest, parse_key_text};
 use crate::state::query::Query;
-use crate::state::{images, tags, trial};
+use crate::state::{catch_refusal, images, tags, trial};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::statistics::{Freed, GetFreed, GetSpace, Space, SpacePage};
@@ -167,7 +167,8 @@ impl Query for GetFreed {
                 }
                 if going.is_empty() || is_untagged(transaction, name, digest)? {
                     // What cannot be deleted frees nothing.
-                    drop(images::delete_image(transaction, |_| *entry, name, digest, &mut Changed::default())?);
+                    let deleted = images::delete_image(transaction, |_| *entry, name, digest, &mut Changed::default());
+                    drop(catch_refusal(deleted)?);
                 }
             }
             Ok(Freed { bytes: freed(records, transaction)?, partial: false })
