@@ -9,15 +9,18 @@
 
 #![allow(clippy::unwrap_used)]
 
+#[path = "../tests/support/fleet.rs"]
+mod fleet;
 #[path = "../tests/support/mod.rs"]
 mod support;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use fleet::Fleet;
 use roadstead_scanner::inventory::PackageInventory;
 use roadstead_scanner::matching::match_all;
-use roadstead_scanner::synthetic::{self, Fleet};
+use roadstead_scanner::synthetic;
 use roadstead_types::time::Time;
 use serde_json::{Value, json};
 use support::{Registry, comparable};
@@ -27,7 +30,7 @@ async fn main() {
     let size = |position, default| std::env::args().nth(position).map_or(default, |text| text.parse().unwrap());
     let fleet = Fleet { images: size(1, 100_000), packages: size(2, 500_000), per_image: size(3, 400) };
     let mut inventory = measure("insert all images", async { fleet.inventory() }).await;
-    inventory.match_with(Time(1), synthetic::findings);
+    inventory.match_with(Time(1), fleet::findings);
     let (images, packages, findings) = (inventory.len(), inventory.package_count(), inventory.total_findings());
     println!("{images} images, {packages} distinct packages, {findings} findings");
     search(fleet, &inventory).await;
@@ -45,7 +48,7 @@ async fn search(fleet: Fleet, inventory: &PackageInventory) {
     let mut is_seen = vec![false; fleet.packages as usize];
     let numbers = (0..fleet.images).flat_map(|image| fleet.numbers(image));
     let new = numbers.filter(|number| !std::mem::replace(&mut is_seen[*number as usize], true));
-    let last = new.map(synthetic::package).flat_map(|package| synthetic::findings(&package)).last().unwrap();
+    let last = new.map(synthetic::package).flat_map(|package| fleet::findings(&package)).last().unwrap();
     let found = measure("by_advisory", async { decoded.by_advisory(&last.advisory) }).await;
     measure("by_package", async { decoded.by_package(&roadstead_scanner::PackageQuery::new(&last.package, None)) })
         .await;
@@ -72,7 +75,7 @@ async fn rematch(fleet: Fleet, inventory: &PackageInventory, samples: u32) {
     let trivy = registry.trivy().await;
     let names = (0..fleet.packages).step_by(synthetic::VERSIONS as usize).map(synthetic::package);
     let advisories = names.filter_map(|package| {
-        let found = synthetic::findings(&package).pop()?;
+        let found = fleet::findings(&package).pop()?;
         let ecosystem = if package.kind() == "deb" { "debian 12" } else { "npm" };
         let (id, package, fixed, severity) = (found.advisory, found.package, found.fixed, found.severity);
         Some(json!({"id": id, "ecosystem": ecosystem, "package": package, "fixed": fixed, "severity": severity}))

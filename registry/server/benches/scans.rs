@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+#[path = "../../scanner/tests/support/fleet.rs"]
+mod fleet;
 mod images;
 #[path = "../tests/it/support/mod.rs"]
 mod support;
@@ -13,6 +15,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
+use fleet::Fleet;
 use futures::{StreamExt, stream};
 use images::{MANIFESTS_PER_REPOSITORY, manifest};
 use roadstead_index::Index;
@@ -22,7 +25,7 @@ use roadstead_protocol::command::{Command, Expire};
 use roadstead_protocol::scan::queries::{GetSbom, GetScanStatus};
 use roadstead_protocol::scan::{Database, ImageCounts, InventoryChange, Reading, Rematched, ScanCommand};
 use roadstead_scanner::inventory::PackageInventory;
-use roadstead_scanner::synthetic::{self, Fleet};
+use roadstead_scanner::synthetic;
 use roadstead_store::Store;
 use roadstead_store::filesystem::FilesystemStore;
 use roadstead_types::checksum::Checksums;
@@ -65,8 +68,8 @@ async fn main() {
     drop(index);
 
     let server = Server::with(Options { data: Some(directory.path().to_owned()), ..Options::default() }).await;
-    let rare = synthetic::findings(&synthetic::package(fleet.packages - 5 * synthetic::VERSIONS)).remove(0).advisory;
-    let common = synthetic::findings(&synthetic::package(COMMON_PACKAGE)).remove(0).advisory;
+    let rare = fleet::findings(&synthetic::package(fleet.packages - 5 * synthetic::VERSIONS)).remove(0).advisory;
+    let common = fleet::findings(&synthetic::package(COMMON_PACKAGE)).remove(0).advisory;
     for (when, advisory) in [("cold", &rare), ("warm", &rare), ("warm", &common)] {
         let began = Instant::now();
         let text = cli(&server, &format!("affected {advisory} --json"), "").unwrap();
@@ -93,8 +96,7 @@ fn packages(fleet: Fleet, image: u32) -> impl Iterator<Item = u32> {
 }
 
 fn naive_search(fleet: Fleet, advisory: &str) -> BTreeSet<Digest> {
-    let is_affected =
-        |number| synthetic::findings(&synthetic::package(number)).iter().any(|it| it.advisory == advisory);
+    let is_affected = |number| fleet::findings(&synthetic::package(number)).iter().any(|it| it.advisory == advisory);
     let affected: Vec<_> = (0..fleet.packages).map(is_affected).collect();
     (0..fleet.images)
         .filter(|image| packages(fleet, *image).any(|number| affected[number as usize]))
@@ -132,7 +134,7 @@ async fn scan_all(index: &Index, data: &Path, fleet: Fleet) {
     (0..fleet.images).for_each(|image| {
         inventory.insert(digest(image), packages(fleet, image).map(synthetic::package).collect::<Vec<_>>());
     });
-    inventory.match_with(index.time(), synthetic::findings);
+    inventory.match_with(index.time(), fleet::findings);
     let read = async |image| {
         let (digest, reading) =
             (digest(image), Reading::Read { sbom: object(image, &[0; 15_000]).1, engine: "0.70.0".into() });

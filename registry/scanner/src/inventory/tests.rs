@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+#[path = "../../tests/support/fleet.rs"]
+mod fleet;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -13,7 +16,8 @@ use roadstead_types::finding::FindingCounts;
 use super::*;
 use crate::PackageQuery;
 use crate::package::SourcePackage;
-use crate::synthetic::{self, Fleet};
+use crate::synthetic;
+use fleet::Fleet;
 
 fn inventory(images: &[(u32, &[u32])]) -> PackageInventory {
     let mut inventory = PackageInventory::default();
@@ -25,7 +29,7 @@ fn inventory(images: &[(u32, &[u32])]) -> PackageInventory {
 
 fn matched(images: &[(u32, &[u32])]) -> PackageInventory {
     let mut inventory = inventory(images);
-    inventory.match_with(Time(1), synthetic::findings);
+    inventory.match_with(Time(1), fleet::findings);
     inventory
 }
 
@@ -59,7 +63,7 @@ fn a_scan_is_complete_only_if_its_reading_and_all_its_packages_are() {
     ] {
         let mut inventory = PackageInventory::default();
         inventory.insert(image, Contents { packages: [0, 19].map(synthetic::package).into(), reading });
-        inventory.match_with(Time(1), synthetic::findings);
+        inventory.match_with(Time(1), fleet::findings);
         inventory.record(1, (support != Support::Refused).then(Vec::new), support);
         let inventory = PackageInventory::decode(&inventory.encode()).unwrap();
         assert_eq!(inventory.assessment(&image).map(|it| it.completeness), expected, "{support:?}");
@@ -71,7 +75,7 @@ fn a_scan_is_complete_only_if_its_reading_and_all_its_packages_are() {
 fn an_advisory_is_found_by_each_of_its_ids() {
     let mut inventory = inventory(&[(1, &[0])]);
     let with_alias = |finding| Finding { aliases: vec!["GHSA-a".into()], ..finding };
-    inventory.match_with(Time(1), |package| synthetic::findings(package).into_iter().map(with_alias).collect());
+    inventory.match_with(Time(1), |package| fleet::findings(package).into_iter().map(with_alias).collect());
     let inventory = PackageInventory::decode(&inventory.encode()).unwrap();
     assert_eq!(["cve-2099-0", "ghsa-A", "GHSA-b"].map(|id| inventory.by_advisory(id).len()), [1, 1, 0]);
 }
@@ -83,7 +87,7 @@ fn findings_come_worst_first_and_once_for_two_architectures() {
     packages.reverse();
     let mut inventory = PackageInventory::default();
     inventory.insert(Fleet::digest(1), packages);
-    inventory.match_with(Time(1), synthetic::findings);
+    inventory.match_with(Time(1), fleet::findings);
     let severities: Vec<_> = inventory.findings(&Fleet::digest(1)).unwrap().iter().map(|it| it.severity).collect();
     assert_eq!(severities, [Severity::Critical, Severity::High, Severity::Low]);
 }
@@ -111,7 +115,7 @@ fn a_package_is_found_by_its_artifact_or_source_in_any_case() {
 fn a_merge_takes_the_findings_of_the_other_unless_they_are_older() {
     let merged = |own, other| {
         let (mut base, mut recent) = (inventory(&[(1, &[0])]), inventory(&[(2, &[0])]));
-        base.match_with(Time(own), synthetic::findings);
+        base.match_with(Time(own), fleet::findings);
         recent.match_with(Time(other), |_| Vec::new());
         base.merge(recent);
         (base.total_findings(), base.database())
@@ -122,10 +126,10 @@ fn a_merge_takes_the_findings_of_the_other_unless_they_are_older() {
 #[test]
 fn the_database_is_the_oldest_that_has_findings_here() {
     let mut inventory = matched(&[(1, &[0])]);
-    inventory.match_with(Time(2), synthetic::findings);
+    inventory.match_with(Time(2), fleet::findings);
     assert_eq!(inventory.database(), Some(Time(1)));
     inventory.retain(|_| false);
-    inventory.match_with(Time(2), synthetic::findings);
+    inventory.match_with(Time(2), fleet::findings);
     assert_eq!(inventory.database(), Some(Time(2)));
 }
 
@@ -193,7 +197,7 @@ fn apply(steps: Vec<Step>) -> (PackageInventory, BTreeMap<Digest, BTreeSet<Packa
                 let mut other = PackageInventory::default();
                 insert(&mut other, &mut model, images);
                 if is_matched {
-                    other.match_with(Time(1), synthetic::findings);
+                    other.match_with(Time(1), fleet::findings);
                 }
                 inventory.merge(other);
             }
@@ -219,15 +223,15 @@ proptest! {
     #[test]
     fn searches_equal_a_naive_search(steps in steps(), name in (0..8_u32).prop_map(|name| name * 5)) {
         let (mut inventory, model) = apply(steps);
-        inventory.match_with(Time(1), synthetic::findings);
+        inventory.match_with(Time(1), fleet::findings);
         let distinct: BTreeSet<_> = model.values().flatten().collect();
         prop_assert_eq!(inventory.package_count(), distinct.len());
-        prop_assert_eq!(inventory.total_findings(), distinct.into_iter().flat_map(synthetic::findings).count() as u64);
+        prop_assert_eq!(inventory.total_findings(), distinct.into_iter().flat_map(fleet::findings).count() as u64);
         prop_assert!(inventory.images().eq(model.keys()));
 
         let (mut with_advisory, mut with_package) = (Vec::new(), Vec::new());
         for (image, packages) in &model {
-            let mut findings: Vec<_> = packages.iter().flat_map(synthetic::findings).collect();
+            let mut findings: Vec<_> = packages.iter().flat_map(fleet::findings).collect();
             findings.sort_by_key(|it| (std::cmp::Reverse(it.severity), it.advisory.clone()));
             let mut counts = FindingCounts::default();
             for finding in &findings {

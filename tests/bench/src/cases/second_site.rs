@@ -154,7 +154,8 @@ impl Workload for Scenario {
         }
         // A first copy of small images takes less than a second, so a longer pause would round its time.
         let pause_ms = if matches!(self, Self::FirstCopy) { 10 } else { 100 };
-        wait(pause_ms, async || Ok(second.administer(&["replication", "list"], "").await?.contains("Following"))).await?;
+        wait(pause_ms, async || Ok(second.administer(&["replication", "list"], "").await?.contains("Following")))
+            .await?;
         let seconds = ("seconds", began.elapsed().as_secs_f64());
         Ok(match self {
             Self::FirstCopy => tools(primary, &link, plan).await?.into_iter().chain(figures([seconds])).collect(),
