@@ -10,6 +10,7 @@ use tokio::sync::Mutex;
 
 use super::uploads::{CHUNK_BYTES, chunk_bytes};
 use super::{ReplicatedRepository, is_mutant};
+use roadstead_core::push::mount::has_intact_blob;
 use roadstead_core::push::receive::RequestBody;
 use roadstead_core::push::upload;
 use roadstead_core::push::upload_id::SignedUploadId;
@@ -17,7 +18,7 @@ use roadstead_core::push::{PushError, manifest_command};
 use roadstead_core::request_context::RequestContext;
 use roadstead_protocol::command::{Command, MountBlob, PutManifest};
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
-use roadstead_protocol::query::{BlobRepositories, FindParts, GetBlob, GetManifest};
+use roadstead_protocol::query::{BlobRepositories, FindParts, GetManifest};
 use roadstead_protocol::replication::{CopyState, GetCopies};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
@@ -63,11 +64,6 @@ impl IndexTarget<'_> {
         Ok(self.context().query(query).await?.states.pop().unwrap_or(CopyState::Absent))
     }
 
-    async fn has_blob(&self, repository: &RepositoryName, digest: Digest) -> CopyResult<bool> {
-        let query = GetBlob { repository: repository.clone(), digest, linearizable: true, for_push: true };
-        Ok(self.context().query(query).await?.into_option().is_some_and(|blob| !blob.damaged))
-    }
-
     /// Another repository of the replication that has the blob.
     async fn mount_source(&self, digest: Digest) -> CopyResult<Option<RepositoryName>> {
         let active = &self.repository.active;
@@ -75,7 +71,7 @@ impl IndexTarget<'_> {
         let Some(name) = all.into_iter().find(|name| active.replication.source_name(name).is_some()) else {
             return Ok(None);
         };
-        Ok(self.has_blob(&name, digest).await?.then_some(name))
+        Ok(has_intact_blob(self.context(), &name, digest).await?.then_some(name))
     }
 
     /// The upload that an earlier attempt has left, or a new one. Also returns its offset.
@@ -142,7 +138,7 @@ impl Target for IndexTarget<'_> {
 
     async fn put_blob(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
         let (context, limits, name) = (self.context(), &self.repository.active.limits, &self.repository.name);
-        if is_mutant!(HollowImage) || self.has_blob(name, digest).await? {
+        if is_mutant!(HollowImage) || has_intact_blob(context, name, digest).await? {
             return Ok(());
         }
         if self.is_dry {
@@ -150,7 +146,7 @@ impl Target for IndexTarget<'_> {
             return Err(CopyError::Unusable(format!("the blob {digest} is missing or damaged here")));
         }
         let _in_repository = limits.lock(format!("{name}@{digest}")).await;
-        if self.has_blob(name, digest).await? {
+        if has_intact_blob(context, name, digest).await? {
             return Ok(());
         }
         let everywhere = limits.lock(digest.to_string()).await;
