@@ -6,8 +6,8 @@ use roadstead_api::replications::PushedTag;
 use roadstead_protocol::copy_error::{CopyResult, Reach};
 use roadstead_protocol::replication::InventoryItem;
 use roadstead_types::reference::{Reference, Tag};
-use roadstead_upstream::UpstreamError;
 use roadstead_upstream::api::DownloadedManifest;
+use roadstead_upstream::if_offered;
 
 /// Corrects the tags that the target has already. No event tells that the same image was pushed again.
 pub async fn align(pass: &Pass, items: &[InventoryItem]) -> CopyResult {
@@ -26,16 +26,12 @@ impl PushedRepository<'_> {
         *has_own_api.get_or_init(ask).await
     }
 
-    /// Returns the refusal of a Roadstead that does not take the place of the tag.
-    async fn set_in_order(&self, tag: &Tag, item: &InventoryItem) -> CopyResult<Option<UpstreamError>> {
+    /// Returns whether the Roadstead has taken the tag with its place.
+    async fn set_in_order(&self, tag: &Tag, item: &InventoryItem) -> CopyResult<bool> {
         let (active, pushed) = (&self.pass.active, item.pushed.map(|time| time.0));
         let body = PushedTag { tag: tag.to_string(), digest: item.digest.to_string(), pushed, restored: item.restored };
-        match active.limits.patiently(|| active.remote.push_tag(&self.path, &body)).await {
-            Err(refusal @ (UpstreamError::NotFound { .. } | UpstreamError::Denied(_) | UpstreamError::Rejected(_))) => {
-                Ok(Some(refusal))
-            }
-            answer => answer.map(|()| None).map_err(failed),
-        }
+        let answer = active.limits.patiently(|| active.remote.push_tag(&self.path, &body)).await;
+        Ok(if_offered(answer).map_err(failed)?.is_some())
     }
 
     fn note_lost_order(&self) {
@@ -52,18 +48,17 @@ impl PushedRepository<'_> {
         listed: Option<&InventoryItem>,
     ) -> CopyResult {
         let listed = listed.filter(|item| item.digest == image.digest && !item.deleted && item.subject().is_none());
-        let refusal = match listed {
-            Some(item) if self.has_own_api().await => match self.set_in_order(tag, item).await? {
-                None => return Ok(()),
-                refusal => refusal,
-            },
-            _ => None,
-        };
-        self.put(&Reference::Tag(tag.clone()), image).await?;
-        if refusal.is_some() {
-            self.note_lost_order();
+        let reference = Reference::Tag(tag.clone());
+        match listed {
+            Some(item) if self.has_own_api().await => {
+                if !self.set_in_order(tag, item).await? {
+                    self.put(&reference, image).await?;
+                    self.note_lost_order();
+                }
+                Ok(())
+            }
+            _ => self.put(&reference, image).await.map(drop),
         }
-        Ok(())
     }
 
     async fn align(&self, items: &[InventoryItem]) -> CopyResult {
@@ -81,7 +76,7 @@ impl PushedRepository<'_> {
             }
             let _only_one = self.pass.active.limits.lock(item.key().to_string()).await;
             let is_current = self.local(item.reference()).await?.is_some_and(|ours| ours.digest == item.digest);
-            if is_current && self.set_in_order(tag, item).await?.is_some() {
+            if is_current && !self.set_in_order(tag, item).await? {
                 self.note_lost_order();
                 break;
             }
