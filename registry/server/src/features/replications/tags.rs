@@ -111,16 +111,11 @@ impl<'p> RepositoryPass<'p> {
         for_each(items, MAX_TRANSFERS, move |item| {
             Box::pin(async move {
                 let (_permit, name) = (self.pass.images.acquire().await, &self.target.repository.name);
-                match reference(item) {
-                    Reference::Tag(tag) => {
-                        self.pass.record(Reach::Tag, &format!("{name}:{tag}"), self.tag(&tag, &[]).await).await
-                    }
-                    Reference::Digest(digest) => {
-                        self.pass
-                            .record(Reach::Tag, &format!("{name}@{digest}"), self.untagged(digest, &[]).await)
-                            .await
-                    }
-                }
+                let (image, copied) = match reference(item) {
+                    Reference::Tag(tag) => (format!("{name}:{tag}"), self.tag(&tag, &[]).await),
+                    Reference::Digest(digest) => (format!("{name}@{digest}"), self.untagged(digest, &[]).await),
+                };
+                self.pass.record(Reach::Tag, &image, copied).await
             })
         })
     }
