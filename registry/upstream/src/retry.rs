@@ -24,8 +24,7 @@ pub struct RetryingSender<'u> {
 }
 
 fn with_jitter(milliseconds: u64) -> Duration {
-    let mut random = [0];
-    let share = roadstead_types::random::fill(&mut random).map_or(0, |()| u64::from(random[0]));
+    let share = roadstead_types::random::bytes::<1>().map_or(0, |[byte]| u64::from(byte));
     Duration::from_millis(milliseconds + milliseconds * share / 1024)
 }
 

@@ -34,8 +34,7 @@ impl TempFile {
         object: PathBuf,
         floor: u64,
     ) -> Result<Self, roadstead_types::random::RandomError> {
-        let mut random = [0; 16];
-        roadstead_types::random::fill(&mut random)?;
+        let random = roadstead_types::random::bytes::<16>()?;
         let path = root.join(UNFINISHED_DIRECTORY).join(hex::encode(random));
         Ok(Self { root: root.to_owned(), durable: durable.clone(), path, object, floor })
     }

@@ -133,8 +133,7 @@ impl Transfer {
     }
 
     async fn run(&self) -> Result<(), TransferError> {
-        let mut holder = [0; 8];
-        roadstead_types::random::fill(&mut holder).map_err(|_| TransferError::NotStored)?;
+        let holder = roadstead_types::random::bytes().map_err(|_| TransferError::NotStored)?;
         let (repository, holder) = (self.repository.name.clone(), u64::from_le_bytes(holder).max(1));
         let lease = CacheFillLease { repository, digest: self.digest, holder };
         let (mut followed, mut interval, mut permit) = (None, MIN_POLL_INTERVAL, None);

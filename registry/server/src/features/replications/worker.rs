@@ -34,8 +34,7 @@ impl Replicator {
             loop {
                 while leases.try_join_next().is_some() {}
                 for active in self.refresh().await.unwrap_or_default() {
-                    let mut id = [0; 8];
-                    let Ok(()) = roadstead_types::random::fill(&mut id) else { continue };
+                    let Ok(id) = roadstead_types::random::bytes() else { continue };
                     let holder = Holder { name: active.name.clone(), id: u64::from_be_bytes(id) };
                     let lease = HeldLease { active, holder, running: BTreeMap::new() };
                     if lease.claim(lease.duration()).await.is_ok() {

@@ -58,8 +58,7 @@ impl std::fmt::Debug for Scanner {
 
 /// It has 53 bits, so that any program can keep it in JSON.
 pub(super) fn new_lease() -> Result<u64, RandomError> {
-    let mut bytes = [0; 8];
-    random::fill(&mut bytes).map(|()| u64::from_be_bytes(bytes) >> 11)
+    random::bytes().map(|bytes| u64::from_be_bytes(bytes) >> 11)
 }
 
 /// Does some work while it renews its lease. It ends if the lease is lost. While the registry does not answer, the work goes on.

@@ -174,9 +174,8 @@ impl Delivery {
             self.outbox.finish(&event.repository);
             self.failed.push(Failure { event, error });
         } else {
-            let mut jitter = [0];
-            let _ = random::fill(&mut jitter); // without randomness, there is no jitter
-            self.outbox.retry(&event.repository, error, (now, last.max(now.after(RECORD_INTERVAL_MS))), jitter[0]);
+            let [jitter] = random::bytes().unwrap_or([0]); // without randomness, there is no jitter
+            self.outbox.retry(&event.repository, error, (now, last.max(now.after(RECORD_INTERVAL_MS))), jitter);
         }
     }
 

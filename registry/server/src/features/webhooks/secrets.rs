@@ -24,8 +24,7 @@ fn context(name: &str) -> String {
 }
 
 pub fn generate_secret() -> Result<String, RandomError> {
-    let mut key = [0; 32];
-    random::fill(&mut key)?;
+    let key = random::bytes::<32>()?;
     Ok(format!("{SECRET_PREFIX}{}", BASE64_STANDARD.encode(key)))
 }
 
