@@ -417,7 +417,12 @@ pub struct Log {
 
 impl Default for Log {
     fn default() -> Self {
-        Self { audit: None, audit_stdout: false, format: LogFormat::Text, filter: "info,openraft=off,fjall=warn,lsm_tree=warn".into() }
+        Self {
+            audit: None,
+            audit_stdout: false,
+            format: LogFormat::Text,
+            filter: "info,openraft=off,fjall=warn,lsm_tree=warn".into(),
+        }
     }
 }
 

@@ -67,6 +67,10 @@ spec:
 $(cat)
 YAML
 }
+# Applies an object that belongs to the Registry `images`.
+object() { # KIND NAME SPEC
+    k apply -f - >/dev/null <<<"{apiVersion: roadstead.dev/v1alpha1, kind: $1, metadata: {name: $2}, spec: {registry: images, $3}}"
+}
 small_index() { echo '  index: { volume: { size: 1Gi } }'; }
 
 # Print a field of a Registry by its JSONPath, and the status, reason or message of a condition.
@@ -107,10 +111,11 @@ serve_from_all() { # REPOSITORY DIGEST
     done
 }
 
-# Opens a proxy to a Registry from outside the cluster. Sets $proxy, a local port, and $ca, the file of its CA.
-open_proxy() { # NAME
+# Opens a proxy to a Registry from outside the cluster, through its Service or another. Sets $proxy, a local port, and $ca, the file of its CA.
+open_proxy() { # NAME [SERVICE]
     local port addresses
-    port=$(k get service "$1" -o 'jsonpath={.spec.ports[0].nodePort}')
+    port=$(k get service "${2:-$1}" -o 'jsonpath={.spec.ports[0].nodePort}')
+    rm -f "$work/$1.port"
     addresses=$(kubectl get nodes -o 'jsonpath={range .items[*]}{.status.addresses[?(@.type=="InternalIP")].address}{"\n"}{end}' | sed "s/\$/:$port/" | paste -sd,)
     python3 "$e2e/outside.py" "$addresses" "$work/$1.port" &
     echo $! >>"$work/pids"

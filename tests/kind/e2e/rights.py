@@ -20,6 +20,8 @@ AGENT = "system:serviceaccount:roadstead-nodes:node-trust"
 
 # Permissions that are needed although the log does not show their use, with the reason.
 NOT_LOGGED = {
+    (OPERATOR, "route.openshift.io/routes/custom-host create"): "OpenShift checks it within the creation of a Route",
+    (OPERATOR, "route.openshift.io/routes/custom-host update"): "OpenShift checks it within a change of a Route",
     (OPERATOR, "roadstead.dev/registries/finalizers update"): "OwnerReferencesPermissionEnforcement checks it within other "
     "requests; tests/kind/cluster.yaml enables that, so without it every object that the operator creates would be denied",
     (OPERATOR, "coordination.k8s.io/leases delete"): "the same plugin checks it when the owner of the lease changes; Kubernetes deletes "

@@ -38,11 +38,12 @@ pub fn is_managed_key(key: &str) -> bool {
                 | "mirrors.listen"
         );
     // Users may set these: the operator does not.
-    let is_allowed = matches!(key, "cluster.election_milliseconds" | "cluster.snapshot_entries" | "log.filter" | "log.audit_stdout")
-        || matches!(
-            key,
-            "storage.s3.checksums" | "storage.s3.part_bytes" | "storage.s3.attempts" | "storage.s3.attempt_seconds"
-        );
+    let is_allowed =
+        matches!(key, "cluster.election_milliseconds" | "cluster.snapshot_entries" | "log.filter" | "log.audit_stdout")
+            || matches!(
+                key,
+                "storage.s3.checksums" | "storage.s3.part_bytes" | "storage.s3.attempts" | "storage.s3.attempt_seconds"
+            );
     is_managed && !is_allowed
 }
 

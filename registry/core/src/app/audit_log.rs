@@ -145,38 +145,6 @@ async fn send(queue: Option<&mpsc::Sender<String>>, line: &AuditLine<'_>) {
     }
 }
 
-fn open(file: &Path) -> std::io::Result<Self> {
-        open(file)?;
-        let (sender, mut lines) = mpsc::channel::<String>(MAX_QUEUED_AUDIT_LINES);
-        let file = file.to_owned();
-        std::thread::spawn(move || {
-            while let Some(first) = lines.blocking_recv() {
-                let mut batch = first;
-                while let Ok(next) = lines.try_recv() {
-                    batch.push_str(&next);
-                }
-                write(&file, &batch);
-            }
-        });
-        Ok(Self(Some(sender)))
-    }
-
-    pub const fn is_on(&self) -> bool {
-        self.0.is_some()
-    }
-
-    pub async fn write(&self, line: &AuditLine<'_>) {
-        let Some(sender) = &self.0 else { return };
-        match serde_json::to_string(line) {
-            Ok(mut text) => {
-                text.push('\n');
-                let _ = sender.send(text).await; // the writer runs as long as the process
-            }
-            Err(error) => tracing::error!(%error, "could not serialize a line of the audit log"),
-        }
-    }
-}
-
 fn open(file: &Path) -> std::io::Result<std::fs::File> {
     // A user may have typed a password in place of a name.
     OpenOptions::new().create(true).append(true).mode(0o640).open(file)

@@ -187,7 +187,7 @@ pub async fn run_registry_process(
     let store: Arc<dyn roadstead_store::Store> = Arc::new(store);
     let app = Arc::new(App {
         config,
-        audit: roadstead_core::app::audit_log::AuditLog::disabled(),
+        audit: roadstead_core::app::audit_log::AuditLog::default(),
         auth,
         index,
         cache: roadstead_store::cache::BlobCache::disabled(Arc::clone(&store)),

@@ -60,7 +60,9 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
         listeners.push((bind(*address, "mirrors.listen")?, certificates.clone()));
     }
     if let Some(address) = config.server.plain_listen {
-        listeners.push((bind(address, "server.plain_listen")?, None));
+        let listener = bind(address, "server.plain_listen")?;
+        tracing::info!(address = %listener.local_addr()?, "accepting plain HTTP");
+        listeners.push((listener, None));
     }
     let configured = ConfiguredMirrors::read(&config.mirrors, &config.server)?;
     let identity = config.has_peers().then(|| peers::identity(&config)).transpose()?;

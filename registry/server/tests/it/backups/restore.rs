@@ -359,3 +359,29 @@ async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
         server.kill();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_at_each_start_replaces_the_index_once_for_each_backup() {
+    let data = tempfile::tempdir().unwrap();
+    let start = async |backup: &str| {
+        succeed(&["restore", "--force", "--once", "--take-over", "--backup", backup], &[], data.path()).await;
+        serve(Vec::new(), data.path()).await
+    };
+    let tags =
+        async |server: &Server| server.client().get("/v2/app/tags/list").await.expect(200).json()["tags"].to_string();
+    let server = serve(Vec::new(), data.path()).await;
+    for name in ["a", "ab"] {
+        server.client().push_image("app", name, LARGE).await;
+        succeed(&["backup", "now", "--name", name], &[], data.path()).await;
+    }
+    server.client().push_image("app", "mistake", LARGE).await;
+    drop(server);
+    fail(&["restore", "--force", "--once", "--take-over", "--backup", "typo"], &[], data.path()).await;
+
+    let server = start("ab").await;
+    server.client().push_image("app", "later", LARGE).await;
+    drop(server);
+    assert_eq!(tags(&start("ab").await).await, r#"["a","ab","later"]"#);
+    assert_eq!(tags(&start("a").await).await, r#"["a"]"#);
+    assert_eq!(tags(&start("ab").await).await, r#"["a"]"#, "an old manifest that is applied again");
+}

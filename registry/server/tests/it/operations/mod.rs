@@ -1,8 +1,10 @@
 //! Operation of a process: configuration, exit codes, readiness, metrics and shutdown.
 
 mod allocator;
+mod audit_output;
 mod configuration;
 mod installation;
+mod listeners;
 mod process;
 mod readiness;
 mod released_data;

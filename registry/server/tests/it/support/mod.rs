@@ -88,7 +88,7 @@ impl Registry {
         let index = Index::open(&options, IndexMetrics::register(&metrics).unwrap()).await.unwrap();
         index.set_gc_settings(gc_settings(&config)).await.unwrap();
         let store = MemoryStore::default();
-        let audit = config.log.audit.as_deref().map_or(AuditLog::disabled(), |file| AuditLog::open(file).unwrap());
+        let audit = AuditLog::open(&config.log).unwrap();
         let auth = Authenticator::new(&config.access).unwrap();
         let app = Arc::new(App {
             config,
