@@ -225,7 +225,7 @@ impl BackupReconciliation<'_> {
 
     /// Verifies the newest backup when it is due. A failure does not prevent new backups.
     async fn verify(&mut self) -> Duration {
-        let wait = match verify::reconcile_verification(self).await {
+        let wait = match Box::pin(verify::reconcile_verification(self)).await {
             Ok(wait) => wait,
             Err(error) => {
                 let backup = self.status.last.as_ref().map(|last| last.name.clone()).unwrap_or_default();

@@ -97,5 +97,5 @@ struct HelpPage {
 
 pub async fn show(context: PageExtension, Path(path): Path<String>) -> PageResult {
     let (guide, frame) = (guides().find(|guide| guide.path == path).ok_or_else(not_found)?, Frame::new(&context));
-    page(&HelpPage { guide, frame })
+    page(&HelpPage { frame, guide })
 }

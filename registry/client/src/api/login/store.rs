@@ -192,7 +192,7 @@ mod tests {
     fn an_error_in_the_file_of_logins_does_not_include_its_content() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(file.path(), r#"{"host": "SECRET"}"#).unwrap();
-        let why = format!("{:#}", read_json::<Logins>(file.path()).unwrap_err());
+        let why = format!("{:#}", read_json::<Logins>(file.path()).err().unwrap());
         assert!(why.contains("line 1") && !why.contains("SECRET"), "{why}");
     }
 

@@ -49,7 +49,7 @@ impl ResourcePages for Webhooks {
             if_enabled(context.call(ListDeliveries { name: webhook.name.clone() }).await.map(|list| list.deliveries))?;
         let frame = Frame::new(context);
         let editor = editor::of_spec::<Self>(&frame, &webhook.name, &webhook.definition)?;
-        page(&WebhookPage { webhook, editor, deliveries, failures, frame })
+        page(&WebhookPage { frame, webhook, editor, deliveries, failures })
     }
 
     async fn save(context: &PageContext, form: DocumentForm, before: Option<NamedWebhook>) -> PageResult {
