@@ -172,12 +172,20 @@ fn print_crds(args: &CrdArgs) -> anyhow::Result<()> {
 }
 
 fn run_agent(args: AgentArgs) -> anyhow::Result<()> {
-    roadstead_config::telemetry::init_logging(&Log { format: LogFormat::Json, filter: "info".into(), audit: None })?;
+    roadstead_config::telemetry::init_logging(&Log {
+        format: LogFormat::Json,
+        filter: "info".into(),
+        ..Log::default()
+    })?;
     run_single_threaded(agent::run(args, shutdown::requested()))
 }
 
 fn run_reporter(args: ReportUsesArgs) -> anyhow::Result<()> {
-    roadstead_config::telemetry::init_logging(&Log { format: LogFormat::Json, filter: "info".into(), audit: None })?;
+    roadstead_config::telemetry::init_logging(&Log {
+        format: LogFormat::Json,
+        filter: "info".into(),
+        ..Log::default()
+    })?;
     run_single_threaded(async {
         tokio::select! {
             result = report::run_remote(args) => result,
@@ -195,7 +203,11 @@ fn run_single_threaded(command: impl Future<Output = anyhow::Result<()>>) -> any
 }
 
 fn start(args: RunArgs) -> anyhow::Result<()> {
-    roadstead_config::telemetry::init_logging(&Log { format: LogFormat::Json, filter: args.log.clone(), audit: None })?;
+    roadstead_config::telemetry::init_logging(&Log {
+        format: LogFormat::Json,
+        filter: args.log.clone(),
+        ..Log::default()
+    })?;
     let runtime = tokio::runtime::Runtime::new().context("could not start the runtime")?;
     runtime.block_on(run_operator(args))
 }
