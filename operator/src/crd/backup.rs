@@ -10,7 +10,7 @@ use super::no_value::Nullable;
 /// Five fields, or a macro that a CronJob accepts.
 const SCHEDULE_PATTERN: &str = r"^\s*(\S+(\s+\S+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually))\s*$";
 
-/// A backup of a registry's index, or a backup schedule. Backups are stored in the registry's bucket.
+/// A backup of a registry's index, or a backup schedule. Backups are stored in the registry's storage.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
 #[kube(
     group = "roadstead.dev",
@@ -20,7 +20,7 @@ const SCHEDULE_PATTERN: &str = r"^\s*(\S+(\s+\S+){4}|@(hourly|daily|midnight|wee
     namespaced,
     status = "RegistryBackupStatus",
     derive = "PartialEq",
-    doc = "A backup of a registry's index, or a backup schedule. Backups are stored in the registry's bucket.",
+    doc = "A backup of a registry's index, or a backup schedule. Backups are stored in the registry's storage.",
     shortname = "rsdb",
     category = "roadstead",
     printcolumn(name = "Registry", type_ = "string", json_path = ".spec.registry"),
@@ -65,7 +65,7 @@ pub struct RegistryBackupSpec {
 #[serde(rename_all = "camelCase")]
 pub struct Retention {
     /// Number of backups to retain, the newest first. Defaults to 7 unless `days` is set. With 0, no backups are made and the existing ones
-    /// are deleted from the bucket, also those without a schedule.
+    /// are deleted from the storage, also those without a schedule.
     #[serde(default, skip_serializing_if = "Nullable::is_absent")]
     #[schemars(range(min = 0, max = 1000))]
     pub count: Nullable<i32>,

@@ -246,14 +246,14 @@ pub(super) fn yes() -> bool {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
-    /// Name of a backup in the storage. On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name, once.
+    /// Name of a backup in the storage. On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub backup: Option<String>,
     /// Restores from the continuous archive in the bucket. It lacks at most the last seconds before the old registry was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<FromArchive>,
-    /// Takes ownership of the bucket. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
+    /// Takes ownership of the storage. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
     /// deletes nothing that the old one owns.
     #[serde(default)]
     pub take_over: bool,

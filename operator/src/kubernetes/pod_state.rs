@@ -131,7 +131,8 @@ pub fn pods_field(pod: &Pod) -> &'static str {
 
 /// The last line of a log, which has the cause of a failure. From a JSON line, it takes the message and the error.
 fn last_line(log: &str) -> String {
-    let line = log.lines().rev().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    let is_audit = |line: &str| line.contains(r#","allowed":"#);
+    let line = log.lines().rev().map(str::trim).find(|line| !line.is_empty() && !is_audit(line)).unwrap_or_default();
     let fields: Option<serde_json::Value> = serde_json::from_str(line).ok();
     let field = |name: &str| fields.as_ref()?.get(name)?.as_str().map(str::to_owned);
     match (field("message"), field("error")) {
@@ -224,6 +225,7 @@ mod tests {
     #[test]
     fn the_message_and_the_error_of_a_json_line_are_shown() {
         for (log, expected) in [
+            ("the cause\n{\"who\":\"user:alice\",\"allowed\":true}", "the cause"),
             ("first\nlast\n\n", "last"),
             (r#"{"level":"ERROR","message":"the disk is full","target":"roadstead"}"#, "the disk is full"),
             (r#"{"message":"could not listen","error":"address in use"}"#, "could not listen: address in use"),

@@ -75,7 +75,12 @@ impl Scanners<'_> {
 
     async fn apply(&self, scanning: &Scanning, changes: &mut Vec<Change>) -> Result<ScannersApplied, ReconcileError> {
         let (registry, observed, names) = (self.registry, self.observed, Names::of(self.registry));
-        let admin_client = self.admin_client.as_ref().ok_or_else(|| not_ready("its index has no leader"))?;
+        let why = if registry.spec.is_single() {
+            "its pod does not answer, or is older than 0.4"
+        } else {
+            "its index has no leader"
+        };
+        let admin_client = self.admin_client.as_ref().ok_or_else(|| not_ready(why))?;
         if admin_client.level < RELEASE_0_3_LEVEL {
             return Err(level_too_low(&names, admin_client.level));
         }

@@ -13,7 +13,7 @@ use crate::crd::exposure::{Ingress, ServiceType};
 /// storage has all data.
 pub(super) const RESPONSE_TIMEOUT_SECONDS: u32 = 600;
 
-const ALB_TARGET_TYPE: &str = "alb.ingress.kubernetes.io/target-type";
+pub(super) const OPENSHIFT_TIMEOUT: &str = "haproxy.router.openshift.io/timeout";
 const OPENSHIFT_TERMINATION: &str = "route.openshift.io/termination";
 const TRAEFIK_TRANSPORT: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
 
@@ -63,6 +63,9 @@ fn annotations(context: &BuildContext<'_>, ingress: &Ingress) -> BTreeMap<String
         ("nginx.org/proxy-read-timeout", &with_unit),
         ("nginx.org/proxy-send-timeout", &with_unit),
         ("haproxy.org/timeout-server", &with_unit),
+        (OPENSHIFT_TIMEOUT, &with_unit),
+        // By default, an ALB without an explicit certificate listens only for plain HTTP.
+        ("alb.ingress.kubernetes.io/listen-ports", r#"[{"HTTPS":443}]"#),
         // The API answers the health check with 401, since it has no credentials.
         ("alb.ingress.kubernetes.io/healthcheck-path", "/v2/"),
         ("alb.ingress.kubernetes.io/success-codes", "200,401"),
@@ -79,9 +82,9 @@ fn annotations(context: &BuildContext<'_>, ingress: &Ingress) -> BTreeMap<String
         // By default, the router of OpenShift sends plain HTTP.
         all.extend(context.config.is_openshift.then_some((OPENSHIFT_TERMINATION, "passthrough")));
     }
-    // By default, an ALB needs a node port, and listens only for plain HTTP. One that the user has set up keeps its listeners.
-    if exposure.service.kind == ServiceType::ClusterIP && !ingress.annotations.contains_key(ALB_TARGET_TYPE) {
-        all.extend([(ALB_TARGET_TYPE, "ip"), ("alb.ingress.kubernetes.io/listen-ports", r#"[{"HTTPS":443}]"#)]);
+    // By default, an ALB needs a node port.
+    if exposure.service.kind == ServiceType::ClusterIP || exposure.plain_http.is_some() {
+        all.push(("alb.ingress.kubernetes.io/target-type", "ip"));
     }
     let own = all.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
     own.chain(ingress.annotations.clone()).collect()

@@ -2,7 +2,7 @@
 //! and the others join it as empty nodes. The container is not part of the template hash, so its removal after the
 //! restore restarts no index pods.
 //!
-//! A single pod has its backups on the same volume as its index. So it replaces that index, once for each backup.
+//! A single pod has its backups on the same volume as its index. So it replaces that index, unless that backup was the last one.
 
 use serde_json::{Value, json};
 

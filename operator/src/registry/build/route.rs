@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::BuildContext;
-use super::ingress::RESPONSE_TIMEOUT_SECONDS;
+use super::ingress::{OPENSHIFT_TIMEOUT, RESPONSE_TIMEOUT_SECONDS};
 use crate::crd::exposure::Termination;
 
 /// `trust` has the CA certificates of the pods.
@@ -16,7 +16,7 @@ pub(super) fn build(context: &BuildContext<'_>, trust: Option<&str>) -> Vec<Valu
     };
     tls["insecureEdgeTerminationPolicy"] = json!("Redirect");
     let mut annotations = route.annotations.clone();
-    annotations.entry("haproxy.router.openshift.io/timeout".into()).or_insert(format!("{RESPONSE_TIMEOUT_SECONDS}s"));
+    annotations.entry(OPENSHIFT_TIMEOUT.into()).or_insert(format!("{RESPONSE_TIMEOUT_SECONDS}s"));
     let build_one = |(number, host): (usize, String)| {
         // The name of a Registry has no dot, so no other Registry has a Route of this name.
         let name = if number == 0 { service.clone() } else { format!("{service}.{number}") };

@@ -19,10 +19,14 @@ pub fn switch_time(authority: &CertificateAuthority, now: i64) -> i64 {
 }
 
 /// The time from which some copy may no longer work.
-pub fn valid_until(authority: &CertificateAuthority) -> i64 {
+pub fn valid_until(authority: &CertificateAuthority, now: i64) -> i64 {
+    let current = &authority.current;
     let planned = authority.switch_after.filter(|_| authority.stage == RotationStage::Trusting);
-    let switch = planned.unwrap_or(authority.current.until - SWITCH_MARGIN_SECONDS);
-    authority.earlier_copy.as_ref().map_or(switch, |copy| copy.until.min(switch))
+    let switch = planned.unwrap_or(current.until - SWITCH_MARGIN_SECONDS);
+    // Not from `earlier_copy`, which the operator of 0.3 removes after a rollback.
+    let was_extended = current.until - current.from > CLIENTS_CA_LIFETIME_DAYS * SECONDS_PER_DAY;
+    let first_end = current.from + PEERS_CA_LIFETIME_DAYS * SECONDS_PER_DAY;
+    if was_extended && now <= first_end { first_end.min(switch) } else { switch }
 }
 
 /// Extends a CA that lasts one year, as those of Roadstead 0.3 do. A renewal that has only begun is cancelled, since it would cut off more

@@ -22,7 +22,7 @@ use crate::registry::certificates::ca_rotation::{
 };
 use crate::registry::certificates::secrets::{self, text};
 use crate::registry::certificates::{
-    CertificateRequest, CertificateSecret, client_certificate, copies, issue, peer_certificates,
+    CertificateRequest, CertificateSecret, client_certificate, copies, in_use, issue, peer_certificates,
 };
 use crate::registry::observe::Observed;
 
@@ -82,7 +82,10 @@ pub fn rotate(registry: &Registry, observed: &Observed, service: Option<IpAddr>,
             rotate_ca(&mut certificates, registry, observed, &names.clients_ca(), "roadstead", &[wanted], now);
         if let Some(authority) = certificates.record_error(authority) {
             certificates.clients_trust = Some(authority.trusted_certificates());
-            certificates.copies_valid_until = Some(copies::valid_until(&authority));
+            // A paused or invalid Registry does not publish a newer CA.
+            let published = published_trust(&names, observed).and_then(|trust| in_use::read(trust.as_bytes()).ok());
+            let until = copies::valid_until(&authority, now);
+            certificates.copies_valid_until = Some(published.map_or(until, |published| until.min(published.until)));
             let earlier = authority.earlier_copy.filter(|copy| now + copies::NOTICE_SECONDS < copy.until);
             certificates.earlier_trust = earlier.map(|copy| copy.certificates);
         }

@@ -181,15 +181,17 @@ fn traefik_is_told_the_name_and_the_ca_of_the_pods_once_its_object_exists() {
 }
 
 #[test]
-fn an_alb_reaches_a_service_without_a_node_port_and_one_that_worked_stays_as_it_is() {
+fn an_alb_listens_for_https_and_reaches_a_service_without_a_node_port() {
     let alb = |exposure| {
         let annotations = object(&exposed(exposure), "Ingress", "r")["metadata"]["annotations"].take();
         ["target-type", "listen-ports"].map(|name| annotations[format!("alb.ingress.kubernetes.io/{name}")].clone())
     };
-    assert_eq!(alb(json!({ "ingress": {} })), [json!("ip"), json!(r#"[{"HTTPS":443}]"#)]);
-    assert_eq!(alb(json!({ "ingress": {}, "service": { "type": "NodePort" } })), [Value::Null, Value::Null]);
-    let own = json!({ "ingress": { "annotations": { "alb.ingress.kubernetes.io/target-type": "ip" } } });
-    assert_eq!(alb(own), [json!("ip"), Value::Null]);
+    let https = json!(r#"[{"HTTPS":443}]"#);
+    assert_eq!(alb(json!({ "ingress": {} })), [json!("ip"), https.clone()]);
+    let mut node_port = json!({ "ingress": {}, "service": { "type": "NodePort" } });
+    assert_eq!(alb(node_port.clone()), [Value::Null, https.clone()]);
+    node_port["plainHttp"] = json!({ "proxyNamespace": "p" });
+    assert_eq!(alb(node_port), [json!("ip"), https]);
 }
 
 #[test]
@@ -239,7 +241,7 @@ fn plain_http_is_open_only_to_the_proxy_and_on_no_node() {
     let backend = &ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"];
     assert_eq!(*backend, json!({ "name": "r-http", "port": { "name": "http" } }));
     let annotations = ingress["metadata"]["annotations"].to_string();
-    assert!(!annotations.contains("HTTPS") && !annotations.contains("ssl"), "{annotations}");
+    assert!(!annotations.contains("protocol") && !annotations.contains("ssl"), "{annotations}");
     let route = object(&registry, "HTTPRoute", "r");
     assert_eq!(route["spec"]["rules"][0]["backendRefs"], json!([{ "name": "r-http", "port": 80 }]));
     for kind in ["BackendTLSPolicy", "ServersTransport"] {

@@ -115,3 +115,18 @@ fn the_ca_of_the_peers_lasts_one_year() {
     let peers = secrets::read_ca(cluster.observed.secrets.get("r-peers-ca")).unwrap().unwrap();
     assert_eq!(peers.current.until, day(365));
 }
+
+#[test]
+fn the_end_of_old_copies_is_known_after_a_rollback_and_while_the_extension_is_not_published() {
+    let short = CertificateAuthority::new(short_ca(day(-100)), None);
+    let mut cluster = Cluster::with_ca(&short);
+    cluster.reconcile(START);
+    let extended = secrets::read_ca(cluster.observed.secrets.get("r-clients-ca")).unwrap().unwrap();
+    let mut rolled_back = Cluster::with_ca(&CertificateAuthority { earlier_copy: None, ..extended });
+    assert_eq!(rolled_back.reconcile(day(1)).copies_valid_until, Some(day(265)));
+
+    let map = json!({ "metadata": { "name": "r-ca" }, "data": { "ca.crt": short.trusted_certificates() } });
+    let kind = crate::kubernetes::object::Kind::named("ConfigMap").unwrap();
+    cluster.observed.objects.insert((kind, "r-ca".into()), serde_json::from_value(map).unwrap());
+    assert_eq!(cluster.reconcile(day(300)).copies_valid_until, Some(day(265)));
+}

@@ -159,7 +159,7 @@ pub(super) async fn open_store(
     Ok((store, owner.cluster))
 }
 
-async fn list_backups(store: &dyn Store, cluster: &str) -> anyhow::Result<Vec<FoundBackup>> {
+pub(super) async fn list_backups(store: &dyn Store, cluster: &str) -> anyhow::Result<Vec<FoundBackup>> {
     Ok(find_backups(&object_io::list(store, &layout::cluster_prefix(cluster)).await?, cluster))
 }
 

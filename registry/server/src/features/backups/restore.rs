@@ -1,15 +1,15 @@
 //! `roadstead restore`: restores the index from the archive or a backup into the configured data directory.
 
+mod last_restore;
 pub(crate) mod recommended_command;
 
-use std::fs::File;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use clap::Args;
 
-use super::cli::open_store;
+use self::last_restore::LastRestore;
+use super::cli::{list_backups, open_store};
 use roadstead_client::{ConfigArgs, Failure, block_on};
 use roadstead_config::{Config, Role, StorageKind, telemetry};
 use roadstead_core::data_dir;
@@ -18,9 +18,6 @@ use roadstead_index::archive::restore::{Restore, RestoreSummary, RestoreTarget};
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::raft::restore::{cluster_of, has_complete_index, index_files, remove_interrupted_restore};
 use roadstead_store::Store;
-
-/// The file in the data directory with the names of the backups that `--once` has restored, one in each line.
-const RESTORED_ONCE_FILE: &str = "restored-backups";
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
@@ -49,7 +46,7 @@ pub(crate) struct RestoreArgs {
     /// Replace an index in the data directory. It is kept in a directory next to the new one.
     #[arg(long)]
     force: bool,
-    /// Do nothing if this option has restored this backup into the data directory before. For scripts that replace an index at a start.
+    /// Do nothing if this is the last backup that this option has restored into the data directory. For scripts that replace an index at a start.
     #[arg(long, requires = "backup", requires = "force")]
     once: bool,
     #[command(flatten)]
@@ -83,16 +80,18 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("nothing to restore: the data directory already contains an index");
         return Ok(());
     }
-    let (once, record) =
-        (arguments.backup.clone().filter(|_| arguments.once), config.server.data.join(RESTORED_ONCE_FILE));
-    if let Some(name) = &once
-        && has_line(&record, name).with_context(|| format!("could not read {}", record.display()))?
-    {
-        println!("nothing to restore: the backup {name} was restored here before, as {} says", record.display());
-        return Ok(());
-    }
     // Open the store before the old index is moved: if the store is unavailable, the index stays in place.
     let (store, cluster) = open_store(&config, arguments.from_cluster, "--from-cluster").await?;
+    let once = match arguments.backup.as_ref().filter(|_| arguments.once) {
+        Some(name) => Some(LastRestore::new(&config.server.data, name, &list_backups(store.as_ref(), &cluster).await?)),
+        None => None,
+    };
+    if let Some(once) = &once
+        && once.is_recorded()?
+    {
+        println!("nothing to restore: this backup was the last to be restored here, so the index stays as it is");
+        return Ok(());
+    }
     if arguments.force && !arguments.take_over {
         refuse_copy_in_place(&config, store.as_ref(), &directory).await?;
     }
@@ -124,9 +123,7 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         }
         (restored, _) => restored.context("could not restore")?,
     };
-    if let Some(name) = &once {
-        append_line(&record, name).with_context(|| format!("restored, but could not write {}", record.display()))?;
-    }
+    once.as_ref().map(LastRestore::record).transpose()?;
     if let Some(aside) = aside {
         println!("the previous index is in {} now; delete it when you no longer need it", aside.display());
     }
@@ -141,19 +138,6 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("images that were deleted after position {position} are listed again");
     }
     Ok(())
-}
-
-fn has_line(file: &Path, line: &str) -> io::Result<bool> {
-    Ok(file.try_exists()? && std::fs::read_to_string(file)?.lines().any(|found| found == line))
-}
-
-/// The line is durable before the registry accepts pushes, which a second restore would lose.
-fn append_line(file: &Path, line: &str) -> io::Result<()> {
-    let mut opened = File::options().create(true).append(true).open(file)?;
-    // A line that a crash has cut must not swallow this one.
-    opened.write_all(format!("\n{line}\n").as_bytes())?;
-    opened.sync_all()?;
-    File::open(file.with_file_name("."))?.sync_all()
 }
 
 /// Refuses to replace the index that owns the store by a copy: nothing could then delete the backups and objects of the

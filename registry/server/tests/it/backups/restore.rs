@@ -361,7 +361,7 @@ async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_at_each_start_replaces_the_index_once_for_each_backup() {
+async fn a_restore_at_each_start_replaces_the_index_only_when_the_backup_changes() {
     let data = tempfile::tempdir().unwrap();
     let start = async |backup: &str| {
         succeed(&["restore", "--force", "--once", "--take-over", "--backup", backup], &[], data.path()).await;
@@ -383,5 +383,16 @@ async fn a_restore_at_each_start_replaces_the_index_once_for_each_backup() {
     drop(server);
     assert_eq!(tags(&start("ab").await).await, r#"["a","ab","later"]"#);
     assert_eq!(tags(&start("a").await).await, r#"["a"]"#);
-    assert_eq!(tags(&start("ab").await).await, r#"["a"]"#, "an old manifest that is applied again");
+
+    let server = start("ab").await;
+    assert_eq!(tags(&server).await, r#"["a","ab"]"#, "the first choice was right");
+    succeed(&["backup", "delete", "ab"], &[], data.path()).await;
+    server.client().push_image("app", "new", LARGE).await;
+    drop(server);
+    let server = start("ab").await;
+    assert_eq!(tags(&server).await, r#"["a","ab","new"]"#, "the backup is gone");
+    succeed(&["backup", "now", "--name", "ab"], &[], data.path()).await;
+    server.client().push_image("app", "mistake", LARGE).await;
+    drop(server);
+    assert_eq!(tags(&start("ab").await).await, r#"["a","ab","new"]"#, "another backup has its name");
 }
