@@ -32,10 +32,10 @@
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch, create, patch, delete]
-# The Services of a registry, which exist as long as it does.
+# The Services of a registry. Only the one with plain HTTP is deleted, when the Registry no longer has it.
 - apiGroups: [""]
   resources: [services]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Deleted when the Registry disables them.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
@@ -68,6 +68,18 @@
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes, backendtlspolicies]
   verbs: [get, list, create, patch, delete]
+# If Traefik is installed. Deleted when the Registry no longer has an Ingress.
+- apiGroups: [traefik.io]
+  resources: [serverstransports]
+  verbs: [get, list, create, patch, delete]
+# On OpenShift. Deleted when the Registry no longer has a Route.
+- apiGroups: [route.openshift.io]
+  resources: [routes]
+  verbs: [get, list, create, patch, delete]
+# OpenShift checks this permission when a Route gets a host name or a CA, and when they change.
+- apiGroups: [route.openshift.io]
+  resources: [routes/custom-host]
+  verbs: [create, update]
 # If the Prometheus Operator is installed.
 - apiGroups: [monitoring.coreos.com]
   resources: [servicemonitors]

@@ -249,7 +249,7 @@ spec:
                   rule: self.minReplicas <= self.maxReplicas
               bootstrap:
                 description: >-
-                  Restores the registry from a backup or an archive in the bucket instead of
+                  Restores the registry from a backup or an archive in its storage instead of
                   starting empty. Only read when the Registry is created.
                 properties:
                   archive:
@@ -264,14 +264,16 @@ spec:
                         type: integer
                     type: object
                   backup:
-                    description: Name of a backup in the bucket of `storage.s3`.
+                    description: >-
+                      Name of a backup in the storage. On `storage.claim`, it replaces the index on
+                      the volume of an earlier Registry of this name.
                     maxLength: 128
                     minLength: 1
                     type: string
                   takeOver:
                     default: false
                     description: |-
-                      Takes ownership of the bucket. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
+                      Takes ownership of the storage. Set this only if the old registry is permanently gone. Without it, the new registry is a copy, which
                       deletes nothing that the old one owns.
                     type: boolean
                 type: object
@@ -322,7 +324,7 @@ spec:
                   service:
                     port: 443
                     type: ClusterIP
-                description: "How clients reach the registry: the Service, and optionally an Ingress or a Gateway route."
+                description: "How clients reach the registry: the Service, and optionally an Ingress, a Gateway route or a Route of OpenShift."
                 properties:
                   gateway:
                     description: |-
@@ -352,8 +354,8 @@ spec:
                     type: object
                   ingress:
                     description: |-
-                      An Ingress for `hostname`. Its annotations make ingress-nginx, F5 NGINX, HAProxy, AWS and GCE use HTTPS to the Pods and accept large
-                      layers.
+                      An Ingress for `hostname`. The operator tells Traefik, HAProxy, NGINX, OpenShift and the load balancers of AWS and GCE to use HTTPS to
+                      the Pods and to accept large layers. For other controllers, set `plainHttp`.
                     properties:
                       annotations:
                         additionalProperties:
@@ -364,6 +366,44 @@ spec:
                         type: object
                       className:
                         description: Name of the IngressClass. Defaults to the default class of the cluster.
+                        type: string
+                    type: object
+                  plainHttp:
+                    description: |-
+                      Lets the proxy of `ingress` or `gateway` use plain HTTP to the Pods, through the Service `NAME-http`. Passwords then cross the network of
+                      the cluster unencrypted.
+                    properties:
+                      proxyNamespace:
+                        description: >-
+                          Namespace of the Pods of the proxy. The NetworkPolicy closes the port to all
+                          others.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - proxyNamespace
+                    type: object
+                  route:
+                    description: A Route of OpenShift for `hostname`.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          Additional annotations. They take precedence over the ones that the operator
+                          sets.
+                        type: object
+                      termination:
+                        default: Passthrough
+                        description: |-
+                          `Passthrough`: clients see the certificate of the registry. `Reencrypt`: they see the default certificate of the router, which must
+                          be valid for `hostname`.
+                        enum:
+                        - Passthrough
+                        - Reencrypt
+                        - passthrough
+                        - reencrypt
                         type: string
                     type: object
                   service:
@@ -431,6 +471,9 @@ spec:
                     - message: externalTrafficPolicy requires the type LoadBalancer or NodePort
                       rule: "!has(self.externalTrafficPolicy) || self.type != 'ClusterIP'"
                 type: object
+                x-kubernetes-validations:
+                - message: "plainHttp is only for the proxy of ingress or gateway: set one of them, or remove plainHttp"
+                  rule: "!has(self.plainHttp) || has(self.ingress) || has(self.gateway)"
               hostname:
                 description: |-
                   DNS name of the registry, without a port. Clients inside and outside of the cluster and the Kubernetes nodes use it: it is part of
@@ -3362,7 +3405,9 @@ spec:
                 description: "Where image layers are stored: an S3 bucket, or a single volume. Exactly one of `s3` and `claim` must be set."
                 properties:
                   claim:
-                    description: A single Pod that stores everything on one volume. Use this for evaluation.
+                    description: >-
+                      A single Pod that stores everything on one volume, also its backups. It serves
+                      nothing while it restarts.
                     properties:
                       size:
                         default: 10Gi
@@ -3532,10 +3577,10 @@ spec:
               rule: "!has(self.storage.claim) || !has(self.autoscaling)"
             - message: "only a registry on storage.s3 has a cache: remove cache"
               rule: "!has(self.storage.claim) || !has(self.cache)"
-            - message: "the operator cannot create the robot of a scanner on storage.claim: remove scanning, or use storage.s3"
-              rule: "!has(self.storage.claim) || !has(self.scanning)"
-            - message: "a registry on storage.claim cannot be restored from a backup: use storage.s3"
-              rule: "!has(self.bootstrap) || !has(self.storage.claim)"
+            - message: "on storage.claim, a backup replaces the index on the volume: set bootstrap.backup and bootstrap.takeOver"
+              rule: "!has(self.bootstrap) || !has(self.storage.claim) || (has(self.bootstrap.backup) && self.bootstrap.takeOver)"
+            - message: "with Reencrypt, clients see the certificate of the router instead of yours: use Passthrough, or remove tls"
+              rule: "!has(self.exposure.route) || self.exposure.route.termination in ['Passthrough', 'passthrough'] || !(has(self.tls.secretName) || has(self.tls.certManager))"
             - fieldPath: .nodes.mirrors
               message: "nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors"
               rule: "!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust"
@@ -3749,9 +3794,9 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: "bootstrap can be removed once the registry has been restored from it: wait until status.index.bootstrapped is true"
           rule: >-
-            has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || (has(self.status)
-            && has(self.status.index) && has(self.status.index.bootstrapped) &&
-            self.status.index.bootstrapped)
+            has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) ||
+            has(self.spec.storage.claim) || (has(self.status) && has(self.status.index) &&
+            has(self.status.index.bootstrapped) && self.status.index.bootstrapped)
     served: true
     storage: true
     subresources:

@@ -42,12 +42,12 @@ spec:
       openAPIV3Schema:
         description: >-
           A backup of a registry's index, or a backup schedule. Backups are stored in the
-          registry's bucket.
+          registry's storage.
         properties:
           spec:
             description: >-
               A backup of a registry's index, or a backup schedule. Backups are stored in the
-              registry's bucket.
+              registry's storage.
             properties:
               registry:
                 description: Name of the Registry, in the same namespace.
@@ -61,7 +61,7 @@ spec:
                   count:
                     description: |-
                       Number of backups to retain, the newest first. Defaults to 7 unless `days` is set. With 0, no backups are made and the existing ones
-                      are deleted from the bucket, also those without a schedule.
+                      are deleted from the storage, also those without a schedule.
                     format: int32
                     maximum: 1000
                     minimum: 0
