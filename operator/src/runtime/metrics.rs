@@ -165,11 +165,11 @@ mod tests {
             );
             metrics.overdue("ns", name, 0);
         }
-        assert_eq!(lines(&metrics).iter().filter(|line| line.contains("deleted")).count(), 9);
+        assert_eq!(lines(&metrics).iter().filter(|line| line.contains("deleted")).count(), 10);
         metrics.retain_registries(|_, name| name == "existing");
         metrics.retain_backups(|_, name| name == "existing");
         let left = lines(&metrics);
-        assert!(left.len() == 9 && left.iter().all(|line| line.contains("existing")), "{left:?}");
+        assert!(left.len() == 10 && left.iter().all(|line| line.contains("existing")), "{left:?}");
     }
 
     #[test]

@@ -366,7 +366,8 @@ fn every_possible_index_node_has_a_certificate() {
     assert_eq!(files, ["r-index-0", "r-index-1", "r-index-2", "r-index-3", "r-index-4"]);
     assert!(wanted[0].leaves.iter().all(|leaf| leaf.role == Some(Role::Index) && leaf.hosts.len() == 1));
     assert!(wanted[1].leaves.iter().all(|leaf| leaf.role == Some(Role::Registry)));
-    assert_eq!(peer_certificates(&registry(&json!({ "storage": { "claim": {} } }))), []);
+    let single = peer_certificates(&registry(&json!({ "storage": { "claim": {} } })));
+    assert_eq!((single.len(), single[0].leaves[0].hosts[0].as_str()), (1, "r-0.r-index.ns.svc"));
 }
 
 fn live(object: &Object) -> Secret {

@@ -64,17 +64,14 @@ async fn only_a_certificate_of_its_ca_administers_a_complete_registry_from_elsew
     let mut set = ours.pair("cluster", "localhost");
     set.extend([ca.clone(), "cluster.name=localhost:5001".into(), "server.peer_listen=127.0.0.1:0".into()]);
     let server = Server::with(Options { set, ..Options::default() }).await;
-    let addresses = format!(
-        r#"cluster.addresses={{"localhost:5001" = "127.0.0.1:{}"}}"#,
-        port(&server, "accepting administrators").await
-    );
+    let port = port(&server, "accepting administrators").await;
+    let file = ours.0.path().join("admin.toml");
+    let nodes =
+        format!("[cluster]\nindex = ['localhost:5001']\naddresses = {{ 'localhost:5001' = '127.0.0.1:{port}' }}\n");
+    std::fs::write(&file, nodes).unwrap();
     let create_robot = |certificates: &Certificates, name: &str| {
-        let set = [
-            certificates.pair("cluster", "operator"),
-            vec![ca.clone(), addresses.clone(), "cluster.index=localhost:5001".into()],
-        ]
-        .concat();
-        let mut arguments = vec!["robot", "create", name];
+        let set = certificates.pair("cluster", "operator");
+        let mut arguments = vec!["robot", "create", name, "--config", file.to_str().unwrap(), "--set", &ca];
         arguments.extend(set.iter().flat_map(|setting| ["--set", setting]));
         run(&arguments)
     };
