@@ -77,6 +77,8 @@ struct RequestSource {
     /// Whether the request names a host that can only mean this registry, or whether that does not matter: see
     /// [`dns_rebinding`].
     is_host_ours: bool,
+    /// The host in the target of the request, as HTTP/2 sends it.
+    authority: Option<http::uri::Authority>,
     /// The method never changes anything.
     is_safe: bool,
     /// Whether the client uses HTTPS. Only found out for requests with cookies, whose names depend on it.
@@ -147,6 +149,7 @@ where
     let source = RequestSource {
         connection,
         is_host_ours,
+        authority: parts.uri.authority().cloned(),
         is_safe: parts.method.is_safe(),
         is_https,
         is_download,
@@ -274,7 +277,7 @@ async fn answer(
     let mut credentials = parse_credentials(headers)?;
     if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source)) {
         if !source.is_safe {
-            web::check_same_origin(headers)?;
+            web::check_same_origin(source.authority.as_ref(), headers)?;
         }
         credentials = Credentials::Session(session);
     }

@@ -32,6 +32,7 @@ use http::header::{
     ACCEPT, ACCEPT_ENCODING, ACCEPT_LANGUAGE, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderName,
     HeaderValue, ORIGIN, SET_COOKIE, VARY,
 };
+use http::uri::Authority;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
@@ -211,12 +212,14 @@ pub fn router(features: Router) -> Router {
 }
 
 /// CSRF protection: rejects cross-origin requests by `Sec-Fetch-Site`. Old browsers and plain HTTP have only `Origin`.
-pub fn check_same_origin(headers: &HeaderMap) -> Result<(), ApiError> {
+///
+/// HTTP/2 has the `authority` of the request in place of `Host` (RFC 9113 §8.3.1).
+pub fn check_same_origin(authority: Option<&Authority>, headers: &HeaderMap) -> Result<(), ApiError> {
     let is_same = match (headers.get(FETCH_SITE), headers.get(ORIGIN)) {
         (Some(site), _) => site == "same-origin",
         (None, Some(origin)) => {
             let host = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, host)| host);
-            host.is_some() && host == headers.get(HOST).and_then(|host| host.to_str().ok())
+            host.is_some() && host == authority.map(Authority::as_str).or_else(|| headers.get(HOST)?.to_str().ok())
         }
         (None, None) => false,
     };
@@ -245,7 +248,7 @@ pub async fn respond(
         looks_private,
     });
     let checked = if !request.method.is_safe() {
-        check_same_origin(headers)
+        check_same_origin(request.uri.authority(), headers)
     } else if !request.is_for_all() && context.lacks_loopback_default() {
         Err(ApiError::unknown_host())
     } else {
@@ -377,7 +380,11 @@ mod tests {
             (headers([(ORIGIN, "null"), (HOST, "r:5000")]), false),
             (headers([(HOST, "r:5000")]), false),
         ] {
-            assert_eq!(check_same_origin(&sent).is_ok(), is_allowed, "{sent:?}");
+            assert_eq!(check_same_origin(None, &sent).is_ok(), is_allowed, "{sent:?}");
+        }
+        for (origin, is_allowed) in [("https://r", true), ("https://other", false)] {
+            let over_http2 = check_same_origin(Some(&Authority::from_static("r")), &headers([(ORIGIN, origin)]));
+            assert_eq!(over_http2.is_ok(), is_allowed, "{origin}");
         }
     }
 }
