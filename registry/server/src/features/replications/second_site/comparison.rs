@@ -198,7 +198,8 @@ impl SecondSite<'_> {
         theirs.retain(|_, item| !item.deleted);
         let ours = active.local_items(active.local_patterns(), self.compared.clone(), end.as_ref()).await?;
         let (mut wanted, mut equal, mut copied) = (Items::new(), 0, 0);
-        let aligns_order = pass.aligns_order && pass.source_tells_restores().await;
+        // Asking takes two round trips, and a first copy has nothing to align.
+        let aligns_order = pass.aligns_order && !ours.is_empty() && pass.source_tells_restores().await;
         for (key, item) in &theirs {
             tally.look_at(&item.repository);
             let is_wanted = match ours.get(key) {
