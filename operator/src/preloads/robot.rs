@@ -12,7 +12,7 @@ use roadstead_api::tokens::{CreateToken, ListTokens, NewToken};
 use roadstead_protocol::access::messages::AccountKind::Robot;
 use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::access::secret::TokenSecret;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use serde_json::json;
 
 use super::pod::secret_name;
@@ -80,9 +80,9 @@ async fn valid_token(
     object: &RegistryPreload,
     stored: Option<String>,
 ) -> Result<String, ReconcileError> {
-    if admin_client.level < DRAFT_LEVEL {
+    if admin_client.level < RELEASE_0_4_LEVEL {
         let message = format!(
-            "preloads need the feature level {DRAFT_LEVEL}, but the index has {}: the operator enables it once all index nodes support it; \
+            "preloads need the feature level {RELEASE_0_4_LEVEL}, but the index has {}: the operator enables it once all index nodes support it; \
              if spec.index.featureLevel is Manual, run roadstead index raise",
             admin_client.level
         );

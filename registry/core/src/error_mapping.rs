@@ -189,7 +189,7 @@ impl From<Refusal> for ApiError {
             Refusal::EvidenceUnavailable { .. } | Refusal::NeedsDecisions { .. } => {
                 temporary_failure(&refusal.to_string(), refusal)
             }
-            Refusal::Mirrored { .. } | Refusal::Replicated { .. } | Refusal::Gate(_) => {
+            Refusal::Mirrored { .. } | Refusal::Replicated { .. } | Refusal::NameReserved | Refusal::Gate(_) => {
                 new(StatusCode::FORBIDDEN, Code::Denied, &refusal)
             }
             Refusal::AccountExists { .. }

@@ -65,7 +65,9 @@ impl CopyError {
 impl From<Refusal> for CopyError {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::QuotaExceeded { .. } | Refusal::Mirrored { .. } => Self::Refused(refusal.to_string()),
+            Refusal::QuotaExceeded { .. } | Refusal::Mirrored { .. } | Refusal::NameReserved => {
+                Self::Refused(refusal.to_string())
+            }
             Refusal::Gate(refusal) => Self::Gated(refusal),
             refusal => Self::Failed(refusal.to_string()),
         }

@@ -46,18 +46,25 @@ pub const RELEASE_0_3_LEVEL: u32 = 11;
 /// 0.3.0 stores this draft number with the data of [`RELEASE_0_3_LEVEL`], and refuses data without it.
 const RELEASE_0_3_DRAFT: u32 = 14;
 
-/// Everything since the last release. What its entries do may change until it is released.
-pub const DRAFT_LEVEL: u32 = 12;
+/// All that 0.4 has added, such as the completeness of scans, exceptions for packages, and the order of copied tags.
+pub const RELEASE_0_4_LEVEL: u32 = 12;
+
+/// 0.4.0 stores this draft number with the data of [`RELEASE_0_4_LEVEL`], and refuses data without it.
+const RELEASE_0_4_DRAFT: u32 = 17;
+
+/// Everything since the last release. What its entries do may change until it is released. A build supports it once
+/// [`INITIAL_LEVEL`] names it.
+pub const DRAFT_LEVEL: u32 = 13;
 
 /// The draft of [`DRAFT_LEVEL`] that this build reads and writes. Increase it when you change what that level stores, or what its entries
 /// do: data of another draft is refused.
-pub const DRAFT: u32 = 16;
+pub const DRAFT: u32 = 18;
 
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = DRAFT_LEVEL;
+pub const INITIAL_LEVEL: u32 = RELEASE_0_4_LEVEL;
 
 /// The highest level that this version supports.
-pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { DRAFT_LEVEL + 1 } else { DRAFT_LEVEL };
+pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { INITIAL_LEVEL + 1 } else { INITIAL_LEVEL };
 
 /// What can go wrong until a level is in force, because only a change to `apply` prevents it.
 const RISKS_BELOW: &[(u32, &str)] = &[
@@ -74,19 +81,22 @@ const RISKS_BELOW: &[(u32, &str)] = &[
     (RELEASE_0_3_LEVEL, "two processes can renew a login at once, and the provider may then end it"),
     (RELEASE_0_3_LEVEL, "the operator does not recognize its objects after a Registry was deleted and applied again"),
     (
-        DRAFT_LEVEL,
+        RELEASE_0_4_LEVEL,
         "lists, events and metrics cannot tell how complete a scan is, so lists show each result as outdated",
     ),
-    (DRAFT_LEVEL, "new gates admit an image in which Trivy finds no package"),
-    (DRAFT_LEVEL, "a promotion can give an artifact that a gate refuses a guarded tag such as `sha256-….sig`"),
-    (DRAFT_LEVEL, "a promotion can copy a referrer that arrives while the gates of its source evaluate it"),
-    (DRAFT_LEVEL, "the audit log lacks what gates refuse"),
-    (DRAFT_LEVEL, "in a copy, a tag that its source has restored can displace one of the newest tags in retention"),
-    (DRAFT_LEVEL, "an import leaves revoked signatures in place, and no longer moves a tag after an undo"),
-    (DRAFT_LEVEL, "a new replication takes over the tags of a deleted one of the same name"),
-    (DRAFT_LEVEL, "the reports of replications do not say what they have looked at"),
+    (RELEASE_0_4_LEVEL, "new gates admit an image in which Trivy finds no package"),
+    (RELEASE_0_4_LEVEL, "a promotion can give an artifact that a gate refuses a guarded tag such as `sha256-….sig`"),
+    (RELEASE_0_4_LEVEL, "a promotion can copy a referrer that arrives while the gates of its source evaluate it"),
+    (RELEASE_0_4_LEVEL, "the audit log lacks what gates refuse"),
     (
-        DRAFT_LEVEL,
+        RELEASE_0_4_LEVEL,
+        "in a copy, a tag that its source has restored can displace one of the newest tags in retention",
+    ),
+    (RELEASE_0_4_LEVEL, "an import leaves revoked signatures in place, and no longer moves a tag after an undo"),
+    (RELEASE_0_4_LEVEL, "a new replication takes over the tags of a deleted one of the same name"),
+    (RELEASE_0_4_LEVEL, "the reports of replications do not say what they have looked at"),
+    (
+        RELEASE_0_4_LEVEL,
         "10,000 exceptions leave no room for the waiver of a gate, and VEX statements about packages are skipped",
     ),
 ];
@@ -111,7 +121,8 @@ pub const fn draft_of(level: u32) -> Option<u32> {
     match level {
         ..RELEASE_0_3_LEVEL => None,
         RELEASE_0_3_LEVEL => Some(RELEASE_0_3_DRAFT),
-        _ => Some(DRAFT),
+        RELEASE_0_4_LEVEL => Some(RELEASE_0_4_DRAFT),
+        DRAFT_LEVEL.. => Some(DRAFT),
     }
 }
 

@@ -28,7 +28,7 @@ pub const EXCEPTIONS: &str = "exceptions";
 pub const TAG_ACTION: &str = "admit_tag";
 pub const PULL_ACTION: &str = "admit_pull";
 
-/// The most bytes of a gate from [`crate::feature_level::DRAFT_LEVEL`] on. The trusted root of GitHub alone has 32 kB, and grows.
+/// The most bytes of a gate from [`crate::feature_level::RELEASE_0_4_LEVEL`] on. The trusted root of GitHub alone has 32 kB, and grows.
 pub const MAX_GATE_BYTES: usize = 128 << 10;
 
 /// What the index must know about a stored resource to enforce it.

@@ -9,7 +9,7 @@ use crate::changes::Skipped;
 use crate::gate::{Candidate, GateRefusal};
 use crate::mirror::MirrorManagedBy;
 use roadstead_types::digest::Digest;
-use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::repository_name::{PRELOAD_SUFFIX, RepositoryName};
 
 /// Why the state machine refused a command. A refusal is replicated like any other reply, and the command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -134,6 +134,8 @@ pub enum Refusal {
         "the replication {replication} fills this repository, and refuses pushes; make the change at its source, or ask a registry administrator"
     )]
     Replicated { replication: String },
+    #[error("names that end in {PRELOAD_SUFFIX} are reserved for preloads; use another name")]
+    NameReserved,
     /// Not all of them, if there are many. The sender evaluates them, and sends the command again as [`crate::gate::Evaluated`].
     #[error("a gate guards this tag, and has not evaluated the image yet; try again")]
     NeedsDecisions { candidates: Vec<Candidate> },

@@ -1,10 +1,10 @@
 //! Replications: their definitions, their commands, and what the index knows of their work.
 //!
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need
-//! [`crate::feature_level::RELEASE_0_3_LEVEL`]. `draft` has what needs a later level.
+//! [`crate::feature_level::RELEASE_0_3_LEVEL`]. `level_12` has what needs a later level.
 
-mod draft;
 mod inventory;
+mod level_12;
 mod tasks;
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::policy::Grant;
 use crate::delivery::{DeliveryState, Resend};
-use crate::feature_level::DRAFT_LEVEL;
+use crate::feature_level::RELEASE_0_4_LEVEL;
 use crate::gate::Rule;
 use crate::replication::{Replication, Task};
 use crate::retention::Retention;
@@ -133,12 +133,12 @@ pub struct StoredResource {
 
 /// The index takes no new exception beyond this number.
 pub const MAX_EXCEPTIONS: u64 = 10_000;
-/// From [`DRAFT_LEVEL`] on, it takes so many more that waive a whole gate. An emergency must not wait for a cleanup.
+/// From [`RELEASE_0_4_LEVEL`] on, it takes so many more that waive a whole gate. An emergency must not wait for a cleanup.
 pub const ROOM_FOR_WAIVERS: u64 = 100;
 
-/// The number of exceptions from which on only waivers are taken. Below [`DRAFT_LEVEL`], the API keeps their room free.
+/// The number of exceptions from which on only waivers are taken. Below [`RELEASE_0_4_LEVEL`], the API keeps their room free.
 pub const fn exception_limit(level: u32) -> u64 {
-    if level >= DRAFT_LEVEL { MAX_EXCEPTIONS } else { MAX_EXCEPTIONS - ROOM_FOR_WAIVERS }
+    if level >= RELEASE_0_4_LEVEL { MAX_EXCEPTIONS } else { MAX_EXCEPTIONS - ROOM_FOR_WAIVERS }
 }
 
 /// The name of a stored resource in the index, such as `gates/prod`. `kind` is a plural.

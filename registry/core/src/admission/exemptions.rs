@@ -8,7 +8,7 @@ use super::rules::Rules;
 use super::{Admission, Subject, inner, moves, subject, unavailable};
 use roadstead_index::IndexError;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::{Candidate, IsExempt};
 use roadstead_protocol::query::{GetBlob, GetManifest};
 use roadstead_protocol::replication::{InventoryItem, ReplicationCommand};
@@ -82,14 +82,14 @@ impl Admission<'_> {
         Ok(false)
     }
 
-    /// Below [`DRAFT_LEVEL`], the index gives these tags to any artifact that cannot run. This refuses those that a gate refuses.
+    /// Below [`RELEASE_0_4_LEVEL`], the index gives these tags to any artifact that cannot run. This refuses those that a gate refuses.
     pub(super) async fn check_attached_tags(
         self,
         who: Option<&str>,
         command: &Command,
         candidates: Vec<Candidate>,
     ) -> Result<(), IndexError> {
-        if self.index.level().await? >= DRAFT_LEVEL {
+        if self.index.level().await? >= RELEASE_0_4_LEVEL {
             return Ok(());
         }
         let Some(rules) = Rules::if_supported(self.index).await? else { return Ok(()) };

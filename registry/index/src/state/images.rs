@@ -113,6 +113,9 @@ pub fn mount_except(
     is_excepted: &dyn Fn(&Tag) -> bool,
 ) -> Result<Outcome, CommandError> {
     let MountManifest { repository, from, digest } = mount;
+    if let Some(refusal) = repositories::name_refusal(entry, repository) {
+        return Err(refusal.into());
+    }
     // Each image of a promotion has the whole limit.
     let before = transaction.changes_since_savepoint();
     if manifests::get(transaction, from, digest)?.is_none() {

@@ -235,13 +235,13 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     }
 }
 
-/// Mirrors refuse pushes, and replications those of clients.
+/// Reserved names and mirrors refuse pushes, and replications those of clients.
 fn push_refusal(
     records: &dyn Records,
     entry: &Entry<'_>,
     name: &RepositoryName,
 ) -> Result<Option<Refusal>, RecordsError> {
-    match mirrors::definitions::push_refusal(records, name)? {
+    match repositories::name_refusal(entry, name).or(mirrors::definitions::push_refusal(records, name)?) {
         None if entry.caller.is_some() => replications::local_changes::push_refusal(records, entry, name),
         refusal => Ok(refusal),
     }

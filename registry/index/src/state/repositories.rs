@@ -4,12 +4,14 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::{latest, retention, settings, statistics};
+use super::{Entry, latest, retention, settings, statistics};
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, exists as record_exists, load, try_scan};
+use roadstead_protocol::command::Refusal;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 #[cfg(doc)]
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_protocol::is_zero;
-use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::repository_name::{PRELOAD_SUFFIX, RepositoryName};
 use roadstead_types::time::Time;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +75,11 @@ fn visit_encoded(
     try_scan(records, Table::Repositories, (from, &to), false, |key, value| {
         visit(super::queries::parse_key_text(Table::Repositories, key)?, value)
     })
+}
+
+/// A pull from a name with [`PRELOAD_SUFFIX`] reaches the repository without it, so nothing may be stored there.
+pub fn name_refusal(entry: &Entry<'_>, name: &RepositoryName) -> Option<Refusal> {
+    (entry.level >= RELEASE_0_4_LEVEL && name.as_str().ends_with(PRELOAD_SUFFIX)).then_some(Refusal::NameReserved)
 }
 
 /// Changes the counters of a repository. Creates the repository with its first content and removes it with its last.

@@ -9,7 +9,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::Rule;
 use roadstead_protocol::resource::{
     CountStored, GetStored, GetStoredRevision, ListStored, MAX_EXCEPTIONS, ROOM_FOR_WAIVERS, StoredRecord,
@@ -23,7 +23,7 @@ fn limit(resource: &StoredResource, level: u32) -> u64 {
     match resource.rule {
         None => 100,
         Some(Rule::Gate(_)) => 200,
-        Some(Rule::Exception { .. }) if level >= DRAFT_LEVEL && is_waiver(resource) => {
+        Some(Rule::Exception { .. }) if level >= RELEASE_0_4_LEVEL && is_waiver(resource) => {
             MAX_EXCEPTIONS + ROOM_FOR_WAIVERS
         }
         Some(Rule::Exception { .. }) => MAX_EXCEPTIONS,
@@ -66,7 +66,7 @@ pub fn put(
     gates::replace_rule(transaction, entry, name, [rule, resource.rule.as_ref()])?;
     let mut state = deliveries::restarted(transaction, entry, before.map(|before| before.state))?;
     state.resend = (failures > 0).then_some(Resend::All);
-    let level = (entry.level >= DRAFT_LEVEL).then_some(entry.level);
+    let level = (entry.level >= RELEASE_0_4_LEVEL).then_some(entry.level);
     let record = StoredRecord { resource: resource.clone(), revision: entry.position, state, failures, level };
     transaction.save(Table::Resources, &deliveries::key(name), &record);
     Summary::update(transaction, |summary| summary.stored = Some(entry.position))?;

@@ -15,7 +15,7 @@ use crate::db::records::{
     scan_prefix, try_scan_prefix,
 };
 use roadstead_protocol::changes::{ListTagsAt, Moment, TagAt, TagsAt};
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::query::{Lookup, TagChange};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -56,7 +56,7 @@ pub fn append(
     before: Option<(Digest, Option<Copied>)>,
 ) -> Result<(), RecordsError> {
     let (before, origin) = before.unzip();
-    let imported = origin.flatten().filter(|origin| origin.replication.is_none() && entry.level >= DRAFT_LEVEL);
+    let imported = origin.flatten().filter(|origin| origin.replication.is_none() && entry.level >= RELEASE_0_4_LEVEL);
     let prefix = keys::history(name, tag);
     let mut key = prefix.clone();
     key.extend_from_slice(&keys::position(entry.position));

@@ -17,9 +17,7 @@ use crate::raft::types::{EntryContent, StoredEntry};
 use crate::snapshot::{self, SnapshotEncoder, SnapshotError, SnapshotHeader};
 use crate::{Index, IndexError, IndexOptions};
 use roadstead_protocol::command::{Command, RaiseLevel, Refusal, RequestId};
-use roadstead_protocol::feature_level::{
-    DRAFT, DRAFT_LEVEL, INITIAL_LEVEL, MAX_SUPPORTED_LEVEL, UnsupportedLevel, draft_of,
-};
+use roadstead_protocol::feature_level::{INITIAL_LEVEL, MAX_SUPPORTED_LEVEL, UnsupportedLevel, draft_of};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::rpc::volume_progress::Position;
 use roadstead_types::time::Time;
@@ -108,8 +106,8 @@ fn a_snapshot_of_a_higher_level_is_not_read() {
 
 #[test]
 fn snapshots_and_entries_of_another_draft_are_not_read() {
-    // 0.3.0 has stored its level with the number 14.
-    for (level, known) in [(11, 14), (DRAFT_LEVEL, DRAFT)] {
+    // 0.3.0 and 0.4.0 have stored their levels with these numbers.
+    for (level, known) in [(11, 14), (12, 17), (INITIAL_LEVEL, draft_of(INITIAL_LEVEL).unwrap())] {
         let entry_error = |draft| {
             let blank = StoredEntry::new(Position { term: 1, node: 1, index: 1 }, EntryContent::Blank);
             let (frame, _) = frame::encode_frame(&StoredEntry { level, draft, ..blank }, 0).unwrap();
@@ -138,10 +136,11 @@ async fn a_state_of_another_draft_is_refused_and_opens_again_in_its_own() {
         store.write([record], &store.view().applied().unwrap(), OldestTimes::default()).unwrap();
         store.sync().unwrap();
     };
-    set_draft(DRAFT + 1).await;
+    let own = draft_of(INITIAL_LEVEL).unwrap();
+    set_draft(own + 1).await;
     let error = refused(directory.path()).await;
-    assert!(error.contains(&format!("draft {} of feature level {DRAFT_LEVEL}", DRAFT + 1)), "{error}");
-    set_draft(DRAFT).await;
+    assert!(error.contains(&format!("draft {} of feature level {INITIAL_LEVEL}", own + 1)), "{error}");
+    set_draft(own).await;
     assert_eq!(tag(&open(directory.path()).await, 1).await, Some(image(1).1));
 }
 

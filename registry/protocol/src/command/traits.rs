@@ -12,8 +12,8 @@ use super::{Bootstrap, Command, PutManifest};
 use crate::access::messages::{AccessChange, OnBehalf};
 use crate::access::policy::Policy;
 use crate::feature_level::{
-    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL,
-    RELEASE_0_3_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
+    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RELEASE_0_3_LEVEL,
+    RELEASE_0_4_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::gate::GateCommand;
 use crate::mirror::MirrorCommand;
@@ -140,7 +140,9 @@ impl Command {
             Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),
             Self::Mirror(command) => of_mirror(command),
             Self::Worker(command) => of_worker(command),
-            Self::Replication(command) => of_replication(command).raised_if(command.needs_draft_level(), DRAFT_LEVEL),
+            Self::Replication(command) => {
+                of_replication(command).raised_if(command.needs_level_12(), RELEASE_0_4_LEVEL)
+            }
             Self::Scan(command) => of_scan(command),
             Self::Gate(command) => match **command {
                 GateCommand::AdmitPull { .. } => row("admit_pull", RELEASE_0_3_LEVEL, Registry),
@@ -152,7 +154,9 @@ impl Command {
                 .raised_if(true, RELEASE_0_3_LEVEL)
                 .with_content(512 * evaluated.decisions.len()),
             #[cfg(feature = "next-level")]
-            Self::UpgradeProbe(note) => row("note", DRAFT_LEVEL + 1, Index).with_content(note.text.len()).adding_data(),
+            Self::UpgradeProbe(note) => row("note", crate::feature_level::MAX_SUPPORTED_LEVEL, Index)
+                .with_content(note.text.len())
+                .adding_data(),
         }
     }
 
@@ -281,7 +285,7 @@ fn of_replication(command: &ReplicationCommand) -> Traits {
         ReplicationCommand::Report { differences, .. } => {
             row("report_replication", RELEASE_0_3_LEVEL, Registry).with_content(1024 * differences.len())
         }
-        ReplicationCommand::PushTag { .. } => row("push_tag", DRAFT_LEVEL, Caller).adding_data(),
+        ReplicationCommand::PushTag { .. } => row("push_tag", RELEASE_0_4_LEVEL, Caller).adding_data(),
         ReplicationCommand::AddMiss { .. } => row("add_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SettleMiss { .. } => row("settle_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SetUpload { .. } => row("set_upload", RELEASE_0_3_LEVEL, Registry),
@@ -302,12 +306,12 @@ fn of_scan(command: &ScanCommand) -> Traits {
         ScanCommand::Inventory { change, .. } => match change {
             InventoryChange::SwitchBase(rematched) => row("change_inventory")
                 .with_content(1024 * rematched.found.len())
-                .raised_if(rematched.engine.is_some(), DRAFT_LEVEL),
+                .raised_if(rematched.engine.is_some(), RELEASE_0_4_LEVEL),
             InventoryChange::Count { counts, .. } => {
                 let assessed = counts.iter().filter(|image| image.assessment.is_some()).count();
                 row("change_inventory")
                     .with_content(128 * counts.len() + 1280 * assessed)
-                    .raised_if(assessed > 0, DRAFT_LEVEL)
+                    .raised_if(assessed > 0, RELEASE_0_4_LEVEL)
             }
             InventoryChange::Claim
             | InventoryChange::Renew

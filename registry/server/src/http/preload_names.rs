@@ -4,7 +4,8 @@
 //! the same repository, and always needs a login.
 
 use super::action::Action;
-use roadstead_core::api_error::{ApiError, forbidden};
+use roadstead_core::api_error::ApiError;
+use roadstead_protocol::command::Refusal;
 use roadstead_types::repository_name::{PRELOAD_SUFFIX, RepositoryName};
 
 /// `None` if the name lacks the suffix.
@@ -18,9 +19,7 @@ pub fn resolve(action: &mut Action) -> Result<bool, ApiError> {
     let Some(repository) = action.repository_mut() else { return Ok(false) };
     let Some(plain) = without_suffix(repository) else { return Ok(false) };
     if !is_pull {
-        return Err(forbidden(format!(
-            "names that end in {PRELOAD_SUFFIX} are reserved for preloads; use another name"
-        )));
+        return Err(Refusal::NameReserved.into());
     }
     *repository = plain;
     Ok(true)

@@ -10,7 +10,7 @@ use crate::terminal::count;
 use placement::Placement;
 use roadstead_api::exceptions::Exception;
 use roadstead_api::stored::StoredKind;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::resource::exception_limit;
 use roadstead_signatures::vex::{Scope, Skip, Statement};
 use roadstead_types::time::Time;
@@ -92,7 +92,7 @@ impl Import<'_> {
             expires: self.expires.to_owned(),
             ..Exception::default()
         };
-        if let Some(purl) = exception.purl.as_ref().filter(|_| self.level < DRAFT_LEVEL) {
+        if let Some(purl) = exception.purl.as_ref().filter(|_| self.level < RELEASE_0_4_LEVEL) {
             return Err(Skip::new(NEEDS_LEVEL, purl));
         }
         // The registry must refuse none of them, or the import would stop halfway.

@@ -6,7 +6,7 @@ use crate::db::records::{Records, RecordsError};
 use crate::state::query::Query;
 use crate::state::scans::{platforms, with_parents};
 use crate::state::{blobs, manifests, tags};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::IsExempt;
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::content::{Content, is_archive, is_attachment, unpackable_layer};
@@ -62,7 +62,7 @@ pub fn covers_tag(
         return Ok(false);
     }
     let (names, manifest) = (std::slice::from_ref(name), platforms::document(records, digest)?);
-    if level < DRAFT_LEVEL {
+    if level < RELEASE_0_4_LEVEL {
         return has_only(records, names, &manifest, |part| Content::of(part).can_be_attachment());
     }
     is_exempt(records, names, (digest, &manifest), Some(tag))

@@ -19,7 +19,7 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::messages::AuditEntry;
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::{
     GateCommand, GateMode, GateScope, MAX_GATE_BYTES, PULL_ACTION, Rule, SecurityEvent, SecurityEventKind, TAG_ACTION,
 };
@@ -74,14 +74,14 @@ pub fn max_bytes(entry: &Entry<'_>, change: &ResourceChange) -> Option<usize> {
         change,
         ResourceChange::PutResource { resource: StoredResource { rule: Some(Rule::Gate(_)), .. }, .. }
     );
-    (is_gate && entry.level >= DRAFT_LEVEL).then_some(MAX_GATE_BYTES)
+    (is_gate && entry.level >= RELEASE_0_4_LEVEL).then_some(MAX_GATE_BYTES)
 }
 
 /// The audit record of a command that records the refusal of a gate.
 pub fn audited(entry: &Entry<'_>, command: &Command) -> Option<AuditEntry> {
     let Command::Gate(command) = command else { return None };
     let GateCommand::RecordRefusal { repository, tag, digest, reason } = &**command else { return None };
-    (entry.level >= DRAFT_LEVEL).then(|| AuditEntry {
+    (entry.level >= RELEASE_0_4_LEVEL).then(|| AuditEntry {
         action: if tag.is_some() { TAG_ACTION } else { PULL_ACTION }.to_owned(),
         repository: Some(repository.clone()),
         tags: tag.iter().cloned().collect(),

@@ -8,7 +8,7 @@ use crate::state::manifests::{self, ManifestRecord};
 use crate::state::query::Query;
 use crate::state::{Entry, images};
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::ListUnadmitted;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -20,7 +20,7 @@ pub fn guard_copy(
     source: (&RepositoryName, &Digest),
     manifest: &ManifestRecord,
 ) -> Result<(), RecordsError> {
-    if entry.level >= DRAFT_LEVEL && is_unadmitted(transaction, source, manifest, None)? == Some(true) {
+    if entry.level >= RELEASE_0_4_LEVEL && is_unadmitted(transaction, source, manifest, None)? == Some(true) {
         transaction.refuse_entry(Refusal::NeedsDecisions { candidates: Vec::new() });
     }
     Ok(())

@@ -11,7 +11,7 @@ use crate::state::tags::{self, Copied};
 use crate::state::{CommandError, Entry, push_refusal};
 use roadstead_protocol::changes::{Changed, MAX_TAG_MOVES};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{
     Commit, CopiedTag, CopyState, Difference, Lease, ListMisses, ListUploads, Miss, ReplicationCommand,
     ReplicationRecord, Report, Task, subject_of,
@@ -176,7 +176,10 @@ fn copy_tags(
     }
     let (scope, cause) =
         (scope_of(transaction, name)?, replication.map_or_else(|| "import".to_owned(), |name| subject_of(name)));
-    if entry.level >= DRAFT_LEVEL && replication.is_some() && scope.as_ref().map(|scope| &scope.name) != replication {
+    if entry.level >= RELEASE_0_4_LEVEL
+        && replication.is_some()
+        && scope.as_ref().map(|scope| &scope.name) != replication
+    {
         return Err(invalid(format!("{name} belongs to another replication")));
     }
     let (entry, mut changed) =
@@ -239,7 +242,7 @@ pub(super) fn set_copy(
     }
     let mut origin = Copied { pushed: origin.pushed.map(|time| time.min(entry.time)), ..origin };
     // Not every source tells what it has restored.
-    if entry.level >= DRAFT_LEVEL && !origin.restored {
+    if entry.level >= RELEASE_0_4_LEVEL && !origin.restored {
         let before = tags::get(transaction, name, tag)?;
         origin.restored = tags::is_restoring(transaction, entry, (name, tag), digest, before.as_ref())?;
     }

@@ -13,7 +13,7 @@ use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{Checkpoint, CopyState, ExportedTags, ImportTrial, InventoryItem, TryImport};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -31,7 +31,9 @@ pub fn is_importable(records: &dyn Records, export: &ExportedTags, item: &Invent
         CopyState::Copied(digest) if digest != item.digest => true,
         CopyState::Copied(_) => {
             let copy = InventoryItem { pushed: origin.pushed, restored: origin.restored, ..item.clone() };
-            origin.export.as_ref() == source && copy.is_out_of_order(item) && settings::level(records)? >= DRAFT_LEVEL
+            origin.export.as_ref() == source
+                && copy.is_out_of_order(item)
+                && settings::level(records)? >= RELEASE_0_4_LEVEL
         }
         CopyState::Deleted(_) | CopyState::Own(_) | CopyState::WriteOnce(_) => false,
     })
@@ -61,7 +63,7 @@ fn check_age(
         _ => None,
     };
     if problem.is_none() && !export.dry_run && repositories::exists(transaction, name)? {
-        transaction.save(Table::Replications, if entry.level >= DRAFT_LEVEL { &of_source } else { &of_any }, new);
+        transaction.save(Table::Replications, if entry.level >= RELEASE_0_4_LEVEL { &of_source } else { &of_any }, new);
     }
     Ok(problem)
 }
@@ -92,7 +94,7 @@ pub fn import(
                 remove_lists_of(transaction, entry, repository, *digest)?;
             }
             changes.push(item);
-        } else if entry.level >= DRAFT_LEVEL
+        } else if entry.level >= RELEASE_0_4_LEVEL
             && item.tag.is_none()
             && !item.deleted
             && let Some(manifest @ ManifestRecord { subject: Some(_), export: None, .. }) =

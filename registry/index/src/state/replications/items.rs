@@ -9,7 +9,7 @@ use crate::state::tags::{self, Copied};
 use crate::state::{CommandError, Entry, manifests};
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{
     Commit, CopyState, InventoryItem, MAX_COMMITTED_ITEMS, Phase, ReplicationRecord, Task, subject_of,
 };
@@ -54,7 +54,7 @@ pub fn commit(
             }
         }
         // A second site gets the deletions of the lists as well.
-        if entry.level >= DRAFT_LEVEL && record.following.is_none() && item.deleted && item.tag.is_none() {
+        if entry.level >= RELEASE_0_4_LEVEL && record.following.is_none() && item.deleted && item.tag.is_none() {
             remove_lists_of(transaction, entry, &item.repository, item.digest)?;
         }
         items.push(item);

@@ -26,7 +26,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_n
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
 use roadstead_types::repository_name::RepositoryName;
@@ -36,7 +36,7 @@ use roadstead_types::time::Time;
 const RECORD_KIND: u8 = b'r';
 const UPLOADS_KIND: u8 = b'u';
 const DIFFERENCES_KIND: u8 = b'd';
-/// A repository follows. The value is the checkpoint of the last export that was imported into it. From [`DRAFT_LEVEL`] on, the key ends
+/// A repository follows. The value is the checkpoint of the last export that was imported into it. From [`RELEASE_0_4_LEVEL`] on, the key ends
 /// with the registry of that export.
 const EXPORT_KIND: u8 = b'e';
 /// The name of an ended replication follows, and the position of its end. The value is its source.
@@ -197,8 +197,8 @@ fn put(
         let Some(taken) = taken.find(|taken| repositories.iter().any(|own| own.overlaps(taken))) else { continue };
         if !theirs.is_outbound && !replication.is_outbound {
             let advice = match replication.is_nested_with(theirs) {
-                true if entry.level >= DRAFT_LEVEL => continue,
-                false if entry.level >= DRAFT_LEVEL && replication.into.is_some() => {
+                true if entry.level >= RELEASE_0_4_LEVEL => continue,
+                false if entry.level >= RELEASE_0_4_LEVEL && replication.into.is_some() => {
                     "choose other repositories, or another `into`"
                 }
                 _ => "choose other repositories, or set `into`",
@@ -236,7 +236,7 @@ fn put(
         Scope { name: name.to_owned(), created: record.created, repositories, allows_pushes, follows_deletions };
     set_scope(transaction, entry, name, (!is_outbound).then_some(scope))?;
     save(transaction, name, &record);
-    if entry.level >= DRAFT_LEVEL {
+    if entry.level >= RELEASE_0_4_LEVEL {
         sort_scopes(transaction)?;
     }
     Ok(Outcome::Done)

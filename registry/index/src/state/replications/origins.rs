@@ -9,7 +9,7 @@ use crate::db::records::{Records, RecordsError, Table, Transaction, load, prefix
 use crate::state::tags::{self, Copied, TagRecord};
 use crate::state::{Entry, tag_history, undo};
 use roadstead_protocol::changes::RESTORE_CAUSE;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::Replication;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -35,7 +35,7 @@ fn ends_of(name: &str) -> Vec<u8> {
 }
 
 pub(super) fn record_end(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str, replication: &Replication) {
-    if entry.level >= DRAFT_LEVEL && !replication.is_outbound {
+    if entry.level >= RELEASE_0_4_LEVEL && !replication.is_outbound {
         let key = [ends_of(name).as_slice(), &keys::position(entry.position)].concat();
         transaction.save(Table::Replications, &key, &Source::of(replication));
     }
@@ -64,7 +64,7 @@ pub fn regain(
     digest: &Digest,
     deleted: Option<TagRecord>,
 ) -> Result<Option<Copied>, RecordsError> {
-    if entry.level < DRAFT_LEVEL || !is_reverting(entry) {
+    if entry.level < RELEASE_0_4_LEVEL || !is_reverting(entry) {
         return Ok(deleted.and_then(|deleted| deleted.copied));
     }
     let origin = match (deleted, scope_of(records, name)?) {

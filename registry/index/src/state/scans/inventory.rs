@@ -11,7 +11,7 @@ use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
 use crate::state::{CommandError, Entry, events};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
 use roadstead_protocol::scan::{
     HeldDatabase, ImageCounts, InventoryChange, InventoryRecord, LEASE_MS, Lease, MAX_SCAN_ITEMS, NewFinding,
@@ -110,7 +110,7 @@ fn set_counts(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &Imag
         image.assessment.as_ref().filter(|it| image.counts.is_some() && it.completeness != Completeness::Outdated);
     record.assessment =
         assessment.map(|it| it.reason.as_ref().map_or_else(|| it.clone(), |why| Assessment::new(it.completeness, why)));
-    let unassessed = if entry.level < DRAFT_LEVEL { Completeness::Complete } else { Completeness::Outdated };
+    let unassessed = if entry.level < RELEASE_0_4_LEVEL { Completeness::Complete } else { Completeness::Outdated };
     let completeness = record.completeness().unwrap_or(unassessed);
     let is_new = std::mem::take(&mut record.is_unmatched)
         || record.counts.is_some() != image.counts.is_some()

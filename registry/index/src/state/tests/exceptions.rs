@@ -4,7 +4,7 @@ use super::repository_admins::delegation::team;
 use super::retention::change;
 use super::*;
 use roadstead_protocol::command::RaiseLevel;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::gate::{EXCEPTIONS, Rule};
 use roadstead_protocol::resource::{CountStored, MAX_EXCEPTIONS, ROOM_FOR_WAIVERS, ResourceChange, StoredResource};
 
@@ -15,7 +15,7 @@ fn put(name: &str, spec: &str) -> Command {
 }
 
 #[test]
-fn waivers_of_a_gate_have_room_of_their_own_from_the_draft_level_on() {
+fn waivers_of_a_gate_have_room_of_their_own_from_level_12_on() {
     let (advisory, waiver) = (r#"{"advisory":"CVE-1","reason":"gate"}"#, r#"{"gate":"prod"}"#);
     let mut world = team(RELEASE_0_3_LEVEL);
     for number in 0..MAX_EXCEPTIONS {
@@ -23,7 +23,7 @@ fn waivers_of_a_gate_have_room_of_their_own_from_the_draft_level_on() {
     }
     assert!(world.run(put("waiver", waiver)).is_err());
 
-    world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+    world.ok(Command::RaiseLevel(RaiseLevel { level: RELEASE_0_4_LEVEL }));
     assert!(world.run(put("more", advisory)).is_err());
     for number in 0..ROOM_FOR_WAIVERS {
         world.ok(put(&format!("w{number}"), waiver));

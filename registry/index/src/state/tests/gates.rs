@@ -8,7 +8,7 @@ use super::repository_admins::delegation::{caller, report, team};
 use super::retention::change;
 use super::scans::{LAYER, index_of, with_layer};
 use super::*;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::gate::{
     Candidate, Evaluated, GateCommand, GateDecision, GateMode, GateScope, GetPullGuard, Rule,
 };
@@ -186,8 +186,8 @@ fn only_what_cannot_run_passes_under_the_tag_of_an_attachment() {
 }
 
 #[test]
-fn other_documents_get_the_tag_of_an_attachment_and_leave_with_a_promotion_only_below_the_draft_level() {
-    for level in [RELEASE_0_3_LEVEL, DRAFT_LEVEL] {
+fn other_documents_get_the_tag_of_an_attachment_and_leave_with_a_promotion_only_below_level_12() {
+    for level in [RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL] {
         let mut world = team(level);
         let image = world.push_runnable("prod/app", "a", &[]).digest;
         world.ok(gate("prod", "prod/**", |scope| scope.pulls = true));
@@ -198,7 +198,7 @@ fn other_documents_get_the_tag_of_an_attachment_and_leave_with_a_promotion_only_
         assert!(world.is_unadmitted("prod/app", script(&[]).digest));
         let promotion = promote(vec![("prod/app", tag_move("open/app", "v1", Some(image)))], false);
         for command in [promotion, put(script(&[&signature]))] {
-            assert_eq!(matches!(world.run(command), Err(Refusal::NeedsDecisions { .. })), level == DRAFT_LEVEL);
+            assert_eq!(matches!(world.run(command), Err(Refusal::NeedsDecisions { .. })), level == RELEASE_0_4_LEVEL);
         }
     }
 }

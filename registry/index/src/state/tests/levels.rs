@@ -1,8 +1,11 @@
 //! Feature levels in the state, and checksums over the changes of entries.
 
+use super::changes::tag_move;
+use super::refusals::promote;
 use super::*;
-use roadstead_protocol::command::RaiseLevel;
-use roadstead_protocol::feature_level::{MAX_SUPPORTED_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::changes::MountManifest;
+use roadstead_protocol::command::{MountBlob, RaiseLevel};
+use roadstead_protocol::feature_level::{MAX_SUPPORTED_LEVEL, RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 
 fn raise(level: u32) -> Command {
     Command::RaiseLevel(RaiseLevel { level })
@@ -47,6 +50,27 @@ fn what_is_above_the_level_in_force_is_refused() {
     }
     #[cfg(not(feature = "next-level"))]
     assert_eq!(MAX_SUPPORTED_LEVEL, 12);
+}
+
+#[test]
+fn a_name_for_preloads_takes_no_content_from_level_12_on() {
+    const RESERVED: &str = "app__roadstead-preload";
+    for level in [RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL] {
+        let mut world = World::new();
+        world.ok(raise(level));
+        let (digest, blob) = (world.push_image("app", b"own", &["t"]), Digest::of(b"own"));
+        for command in [
+            record(RESERVED, "u", 0, inline(b"own")),
+            commit(RESERVED, blob, Some(inline(b"own"))),
+            Command::MountBlob(MountBlob { repository: name(RESERVED), digest: blob, from: vec![name("app")] }),
+            put(manifest(RESERVED, b"", &[], &[], &["t"])),
+            Command::MountManifest(MountManifest { repository: name(RESERVED), from: name("app"), digest }),
+            promote(vec![("app", tag_move(RESERVED, "v1", Some(digest)))], false),
+        ] {
+            let expected = (level == RELEASE_0_4_LEVEL).then_some(Refusal::NameReserved);
+            assert_eq!(world.run(command.clone()).err(), expected, "{command:?}");
+        }
+    }
 }
 
 /// Entries with each kind of result: done, refused, repeated, too old.

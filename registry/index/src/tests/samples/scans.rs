@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::people::people_entries;
 use super::{TIME, check, followed, header, object, segment, snapshots};
+use crate::raft::types::StoredEntry;
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, CommitBlob, ManifestPart, PutManifest, RaiseLevel};
@@ -21,6 +22,12 @@ use roadstead_types::digest::Digest;
 use roadstead_types::finding::{FindingCounts, Severity};
 use roadstead_types::reference::Reference;
 use roadstead_types::segment::SegmentLocation;
+
+/// The entries up to level 11, with a gate and a scanned image.
+pub fn scan_entries() -> Vec<(String, StoredEntry)> {
+    let first = people_entries().last().unwrap().1.position.index + 1;
+    followed(people_entries(), commands(first))
+}
 
 fn image() -> PutManifest {
     let layer = ManifestPart { digest: Digest::of(b"hello"), size: 5 };
@@ -142,8 +149,7 @@ fn assessments_of_all_versions_can_be_read() {
 
 #[test]
 fn snapshots_with_scans_and_admissions_of_all_released_versions_can_be_read_and_queried() {
-    let first = people_entries().last().unwrap().1.position.index + 1;
-    for (name, records) in snapshots("snapshot-scans", &header(240, 11), followed(people_entries(), commands(first))) {
+    for (name, records) in snapshots("snapshot-scans", &header(240, 11), scan_entries()) {
         let (repository, reference) = (image().repository, Reference::Tag("v1".parse().unwrap()));
         let scans = GetScans { repository: repository.clone(), reference: reference.clone() };
         let (_, platforms) = scans.answer(&records).unwrap().into_option().unwrap();

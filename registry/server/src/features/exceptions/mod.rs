@@ -10,7 +10,7 @@ use crate::api::authors::unless_older;
 use crate::api::{ApiContext, ApiResult};
 use roadstead_api::exceptions::Exception;
 use roadstead_core::api_error::bad_request;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::gate::EXCEPTIONS;
 use roadstead_protocol::resource::{CountStored, GetStored, exception_limit, stored_name};
 pub(crate) use web::offered_repositories;
@@ -19,9 +19,9 @@ impl StoredFeature for Exception {
     async fn check(&self, context: ApiContext<'_>, name: &str) -> ApiResult {
         roadstead_signatures::exception::check(self, context.index.time()).map_err(bad_request)?;
         // A process of 0.3 could not read these fields, and its gates would then admit nothing.
-        context.check_level(if self.has_package_url() { DRAFT_LEVEL } else { RELEASE_0_3_LEVEL }).await?;
+        context.check_level(if self.has_package_url() { RELEASE_0_4_LEVEL } else { RELEASE_0_3_LEVEL }).await?;
         let level = context.level().await?;
-        if level >= DRAFT_LEVEL || self.gate.is_some() {
+        if level >= RELEASE_0_4_LEVEL || self.gate.is_some() {
             return Ok(());
         }
         let limit = exception_limit(level);

@@ -3,9 +3,9 @@
 use crate::api::{ApiContext, ApiResult, refuse_problems};
 use roadstead_api::gates::{Gate, Signer};
 use roadstead_core::admission::rules::CompiledGate;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 
-/// What the index takes below [`DRAFT_LEVEL`].
+/// What the index takes below [`RELEASE_0_4_LEVEL`].
 const RELEASE_0_3_MAX_BYTES: usize = 32 << 10;
 
 /// Why `apply` refuses a gate that is valid.
@@ -43,5 +43,5 @@ pub async fn check_level(context: ApiContext<'_>, gate: &CompiledGate) -> ApiRes
         || gate.spec.vulnerabilities.as_ref().is_some_and(|rule| rule.no_packages.is_some())
         || gate.verifier.as_ref().is_some_and(|verifier| verifier.roots() > 1)
         || serde_json::to_vec(&gate.spec).is_ok_and(|spec| spec.len() > RELEASE_0_3_MAX_BYTES);
-    if is_new { context.check_level(DRAFT_LEVEL).await } else { Ok(()) }
+    if is_new { context.check_level(RELEASE_0_4_LEVEL).await } else { Ok(()) }
 }

@@ -13,7 +13,7 @@ use roadstead_api::resource::ConnectionTest;
 use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::{Command, Outcome};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{
     CopiedTag, Difference, GetCopies, ListDifferences, ListReplications, Replication, ReplicationCommand, Task,
 };
@@ -109,7 +109,7 @@ impl ResourceHandler for Replications {
         let (all, mut warnings) = (Self::all(context).await?, Vec::new());
         let others = all.iter().filter(|other| other.name != name && other.state != ReplicationState::Finished);
         if others.filter_map(|other| other.definition.parse().ok()).any(|other| lies_within(&replication, &other)) {
-            context.check_level(DRAFT_LEVEL).await?;
+            context.check_level(RELEASE_0_4_LEVEL).await?;
         }
         match all.iter().map(|before| (&before.name, &before.definition)).find(|(before, _)| *before == name) {
             Some((_, before)) if (&before.from, &before.to) == (&new.from, &new.to) => {
@@ -208,7 +208,7 @@ impl Handler for PushTag {
     ) -> ApiResult {
         let repository = self.repository;
         context.precheck(Verb::Push, &repository).await?;
-        context.check_level(DRAFT_LEVEL).await?;
+        context.check_level(RELEASE_0_4_LEVEL).await?;
         let tag =
             CopiedTag { tag: parse(&tag)?, digest: parse(&digest)?, pushed: pushed.map(Time), restored, before: None };
         context.submit(Command::Replication(Box::new(ReplicationCommand::PushTag { repository, tag }))).await?;

@@ -14,7 +14,7 @@ use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::copy_error::CopyResult;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{
     ExportedTags, ImportTrial, InventoryChanges, InventoryEntry, InventoryPage, InventoryScope, ItemKey, ListInventory,
     ListInventoryChanges, ReplicationCommand, TryImport,
@@ -122,8 +122,8 @@ impl Handler for api::ImportExport {
             context.check_deletion()?;
         }
         let mut command = ReplicationCommand::ImportExport(export);
-        if context.level().await? < DRAFT_LEVEL {
-            command.remove_draft_fields();
+        if context.level().await? < RELEASE_0_4_LEVEL {
+            command.remove_fields_of_level_12();
         }
         context.submit(Command::Replication(Box::new(command))).await?;
         Ok(())

@@ -35,7 +35,7 @@ use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::command::Command;
 pub use roadstead_protocol::copy_error::CopyError;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{
     ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
 };
@@ -217,8 +217,8 @@ impl ActiveReplication {
     }
 
     async fn submit(&self, mut command: ReplicationCommand) -> Result<(), IndexError> {
-        if command.needs_draft_level() && self.index().level().await? < DRAFT_LEVEL {
-            command.remove_draft_fields();
+        if command.needs_level_12() && self.index().level().await? < RELEASE_0_4_LEVEL {
+            command.remove_fields_of_level_12();
         }
         Box::pin(self.context.submit(Command::Replication(Box::new(command)))).await.map(drop)
     }

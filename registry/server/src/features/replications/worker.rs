@@ -13,7 +13,7 @@ use super::pass::Pass;
 use super::{ActiveReplication, CHANGED, REFRESH_INTERVAL, Replicator, pushing, second_site};
 use roadstead_index::IndexError;
 use roadstead_protocol::copy_error::CopyResult;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{
     Difference, Holder, ListReplications, ReplicationCommand, ReplicationRecord, Report, Task,
 };
@@ -161,7 +161,7 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
         active.submit(ReplicationCommand::Report { holder: holder.clone(), task, report, differences })
     };
     pass.is_dry = task == Task::Diff;
-    pass.aligns_order = active.index().level().await? >= DRAFT_LEVEL;
+    pass.aligns_order = active.index().level().await? >= RELEASE_0_4_LEVEL;
     let mut result = report(&pass, is_requested).await;
     if task == Task::Finish {
         record(Task::Sync, result.clone()).await?;

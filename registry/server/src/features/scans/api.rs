@@ -19,7 +19,7 @@ use roadstead_core::api_error::{ApiError, bad_request, internal_error};
 use roadstead_core::request_context::denied;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::scan::queries::{
     self, GetScanStatus, GetScans, ListRunning, ListUnscanned, PlatformScan, RunningPage, Unscanned,
 };
@@ -130,7 +130,7 @@ pub(crate) fn warnings(status: &queries::ScanStatus, now: Time) -> Vec<String> {
 
 /// What an administrator should know, although scans work.
 fn advice(status: &queries::ScanStatus, level: u32) -> Vec<String> {
-    let outdated = if level < DRAFT_LEVEL {
+    let outdated = if level < RELEASE_0_4_LEVEL {
         "lists and counts show all results as outdated until you run `roadstead index raise`"
     } else {
         "some results are from Roadstead 0.3; a scanner makes them again, those of running images first"

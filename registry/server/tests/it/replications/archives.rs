@@ -87,6 +87,19 @@ async fn names_come_from_the_archive_or_from_into_and_an_existing_tag_is_a_confl
 }
 
 #[tokio::test]
+async fn neither_an_import_nor_a_promotion_creates_a_repository_with_a_name_for_preloads() {
+    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let (root, reserved) = (root.path(), "prod/app__roadstead-preload:1");
+    let archive = pack(&layout(&[(&image("one"), json!({ NAME: "app:1" }))], &["one"]));
+    import(&server, root, &archive, "").unwrap();
+    let imported = import(&server, root, &archive, &format!("--into {reserved}"));
+    for refused in [imported, run(&server, root, &format!("promote app:1 {reserved}"))] {
+        assert_has(&refused.unwrap_err(), &["reserved for preloads"]);
+    }
+    assert!(!run(&server, root, "repository list").unwrap().contains("prod/"));
+}
+
+#[tokio::test]
 async fn attachments_go_with_their_images_however_the_archive_lists_them() {
     let (server, root, one) = (site(&[]).await, tempfile::tempdir().unwrap(), image("one"));
     let (mut referrer, signature) = (image("referrer"), image("signature"));

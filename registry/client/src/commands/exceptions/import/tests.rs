@@ -32,7 +32,7 @@ fn plan_at(
 }
 
 fn plan(repositories: &str, stored: &BTreeMap<String, Exception>, statements: &[Value]) -> Plan {
-    plan_at(DRAFT_LEVEL, repositories, stored, statements).unwrap()
+    plan_at(RELEASE_0_4_LEVEL, repositories, stored, statements).unwrap()
 }
 
 fn imported(repositories: &str, product: impl Into<Value>) -> BTreeMap<String, Exception> {
@@ -137,10 +137,10 @@ fn below_their_level_statements_about_packages_are_skipped_with_the_command_that
 fn an_import_past_the_limit_is_refused_and_one_that_adds_nothing_is_not() {
     let statements = [statement("fixed", APP)];
     let others = |number: u64| (0..number).map(|it| (it.to_string(), Exception::default())).collect::<BTreeMap<_, _>>();
-    assert!(plan_at(DRAFT_LEVEL, "", &others(MAX_EXCEPTIONS - 1), &statements).is_ok());
+    assert!(plan_at(RELEASE_0_4_LEVEL, "", &others(MAX_EXCEPTIONS - 1), &statements).is_ok());
     assert!(plan_at(RELEASE_0_3_LEVEL, "", &others(MAX_EXCEPTIONS - 1), &statements).is_err());
     let mut full = others(MAX_EXCEPTIONS);
-    assert!(plan_at(DRAFT_LEVEL, "", &full, &statements).is_err());
+    assert!(plan_at(RELEASE_0_4_LEVEL, "", &full, &statements).is_err());
     full.extend(imported("", APP));
-    assert!(plan_at(DRAFT_LEVEL, "", &full, &statements).is_ok());
+    assert!(plan_at(RELEASE_0_4_LEVEL, "", &full, &statements).is_ok());
 }

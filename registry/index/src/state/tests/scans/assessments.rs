@@ -1,7 +1,7 @@
 //! States, counts and events all follow from the assessment of a scan.
 
 use super::*;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::scan::queries::ListUnscanned;
 use roadstead_types::assessment::{Assessment, Completeness};
 
@@ -22,7 +22,7 @@ fn a_result_is_outdated_until_it_has_an_assessment_and_then_counts_by_that() {
     world.read(digest);
     let read = world.now;
     assert!(matches!(assess(&mut world, digest, read, Complete), Err(Refusal::LevelNotInForce { .. })));
-    world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+    world.ok(Command::RaiseLevel(RaiseLevel { level: RELEASE_0_4_LEVEL }));
     assert_eq!(world.ask(GetScanStatus).outdated(), 1);
 
     for completeness in [Partial, NoPackages, EndOfLife, Complete] {

@@ -20,7 +20,7 @@ use roadstead_index::IndexError;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::scan::queries::{GetSbom, GetScanStatus, ListSboms, ListedSbom, NextScans};
 use roadstead_protocol::scan::{InventoryChange, Lease, MAX_SCAN_ITEMS, Reading, SCANNER_SUBJECT, ScanCommand};
 use roadstead_types::checksum::Checksums;
@@ -191,7 +191,7 @@ impl Handler for api::GetInventory {
             needs_counts: record.needs_counts,
             has_unmatched: !unmatched.is_empty(),
             has_outdated,
-            stores_assessments: context.level().await? >= DRAFT_LEVEL,
+            stores_assessments: context.level().await? >= RELEASE_0_4_LEVEL,
         })
     }
 }

@@ -1,9 +1,9 @@
-//! The parts of the commands of replications that need [`crate::feature_level::DRAFT_LEVEL`]. Pure.
+//! The parts of the commands of replications that need [`crate::feature_level::RELEASE_0_4_LEVEL`]. Pure.
 
 use super::{Commit, ExportedTags, ReplicationCommand};
 
 impl ReplicationCommand {
-    pub fn needs_draft_level(&self) -> bool {
+    pub fn needs_level_12(&self) -> bool {
         match self {
             Self::CopyTags { tags, .. } => tags.iter().any(|copy| copy.restored),
             Self::Commit(Commit { items, .. }) | Self::ImportExport(ExportedTags { tags: items, .. }) => {
@@ -18,7 +18,7 @@ impl ReplicationCommand {
     }
 
     /// Leaves out what an earlier level cannot store. What could not be seen still counts as missing.
-    pub fn remove_draft_fields(&mut self) {
+    pub fn remove_fields_of_level_12(&mut self) {
         match self {
             Self::CopyTags { tags, .. } => tags.iter_mut().for_each(|copy| copy.restored = false),
             Self::Commit(Commit { items, .. }) | Self::ImportExport(ExportedTags { tags: items, .. }) => {
