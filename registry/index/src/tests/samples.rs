@@ -16,11 +16,10 @@ use crate::archive::layout::SegmentName;
 use crate::archive::segment as archived;
 use crate::archive::segment::SegmentBuilder;
 use crate::db::checksums::StateChecksums;
-use crate::db::records::{MemoryRecords, Transaction};
+use crate::db::records::MemoryRecords;
 use crate::raft::frame;
 use crate::raft::types::{EntryContent, Members, StateMetadata, StoredEntry, StoredVote};
 use crate::snapshot::{SnapshotDecoder, SnapshotEncoder, SnapshotHeader};
-use crate::state::apply;
 use crate::state::backups::BackupPin;
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::{
@@ -48,9 +47,11 @@ use roadstead_types::time::Time;
 mod access;
 mod changes;
 mod delegation;
+mod level_12;
 mod managed_by;
 mod mirrors;
 mod people;
+mod replay;
 mod replications;
 mod resources;
 mod scans;
@@ -60,6 +61,7 @@ use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
 use mirrors::{mirror_commands, mirror_entries};
 use people::{people_commands, people_entries};
+use replay::{assert_same_records, state};
 use resources::{all_entries, resource_commands};
 use sessions::{session_commands, session_entries};
 
@@ -361,19 +363,27 @@ fn archived_segments_of_all_released_versions_can_be_read() {
         ("segment-mirrors", mirror_entries()),
         ("segment-upkeep", all_entries()),
     ] {
-        let mut builder = SegmentBuilder::new(0, 0);
-        for (_, entry) in &entries {
-            builder.push(entry).unwrap();
-        }
-        let (name, now) = builder.finish("c", 1).unwrap();
-        let newest = sample(&format!("{kind}-{SAMPLE_VERSION}.bin"), &now);
-        assert_eq!(newest, now, "the format of segments has changed: raise SAMPLE_VERSION");
-        for (file, bytes) in samples_of(&format!("{kind}-v")) {
-            let name = SegmentName { length: bytes.len() as u64, ..name };
-            let read = archived::decode(&bytes, &name, "c").unwrap_or_else(|error| panic!("{file}: {error}"));
+        for (file, read) in segments(kind, &entries) {
             assert_eq!(read.len(), entries.len(), "{file}");
         }
     }
+}
+
+/// Checks that the newest sample segment of a kind has exactly these entries. Returns the entries of all samples of this kind.
+fn segments(kind: &str, entries: &[(String, StoredEntry)]) -> Vec<(String, Vec<StoredEntry>)> {
+    let mut builder = SegmentBuilder::new(0, 0);
+    for (_, entry) in entries {
+        builder.push(entry).unwrap();
+    }
+    let (name, now) = builder.finish("c", 1).unwrap();
+    let newest = sample(&format!("{kind}-{SAMPLE_VERSION}.bin"), &now);
+    assert!(newest == now, "the format of {kind} has changed: raise SAMPLE_VERSION");
+    let read = |(file, bytes): (String, Vec<u8>)| {
+        let name = SegmentName { length: bytes.len() as u64, ..name };
+        let read = archived::decode(&bytes, &name, "c").unwrap_or_else(|error| panic!("{file}: {error}"));
+        (file, read)
+    };
+    samples_of(&format!("{kind}-v")).into_iter().map(read).collect()
 }
 
 #[test]
@@ -388,23 +398,12 @@ fn backup_and_cluster_records_of_all_released_versions_can_be_read() {
     check("cluster-restored", &Cluster { id: "c".into(), epoch: 3, upload_key, owned: vec![1, 2], claim });
 }
 
-/// The state after these entries.
-fn state(entries: Vec<(String, StoredEntry)>) -> MemoryRecords {
-    let mut records = MemoryRecords::default();
-    for (_, entry) in entries {
-        let EntryContent::Command(proposal) = entry.content else { continue };
-        let mut transaction = Transaction::new(&records);
-        drop(apply(&mut transaction, entry.position.index, &proposal).unwrap());
-        let changes: Vec<_> = transaction.into_changes().collect();
-        records.write(changes);
-    }
-    records
-}
-
-/// Writes a sample snapshot of the state after these entries, if it is missing. Returns the records of all samples of this kind.
+/// Writes a sample snapshot of the state after these entries, if it is missing, and checks that they still leave its records.
+/// Returns the records of all samples of this kind.
 fn snapshots(kind: &str, header: &SnapshotHeader, entries: Vec<(String, StoredEntry)>) -> Vec<(String, MemoryRecords)> {
     let mut encoder = SnapshotEncoder::new(Vec::new(), header).unwrap();
-    for ((table, key), value) in state(entries).all() {
+    let today = state(entries.iter().map(|(_, entry)| entry));
+    for ((table, key), value) in today.all() {
         encoder.record(*table, key, value).unwrap();
     }
     let (now, _) = encoder.finish().unwrap();
@@ -416,6 +415,7 @@ fn snapshots(kind: &str, header: &SnapshotHeader, entries: Vec<(String, StoredEn
         while let Some(read) = decoder.records().unwrap_or_else(|error| panic!("{name}: {error}")) {
             records.write(read.into_iter().map(|(table, key, value)| ((table, key.to_vec()), Some(value))));
         }
+        assert_same_records(&name, &records, &today);
         (name, records)
     };
     samples_of(&format!("{kind}-v")).into_iter().map(read).collect()
