@@ -66,11 +66,16 @@ pub fn remove_lists_of(
     entry: &Entry<'_>,
     name: &RepositoryName,
     referrer: Digest,
+    items: &[InventoryItem],
 ) -> Result<(), RecordsError> {
     let Some(subject) = manifests::get(transaction, name, &referrer)?.and_then(|it| it.subject) else { return Ok(()) };
     let policies = policies::in_force(transaction)?;
-    let is_removable =
-        |tag: &Tag| attached_to(tag) == Some(subject) && !policies.rules.is_write_once(name.as_str(), tag.as_str());
+    // An entry changes a tag once. So a list stays if `items` set its tag, and a later revocation removes it.
+    let is_set =
+        |tag: &Tag| items.iter().any(|it| !it.deleted && it.repository == *name && it.tag.as_ref() == Some(tag));
+    let is_removable = |tag: &Tag| {
+        attached_to(tag) == Some(subject) && !is_set(tag) && !policies.rules.is_write_once(name.as_str(), tag.as_str())
+    };
     for list in manifests::digests_in(transaction, Table::Parents, &keys::in_repository(name, &referrer), MAX_LISTS)? {
         let its_tags = tags::tags_of(transaction, name, &list, 2)?;
         if its_tags.len() < 2

@@ -91,7 +91,7 @@ pub fn import(
     for item @ InventoryItem { repository, digest, .. } in export.tags.iter().filter(|_| !export.dry_run) {
         if is_importable(transaction, export, item)? {
             if item.tag.is_none() {
-                remove_lists_of(transaction, entry, repository, *digest)?;
+                remove_lists_of(transaction, entry, repository, *digest, &export.tags)?;
             }
             changes.push(item);
         } else if entry.level >= RELEASE_0_4_LEVEL

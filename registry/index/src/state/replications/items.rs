@@ -35,7 +35,8 @@ pub fn commit(
             scope = scope_of(transaction, &item.repository)?.filter(|scope| scope.name == *name);
         }
         if scope.is_none() {
-            return Err(invalid(format!("{} belongs to a mirror here", item.repository)));
+            let owner = if entry.level >= RELEASE_0_4_LEVEL { "a mirror or another replication" } else { "a mirror" };
+            return Err(invalid(format!("{} belongs to {owner} here", item.repository)));
         }
         if let Some(tag) = &item.tag {
             let state = local_changes::state(transaction, scope.as_ref(), &item.repository, &item.reference())?;
@@ -55,7 +56,7 @@ pub fn commit(
         }
         // A second site gets the deletions of the lists as well.
         if entry.level >= RELEASE_0_4_LEVEL && record.following.is_none() && item.deleted && item.tag.is_none() {
-            remove_lists_of(transaction, entry, &item.repository, item.digest)?;
+            remove_lists_of(transaction, entry, &item.repository, item.digest, &commit.items)?;
         }
         items.push(item);
     }

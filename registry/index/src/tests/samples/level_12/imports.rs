@@ -18,6 +18,7 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 
 const REPOSITORY: &str = "imported/app";
+const RELISTED: &str = "imported/relisted";
 
 fn images() -> [Digest; 2] {
     ["one", "two"].map(|label| image(REPOSITORY, label).digest)
@@ -49,6 +50,7 @@ pub fn at_level_12(script: &mut Script) {
     order_tags(script);
     revert_changes(script);
     revoke_signatures(script);
+    revoke_and_move_the_list(script);
     let reserved = tag_item(RESERVED_NAME, "v1", images()[0]);
     script.refused(import("primary", 9, vec![reserved]), Refusal::NameReserved);
 }
@@ -112,6 +114,27 @@ fn revoke_signatures(script: &mut Script) {
     // A mounted referrer loses the mark.
     let (repository, from) = (repository_name("imported/mounted"), repository_name(REPOSITORY));
     script.changed(Command::MountManifest(MountManifest { repository, from, digest: one }), 0, 2);
+}
+
+/// One entry revokes a referrer and moves the tag of its list.
+fn revoke_and_move_the_list(script: &mut Script) {
+    let [one, two] = script.push_images(RELISTED);
+    let [revoked, list] = script.push_listed_signature(RELISTED, one);
+    let point = |digest| tag_item(RELISTED, &attached_tag(one, ""), digest);
+    let referrer = InventoryItem::new(repository_name(RELISTED), None, revoked);
+    script.changed(import("primary", 9, vec![referrer, point(list)]), 1, 0);
+    let position = script.changed(import("primary", 10, vec![deleted_item(RELISTED, revoked), point(two)]), 1, 0);
+    script.changed(Command::Undo(Undo { position, repository: None }), 1, 0);
+}
+
+#[test]
+fn an_undo_puts_back_the_list_that_an_import_has_replaced_beside_a_revocation() {
+    let references = vec![Reference::Tag(tag(&attached_tag(image(RELISTED, "one").digest, "")))];
+    let copies = GetCopies { repository: repository_name(RELISTED), references };
+    for (name, records) in stored_snapshots() {
+        let [CopyState::Copied(list)] = copies.answer(&records).unwrap().states[..] else { panic!("{name}: no list") };
+        assert_ne!(list, image(RELISTED, "two").digest, "{name}");
+    }
 }
 
 #[test]
