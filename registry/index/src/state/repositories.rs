@@ -77,7 +77,8 @@ fn visit_encoded(
     })
 }
 
-/// A pull from a name with [`PRELOAD_SUFFIX`] reaches the repository without it, so nothing may be stored there.
+/// A pull from a name with [`PRELOAD_SUFFIX`] reaches the repository without it, so pushes, promotions and copies may not
+/// go there. An undo may, since it only restores what an earlier level has stored.
 pub fn name_refusal(entry: &Entry<'_>, name: &RepositoryName) -> Option<Refusal> {
     (entry.level >= RELEASE_0_4_LEVEL && name.as_str().ends_with(PRELOAD_SUFFIX)).then_some(Refusal::NameReserved)
 }

@@ -49,7 +49,7 @@ fn what_is_above_the_level_in_force_is_refused() {
         world.ok(note());
     }
     #[cfg(not(feature = "next-level"))]
-    assert_eq!(MAX_SUPPORTED_LEVEL, 12);
+    assert_eq!(MAX_SUPPORTED_LEVEL, roadstead_protocol::feature_level::INITIAL_LEVEL);
 }
 
 #[test]

@@ -17,12 +17,13 @@ use roadstead_protocol::replication::{
 use roadstead_protocol::uses::{ListClusters, ListUsedImages, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
-use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::repository_name::{PRELOAD_SUFFIX, RepositoryName};
 use roadstead_upstream::copy::RESTRICTED_REASON;
 use roadstead_upstream::copy::copier::CopiedImage;
 use roadstead_upstream::copy::limits::MAX_TRANSFERS;
 use roadstead_upstream::copy::tally::{Tally, UNTOLD_RESTORES};
 
+const RESERVED_REASON: &str = "this name is reserved for preloads; delete the repository at the source";
 const CONCURRENT_REPOSITORIES: usize = 8;
 /// Clusters report digests without their repositories, so each is looked for in all.
 const MAX_SEARCHES: usize = 1_000_000;
@@ -184,11 +185,12 @@ impl Pass {
         IndexTarget { repository, is_dry: self.is_dry }
     }
 
-    /// Whether an item must not be copied: the copy would lose its restriction, or its place is taken. Reports its repository.
+    /// Whether an item must not be copied: the copy would lose its restriction, or its place is taken or reserved. Reports its repository.
     pub fn withholds(&self, InventoryItem { repository, restricted, .. }: &InventoryItem) -> bool {
         let reason = match restricted {
             true => RESTRICTED_REASON,
             false if self.active.cedes(repository) => CEDED_REASON,
+            false if repository.as_str().ends_with(PRELOAD_SUFFIX) => RESERVED_REASON,
             false => return false,
         };
         // So `diff` and `finish` fail, but the lag of all other repositories stays true.
