@@ -241,7 +241,7 @@ async fn a_stop_a_kill_and_a_pause_of_the_server_cause_503_and_damage_no_blob_on
         azurite.restart().await;
         assert!(client.get(&path).await.expect(200).body == content);
     }
-    azurite.signal(Signal::STOP);
+    azurite.pause().await;
     client.get(&path).await.expect(503);
     azurite.signal(Signal::CONT);
     assert!(client.get(&path).await.expect(200).body == content);

@@ -1,6 +1,7 @@
 //! An object storage with random faults under many concurrent writers and readers. No wrong byte is returned, every
 //! acknowledged object exists, and the number of retries is limited.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,6 +19,8 @@ use crate::support::s3::Fault;
 
 const MIB: usize = 1 << 20;
 const STORE_ATTEMPTS: u32 = 3;
+/// A worker deletes older objects, since the long form writes more than fits into memory.
+const OBJECTS_PER_WORKER: usize = 50;
 
 /// A deterministic random number generator.
 struct RandomNumbers(u64);
@@ -66,7 +69,21 @@ async fn write(store: &dyn Store, key: &ObjectKey, content: &Bytes) -> Result<()
     writer.finish().await
 }
 
-/// Writes and reads objects. Returns those whose write was acknowledged.
+async fn read(store: &Arc<dyn Store>, segment: &Segment, content: &Bytes, range: Range<usize>, counts: &Counts) {
+    let chunks = blob_reader::read(store.clone(), vec![segment.clone()], range.start as u64..range.end as u64);
+    match chunks.try_collect::<Vec<_>>().await {
+        Ok(chunks) => {
+            assert!(chunks.concat() == content[range], "wrong bytes");
+            add(&counts.read);
+        }
+        Err(error) => {
+            assert!(!error.is_gone(), "an acknowledged object is missing: {error}");
+            add(&counts.failed_reads);
+        }
+    }
+}
+
+/// Writes and reads objects. Returns the last of those whose write was acknowledged.
 async fn run_worker(
     store: Arc<dyn Store>,
     worker: u64,
@@ -77,6 +94,15 @@ async fn run_worker(
     let mut stored: Vec<(Segment, Bytes)> = Vec::new();
     for number in 0..operations {
         add(&counts.operations);
+        if stored.len() > OBJECTS_PER_WORKER {
+            // One read and one deletion.
+            counts.operations.fetch_add(2, Ordering::Relaxed);
+            let (oldest, content) = stored.remove(0);
+            let SegmentLocation::Object(key) = oldest.place.clone() else { unreachable!() };
+            read(&store, &oldest, &content, 0..content.len(), &counts).await;
+            // A deletion that fails only leaves an object behind.
+            store.delete(&key).await.ok();
+        }
         if stored.is_empty() || numbers.below(3) == 0 {
             let length = if numbers.below(20) == 0 { 11 * MIB } else { 1 + numbers.below(300_000) };
             let content: Bytes = vec![numbers.below(256) as u8; length].into();
@@ -95,17 +121,7 @@ async fn run_worker(
             let (segment, content) = &stored[numbers.below(stored.len())];
             let from = numbers.below(content.len());
             let to = from + 1 + numbers.below(content.len() - from);
-            let chunks = blob_reader::read(store.clone(), vec![segment.clone()], from as u64..to as u64);
-            match chunks.try_collect::<Vec<_>>().await {
-                Ok(chunks) => {
-                    assert!(chunks.concat() == content[from..to], "wrong bytes");
-                    add(&counts.read);
-                }
-                Err(error) => {
-                    assert!(!error.is_gone(), "an acknowledged object is missing: {error}");
-                    add(&counts.failed_reads);
-                }
-            }
+            read(&store, segment, content, from..to, &counts).await;
         }
     }
     stored

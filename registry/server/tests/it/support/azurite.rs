@@ -60,6 +60,13 @@ impl Azurite {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
+    /// Returns once the process has stopped. On a busy machine, it can still answer a request after the signal is sent.
+    pub async fn pause(&self) {
+        self.signal(Signal::STOP);
+        let status = format!("/proc/{}/status", self.child.id());
+        eventually("Azurite pauses", async || std::fs::read_to_string(&status).unwrap().contains("(stopped)")).await;
+    }
+
     /// Ends the process. Only SIGTERM keeps the changes of the last seconds.
     pub async fn stop(&mut self, signal: Signal) {
         self.signal(signal);
