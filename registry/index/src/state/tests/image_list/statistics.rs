@@ -175,8 +175,7 @@ fn garbage_collection_frees_what_was_said_of_single_images_and_of_expiring_tags(
                 ..query(&ImageFilter::typed(""), ImageOrder::Size, None)
             };
             for ListedImage { summary, tags, .. } in world.ask(all).unwrap_or_default().images {
-                let named: Vec<_> =
-                    tags.iter().filter(|_| dice.below(3) > 0).map(|tag| Reference::Tag(tag.tag.clone())).collect();
+                let named: Vec<_> = tags.iter().filter(|_| dice.below(3) > 0).map(|tag| tag.tag.clone()).collect();
                 let record =
                     crate::state::manifests::get(&world.records, &name(repository), &summary.digest).unwrap().unwrap();
                 // A platform or an attachment stays with its image.
@@ -187,11 +186,18 @@ fn garbage_collection_frees_what_was_said_of_single_images_and_of_expiring_tags(
                 {
                     continue;
                 }
-                going.extend(
-                    (named.is_empty() || named.len() == tags.len()).then(|| delete(repository, Some(summary.digest))),
-                );
-                let named = if named.is_empty() { vec![Reference::Digest(summary.digest)] } else { named };
-                images.extend(named.into_iter().map(|reference| (name(repository), reference)));
+                if named.is_empty() || named.len() == tags.len() {
+                    going.push(delete(repository, Some(summary.digest)));
+                } else {
+                    // These go first, since a signature with another tag would outlast its image.
+                    going.insert(
+                        0,
+                        move_tags(named.iter().map(|tag| tag_move(repository, tag.as_str(), None)).collect()),
+                    );
+                }
+                let whole = named.is_empty().then_some(Reference::Digest(summary.digest));
+                let references = named.into_iter().map(Reference::Tag).chain(whole);
+                images.extend(references.map(|reference| (name(repository), reference)));
             }
         }
         let freed = world.ask(GetFreed { images }).bytes;
