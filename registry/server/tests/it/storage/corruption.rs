@@ -24,27 +24,32 @@ fn content(seed: u64) -> Vec<u8> {
 const RANGES: [Option<(usize, usize)>; 5] =
     [None, Some((0, 9)), Some((2 * MIB - 5, 2 * MIB + 5)), Some((3 * MIB, 3 * MIB + 10)), Some((MIB, 3 * MIB))];
 
+/// Requests a range, or the whole blob. Returns whether the response is complete, in which case its bytes must be right.
+async fn is_served(server: &Server, digest: &Digest, content: &[u8], range: Option<(usize, usize)>) -> bool {
+    let request = server.client().request("GET", &format!("/v2/a/blobs/{digest}"));
+    let (request, status, expected) = match range {
+        None => (request, 200, content),
+        Some((from, last)) => (request.header("range", format!("bytes={from}-{last}")), 206, &content[from..=last]),
+    };
+    match request.try_send().await {
+        Ok(answer) if answer.status.is_success() => {
+            assert_eq!(answer.status.as_u16(), status, "{range:?}");
+            assert!(answer.body == expected, "wrong bytes for {range:?}");
+            true
+        }
+        Ok(answer) => {
+            assert!(answer.status.is_server_error() || answer.status == 404, "{range:?} got {answer:?}");
+            false
+        }
+        Err(_) => false, // the connection was aborted before the response was complete
+    }
+}
+
 /// Requests the whole blob and some ranges, and checks each complete response. Returns the number of other responses.
 async fn check_responses(server: &Server, digest: &Digest, content: &[u8]) -> usize {
-    let path = format!("/v2/a/blobs/{digest}");
     let mut refused = 0;
     for range in RANGES {
-        let request = server.client().request("GET", &path);
-        let (request, status, expected) = match range {
-            None => (request, 200, content),
-            Some((from, last)) => (request.header("range", format!("bytes={from}-{last}")), 206, &content[from..=last]),
-        };
-        match request.try_send().await {
-            Ok(answer) if answer.status.is_success() => {
-                assert_eq!(answer.status.as_u16(), status, "{range:?}");
-                assert!(answer.body == expected, "wrong bytes for {range:?}");
-            }
-            Ok(answer) => {
-                assert!(answer.status.is_server_error() || answer.status == 404, "{range:?} got {answer:?}");
-                refused += 1;
-            }
-            Err(_) => refused += 1, // the connection was aborted before the response was complete
-        }
+        refused += usize::from(!is_served(server, digest, content, range).await);
     }
     refused
 }
@@ -125,13 +130,14 @@ on_each_cloud!(a_byte_flipped_in_transit_from_a_bucket_is_never_served);
 
 async fn a_byte_flipped_in_transit_from_a_bucket_is_never_served(cloud: Cloud) {
     let bucket = Bucket::start(cloud).await;
-    let set = [bucket.access.settings(), cloud.short_timeouts()].concat();
-    let server = Server::with(Options { set, ..Options::default() }).await;
-    let content = content(5);
-    let digest = server.client().push_blob("a", &content).await;
-    bucket.inject_faults(|method, key| (method == "GET" && key.starts_with("blobs/")).then_some(Fault::Flipped));
-    assert_eq!(check_responses(&server, &digest, &content).await, RANGES.len(), "a flipped byte was not detected");
-    bucket.stop_faults();
-    check_responses(&server, &digest, &content).await;
-    push_and_check(&server, &digest, &content).await;
+    let server = Server::with(Options { set: bucket.access.settings(), ..Options::default() }).await;
+    // A blob for each range, since a download may get intact chunks from an earlier one whose requests still run.
+    for (seed, range) in (10..).zip(RANGES) {
+        let content = content(seed);
+        let digest = server.client().push_blob("a", &content).await;
+        bucket.inject_faults(|method, key| (method == "GET" && key.starts_with("blobs/")).then_some(Fault::Flipped));
+        assert!(!is_served(&server, &digest, &content, range).await, "a flipped byte in {range:?} was not detected");
+        bucket.stop_faults();
+        push_and_check(&server, &digest, &content).await;
+    }
 }
