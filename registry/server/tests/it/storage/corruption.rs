@@ -138,6 +138,7 @@ async fn a_byte_flipped_in_transit_from_a_bucket_is_never_served(cloud: Cloud) {
         bucket.inject_faults(|method, key| (method == "GET" && key.starts_with("blobs/")).then_some(Fault::Flipped));
         assert!(!is_served(&server, &digest, &content, range).await, "a flipped byte in {range:?} was not detected");
         bucket.stop_faults();
+        check_responses(&server, &digest, &content).await;
         push_and_check(&server, &digest, &content).await;
     }
 }
