@@ -8,7 +8,8 @@ prepare_cluster() {
     else
         cluster_environment
         "$here/load" --dir "$dir" "$archive" ${next:+"$next"} ${released:+"$released/image.tar"} \
-            ${released_0_2:+"$released_0_2/image.tar"} "${tool_images[@]}" "$probe"
+            ${released_0_3:+"$released_0_3/image.tar"} ${released_0_2:+"$released_0_2/image.tar"} \
+            "${tool_images[@]}" "$probe"
         "$here/s3" --dir "$dir"
     fi
     # The times at which tests removed and restored permissions on purpose.
