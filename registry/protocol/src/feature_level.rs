@@ -61,7 +61,7 @@ pub const DRAFT_LEVEL: u32 = 13;
 pub const DRAFT: u32 = 18;
 
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = RELEASE_0_4_LEVEL;
+pub const INITIAL_LEVEL: u32 = DRAFT_LEVEL;
 
 /// The highest level that this version supports.
 pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { INITIAL_LEVEL + 1 } else { INITIAL_LEVEL };
