@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::push::PushError;
 use roadstead_api::parameters::ParameterError;
-use roadstead_index::IndexError;
+use roadstead_index::{IndexError, StoreProblem};
 use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::command::Refusal;
 use roadstead_store::StoreError;
@@ -110,6 +110,13 @@ impl From<IndexError> for ApiError {
             IndexError::Full { .. } => out_of_space(error),
             // As Harbor does (`src/server/middleware/readonly`): clients show the text, and do not retry.
             IndexError::ReadOnly => forbidden(error.to_string()),
+            IndexError::Store(ref problem) => {
+                let advice = match problem {
+                    StoreProblem::Unavailable(_) => "try again",
+                    StoreProblem::Missing(_) | StoreProblem::Replaced(_) => "ask an administrator",
+                };
+                temporary_failure(&format!("{problem}; {advice}"), error)
+            }
             error @ IndexError::State(_) => internal_error().cause(error),
             error @ IndexError::Unsupported { .. } => unavailable(error),
             error @ IndexError::Unavailable { .. } => {

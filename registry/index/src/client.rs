@@ -2,7 +2,7 @@
 //! queries, whether the index is in this process or remote.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -20,10 +20,13 @@ use super::snapshot::SnapshotTotals;
 use super::space::Measurements;
 use super::state::any_query::{AnyAnswer, AnyQuery, typed};
 use super::state::query::Query;
+use super::store_watch::{StoreProblem, StoreWatch};
+use roadstead_protocol::command::read_only::Pushed;
 use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Outcome, RequestId};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, MAX_SUPPORTED_LEVEL};
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_protocol::rpc::messages::NodeStatus;
+use roadstead_store::Store;
 use roadstead_types::time::Time;
 
 /// How long the replay of the log may take at startup.
@@ -42,6 +45,7 @@ struct Inner {
     cluster: Cluster,
     deletions: DeletionQueue,
     measurements: Measurements,
+    store_watch: OnceLock<Arc<StoreWatch>>,
 }
 
 #[derive(Debug)]
@@ -116,8 +120,23 @@ impl Index {
     }
 
     fn new(backend: Backend, cluster: Cluster) -> Self {
-        let (deletions, measurements) = (DeletionQueue::default(), Measurements::default());
-        Self { inner: Arc::new(Inner { backend, cluster, deletions, measurements }), is_read_only: false }
+        let inner = Inner {
+            backend,
+            cluster,
+            deletions: DeletionQueue::default(),
+            measurements: Measurements::default(),
+            store_watch: OnceLock::new(),
+        };
+        Self { inner: Arc::new(inner), is_read_only: false }
+    }
+
+    /// From now on, pushes need a [confirmation](Self::confirm_store) that this store belongs to the cluster.
+    pub fn watch_store(&self, store: Arc<dyn Store>) {
+        self.inner.store_watch.get_or_init(|| StoreWatch::new(store));
+    }
+
+    pub(crate) fn store_watch(&self) -> Option<&Arc<StoreWatch>> {
+        self.inner.store_watch.get()
     }
 
     pub(crate) fn measurements(&self) -> &Measurements {
@@ -208,6 +227,8 @@ impl Index {
         if self.is_read_only && !command.is_allowed_when_read_only() {
             return Err(IndexError::ReadOnly);
         }
+        self.check_store_for(&command).await?;
+
         let name = command.traits().name;
         let _turn = self.inner.deletions.wait(CommandKind::of(&command)).await;
         // Boxed, since these futures hold several copies of the command, and would be a part of every request.
@@ -216,6 +237,28 @@ impl Index {
             Backend::Remote(remote) => Box::pin(remote.submit(request, who, command)).await?,
         };
         reply.map_err(|refusal| IndexError::Refused { command: name, refusal })
+    }
+
+    /// An image needs a confirmed store. A blob needs only one that is not known to be lost, since uploads can fill the line and delay the
+    /// check. Other changes need no store, but a registry that was replaced would lose them.
+    ///
+    /// Boxed, since a check of the store submits commands itself.
+    fn check_store_for(&self, command: &Command) -> BoxFuture<'_, Result<(), StoreProblem>> {
+        let pushed = command.pushed();
+        let is_change = !command.is_allowed_when_read_only();
+        Box::pin(async move {
+            #[cfg(feature = "mutants")]
+            if crate::mutants::is_active(crate::mutants::Mutant::UnwatchedStore) {
+                return Ok(());
+            }
+            let loss = match pushed {
+                Some(Pushed::Image) => return self.confirm_store().await,
+                Some(Pushed::Blob) => self.store_loss().await,
+                None if is_change => self.store_loss().await.filter(|loss| matches!(loss, StoreProblem::Replaced(_))),
+                None => None,
+            };
+            loss.map_or(Ok(()), Err)
+        })
     }
 
     /// Answers a query from a view that is at least as new as the moment of the call, unless the answer cannot change.

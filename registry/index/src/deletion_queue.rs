@@ -41,6 +41,7 @@ impl CommandKind {
             | Command::CloseDay(_)
             | Command::ForgetObjects(_)
             | Command::MarkDamaged(_)
+            | Command::MarkIntact(_)
             | Command::ReplaceSegments(_)
             | Command::PinBackup(_)
             | Command::ForgetBackup(_)

@@ -1,5 +1,6 @@
 //! [`IndexError`]: why a command or a query got no answer.
 
+use crate::StoreProblem;
 use crate::db::records::RecordsError;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::copy_error::CopyError;
@@ -21,6 +22,9 @@ pub enum IndexError {
         "the registry is read-only for maintenance (storage.read_only); try again when an administrator has ended that"
     )]
     ReadOnly,
+    /// This process cannot rely on its store, and has not sent the command.
+    #[error("{0}: {cause}", cause = .0.cause())]
+    Store(StoreProblem),
     /// The node that was asked has an older version. Such a node takes part at the first feature level only.
     #[error("the index node does not know the query {query}: it has an older version")]
     Unsupported { query: &'static str },
@@ -55,8 +59,14 @@ impl IndexError {
             | Self::Unavailable { .. }
             | Self::Unsupported { .. }
             | Self::State(_) => false,
-            Self::Refused { .. } | Self::Full { .. } | Self::ReadOnly => true,
+            Self::Refused { .. } | Self::Full { .. } | Self::ReadOnly | Self::Store(_) => true,
         }
+    }
+}
+
+impl From<StoreProblem> for IndexError {
+    fn from(problem: StoreProblem) -> Self {
+        Self::Store(problem)
     }
 }
 
@@ -72,6 +82,7 @@ impl From<IndexError> for CopyError {
         match error {
             IndexError::Refused { refusal, .. } => refusal.into(),
             IndexError::Full { .. } => Self::Stopped("the index has no space left".into()),
+            IndexError::Store(problem) => Self::Stopped(problem.to_string()),
             error => Self::Stopped(error.to_string()),
         }
     }

@@ -30,6 +30,8 @@ pub enum Mutant {
     HiddenLag,
     /// A second site leaves the blobs at its source.
     HollowImage,
+    /// A process takes pushes although it has lost its store.
+    UnwatchedStore,
 }
 
 /// How long [`Mutant::AckBeforeFsync`] delays the write of an acknowledged append.

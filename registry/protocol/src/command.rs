@@ -4,7 +4,7 @@
 //! `#[serde(default)]` or as an `Option`. Nothing may be renamed or removed, and a new variant needs a new feature level.
 //! `testdata/` has a sample of each released form.
 
-mod read_only;
+pub mod read_only;
 mod traits;
 
 use std::collections::BTreeMap;
@@ -180,6 +180,8 @@ pub enum Command {
     ForgetObjects(ForgetObjects),
     /// Marks a blob that a read or a scrub found damaged. The next push of the blob replaces its bytes.
     MarkDamaged(MarkDamaged),
+    /// Removes that mark from a blob that was read completely since.
+    MarkIntact(MarkIntact),
     /// Replaces the segments of a blob with one object that has the same bytes.
     ReplaceSegments(ReplaceSegments),
     /// Starts or completes a backup. The objects to which it refers are retained from its start on.
@@ -363,6 +365,13 @@ pub struct MarkDamaged {
     pub digest: Digest,
     /// The damaged object. A blob that no longer uses it is not marked.
     pub key: ObjectKey,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkIntact {
+    pub digest: Digest,
+    /// The objects that were read. A blob that has others by now keeps its mark.
+    pub keys: Vec<ObjectKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -252,6 +252,12 @@ pub struct ListBlobs {
     pub limit: usize,
 }
 
+/// The stored copy of a blob, whichever repositories have it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetStoredBlob {
+    pub digest: Digest,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredBlob {
     pub digest: Digest,

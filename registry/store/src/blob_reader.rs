@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 
-use super::{Store, StoreError};
+use super::{LastingCause, Store, StoreError};
 use roadstead_types::checksum::CHUNK_BYTES;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::segment::{Segment, SegmentLocation};
@@ -40,6 +40,16 @@ impl ReadError {
                 Some(key)
             }
             Self::Store(_) | Self::InlineDamaged => None,
+        }
+    }
+
+    /// The object that is damaged or missing, or that the store refuses to return.
+    pub fn bad_object(&self) -> Option<&ObjectKey> {
+        match self {
+            Self::Store(error @ StoreError::Unavailable { key, .. }) => {
+                matches!(error.lasting_cause(), Some(LastingCause::Unreadable(_))).then_some(key)
+            }
+            _ => self.damaged(),
         }
     }
 }

@@ -22,10 +22,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
+use rustix::io::Errno;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use super::{ABANDONED_WRITE_AGE, ListedObject, ObjectWriter, Store, StoreError};
+use super::{ABANDONED_WRITE_AGE, LastingCause, ListedObject, OWNER, ObjectWriter, Store, StoreError};
 use roadstead_types::object_key::ObjectKey;
 use sharing::Sharing;
 use temp_file::TempFile;
@@ -143,8 +144,19 @@ fn store_error(operation: &'static str, key: &ObjectKey, error: io::Error) -> St
         // An object that is shorter than its record is damaged. This must not look like its end, nor like a temporary failure.
         io::ErrorKind::UnexpectedEof => StoreError::Truncated { key: key.clone() },
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => StoreError::Full,
+        _ if is_unreadable(&error) => {
+            let source = Box::new(LastingCause::Unreadable(Box::new(error)));
+            StoreError::Unavailable { operation, key: key.clone(), source }
+        }
         _ => StoreError::Unavailable { operation, key: key.clone(), source: Box::new(error) },
     }
+}
+
+/// Whether an error concerns the file, and not the resources of the process. File systems report bad sectors and checksums as `EIO` or
+/// `EBADMSG`, and damaged metadata as `EUCLEAN`.
+fn is_unreadable(error: &io::Error) -> bool {
+    let lasting = [Errno::IO, Errno::BADMSG, Errno::UCLEAN, Errno::ACCESS, Errno::ISDIR, Errno::NOTDIR, Errno::LOOP];
+    Errno::from_io_error(error).is_some_and(|number| lasting.contains(&number))
 }
 
 async fn blocking<T: Send + 'static>(

@@ -18,7 +18,7 @@ pub mod upload_memory;
 
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -49,6 +49,29 @@ pub enum StoreError {
         #[source]
         source: BoxError,
     },
+}
+
+/// A cause of [`StoreError::Unavailable`] that another attempt does not change.
+#[derive(Debug, thiserror::Error)]
+pub enum LastingCause {
+    /// The service says that there is no such bucket.
+    #[error(transparent)]
+    NoBucket(BoxError),
+    /// The store answers, but does not return the object. It may be in an archive class, lack its encryption key, or be on a bad sector.
+    /// Wrong credentials look the same.
+    #[error(transparent)]
+    Unreadable(BoxError),
+}
+
+impl StoreError {
+    pub fn lasting_cause(&self) -> Option<&LastingCause> {
+        let Self::Unavailable { source, .. } = self else { return None };
+        // The cache shares one cause among all readers of a chunk.
+        match source.downcast_ref::<Arc<dyn std::error::Error + Send + Sync>>() {
+            Some(shared) => shared.downcast_ref(),
+            None => source.downcast_ref(),
+        }
+    }
 }
 
 /// The key of the object that names the cluster of a store. A mount point without its volume lacks it.

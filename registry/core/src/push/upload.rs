@@ -17,7 +17,7 @@ use crate::push::upload_id::RawUploadId;
 use crate::request_context::RequestContext;
 use open_upload::{OpenUpload, delete_unreferenced, submit};
 pub use open_upload::{new_key, object_key};
-use roadstead_index::IndexError;
+use roadstead_index::{IndexError, damage};
 use roadstead_protocol::command::{BlobLink, CancelUpload, Command, CommitBlob, FinishedUpload, Refusal};
 use roadstead_protocol::query::{self, GetUpload};
 use roadstead_protocol::resumable_hash::{Hasher, UploadHashes};
@@ -178,7 +178,8 @@ async fn commit_received(
         expected_offset: offset,
         expires: target.upload.expires(context.app.config.uploads.ttl_seconds),
     };
-    let (size, segments) = (offset + length, target.segment_count() + usize::from(segment.is_some()));
+    let size = offset + length;
+    let segments = target.segment_count() + usize::from(segment.is_some());
     let upload = (target.is_named || offset > 0).then_some(finished);
     commit_blob(context, CommitBlob { repository: repository.clone(), digest, size, upload, segment }).await?;
     merge_segments::start_if_many(&context.app, repository, digest, size, segments);
@@ -288,6 +289,11 @@ async fn rehash_and_keep_if_valid(
 }
 
 async fn commit_blob(context: &RequestContext, commit: CommitBlob) -> Result<(), PushError> {
+    let app = &context.app;
+    if commit.size > app.config.blobs.inline_limit {
+        Box::pin(damage::try_stored_copy(&app.index, &app.store, commit.digest)).await?;
+    }
+
     let key = commit.segment.as_ref().and_then(object_key);
     submit(context, Command::CommitBlob(commit), key).await.map(|_| ())
 }

@@ -33,6 +33,7 @@ use roadstead_config::telemetry::LogDedup;
 use roadstead_index::archive::Archived;
 use roadstead_index::archive::backups::{BackupError, Backups};
 pub use roadstead_index::archive::owner::{OwnerError, check_owner, claim_store};
+use roadstead_index::damage::DamageError;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::GcSettings;
 use roadstead_protocol::query::Cluster;
@@ -64,6 +65,8 @@ pub enum ReclaimError {
     Owner(#[from] OwnerError),
     #[error(transparent)]
     Backup(#[from] BackupError),
+    #[error(transparent)]
+    Damage(#[from] DamageError),
 }
 
 /// The retention settings that the index enforces. Index time is in milliseconds.

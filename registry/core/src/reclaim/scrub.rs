@@ -1,22 +1,17 @@
 //! Scrubbing: reads every object and verifies it. Damaged and missing objects are marked, so that the next push repairs
-//! them. Blobs of several segments are merged.
+//! them. Marks of blobs that are intact again are removed. Blobs of several segments are merged.
 
 use std::time::Duration;
-
-use futures::TryStreamExt;
 
 use super::{ReclaimError, Reclaimer};
 use crate::push::merge_segments;
 use crate::workers::{Job, repeat};
-use roadstead_index::archive::owner;
-use roadstead_index::{Index, IndexError};
-use roadstead_protocol::command::{Command, MarkDamaged};
+use roadstead_index::{Index, damage};
 use roadstead_protocol::query::{GetStatus, ListBlobs, StoredBlob};
 use roadstead_store::StoreError;
-use roadstead_store::blob_reader::{self, ReadError};
+use roadstead_store::blob_reader::ReadError;
 use roadstead_store::cache::BlobCache;
 use roadstead_types::digest::Digest;
-use roadstead_types::segment::{Segment, SegmentLocation};
 
 /// The number of blobs in one query.
 const BLOBS_PER_QUERY: usize = 50;
@@ -75,7 +70,9 @@ pub async fn run(reclaimer: &Reclaimer, rate: Option<u64>) -> Result<ScrubReport
         last = page.items.last().map(|blob| blob.digest);
         for blob in page.items {
             if blob.damaged {
-                report.damaged.push(blob.digest);
+                if !damage::unmark_if_intact(&reclaimer.index, &reclaimer.store, blob.digest, &blob.segments).await? {
+                    report.damaged.push(blob.digest);
+                }
             } else {
                 match check(reclaimer, &blob).await.inspect(|_| in_a_row = 0) {
                     // A larger blob must consist of several objects.
@@ -113,32 +110,17 @@ pub async fn run(reclaimer: &Reclaimer, rate: Option<u64>) -> Result<ScrubReport
 
 /// Reads a blob and returns whether it is intact. Marks a damaged one.
 async fn check(reclaimer: &Reclaimer, blob: &StoredBlob) -> Result<bool, ReclaimError> {
-    for segment in &blob.segments {
-        let SegmentLocation::Object(key) = &segment.place else { continue };
-        let wrong = match read(reclaimer, segment).await {
-            Ok(()) => continue,
-            Err(ReadError::Store(error)) if !matches!(error, StoreError::NotFound { .. }) => return Err(error.into()),
-            Err(error) => error,
-        };
-        // If the configured store is another one, or empty, missing objects say nothing about the blobs of this
-        // cluster.
-        owner::check_owner(reclaimer.store.as_ref(), reclaimer.index.cluster()).await?;
-        let mark = MarkDamaged { digest: blob.digest, key: key.clone() };
-        return match reclaimer.index.submit(None, Command::MarkDamaged(mark)).await {
-            Ok(_) => {
-                tracing::error!(digest = %blob.digest, error = %wrong, "a blob is damaged; push it again to repair it");
-                reclaimer.metrics.damaged.inc();
-                Ok(false)
-            }
-            // The blob was deleted or replaced in the meantime.
-            Err(IndexError::Refused { .. }) => Ok(true),
-            Err(error) => Err(error.into()),
-        };
-    }
-    Ok(true)
-}
+    let error = match damage::verify(&reclaimer.store, &blob.segments).await {
+        Ok(()) => return Ok(true),
+        Err(error) => error,
+    };
+    let is_marked = damage::mark_after_read(&reclaimer.index, reclaimer.store.as_ref(), blob.digest, &error).await?;
+    reclaimer.metrics.damaged.inc_by(u64::from(is_marked));
 
-async fn read(reclaimer: &Reclaimer, segment: &Segment) -> Result<(), ReadError> {
-    let stream = blob_reader::read(reclaimer.store.clone(), vec![segment.clone()], 0..segment.length);
-    stream.try_for_each(|_| std::future::ready(Ok(()))).await
+    match error {
+        // Many of these in a row end the round, so a wrong permission does not mark every blob.
+        ReadError::Store(error @ (StoreError::Unavailable { .. } | StoreError::Full)) => Err(error.into()),
+        // A blob that is not marked was deleted or replaced in the meantime.
+        _ => Ok(!is_marked),
+    }
 }

@@ -17,11 +17,11 @@ use super::listing::{ContiguousEntries, Listing};
 use super::restore::read_segment;
 use super::segment::SegmentBuilder;
 use super::{ArchiveError, ArchiveMetrics, Archived, diverged, object_io, snapshots};
-use crate::Index;
 use crate::archive::owner;
 use crate::raft::log_reader::{LogTail, applied_position};
 use crate::raft::types::StoredEntry;
 use crate::raft::{Node, NodeError};
+use crate::{Index, IndexError};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::query::Cluster;
 use roadstead_store::{ABANDONED_WRITE_AGE, Store, StoreError};
@@ -29,11 +29,15 @@ use roadstead_types::time::Time;
 
 /// How often the archiver polls for new entries. The interval is short, so that it reads them before the log is compacted.
 const ENTRY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a stopping archiver looks whether its first snapshot is complete.
+const SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The bytes of entries that are read at once.
 const ENTRY_READ_BYTES: usize = 1 << 20;
 /// A segment of this size is written immediately.
 const MAX_SEGMENT_BYTES: usize = 4 << 20;
 const ARCHIVE_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often an idle archiver checks that the store still has the archive.
+const BASE_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 const LAG_MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// After this number of consecutive checks, a second apart, a log is permanently marked as diverged from the archive.
 const DIVERGED_CHECKS: u32 = 3;
@@ -76,8 +80,8 @@ struct Progress {
     opened: Option<Instant>,
     /// The log position at which the archived segments end.
     position: u64,
-    /// Whether there is a complete snapshot to which these segments can be applied.
-    has_base: bool,
+    /// The newest complete snapshot to which these segments can be applied.
+    base: Option<CompleteSnapshot>,
     snapshot: Option<PendingSnapshot>,
     /// Deletes obsolete objects in the background. There may be thousands, and they must not delay the entries.
     deletions: JoinSet<Result<(), ArchiveError>>,
@@ -116,7 +120,9 @@ impl Archiver {
     async fn run(&self, stop: &CancellationToken) {
         let mut measure = tokio::time::interval(LAG_MEASURE_INTERVAL);
         let log = LogDedup::new();
-        while !stop.is_cancelled() {
+        let mut is_last = false;
+        // A stop during a pause still gets an attempt, for the entries that are not archived yet.
+        while !is_last {
             let mut work = Box::pin(self.archive_as_leader(stop));
             let result = loop {
                 tokio::select! {
@@ -125,16 +131,21 @@ impl Archiver {
                 }
             };
             drop(work);
+            is_last = stop.is_cancelled();
             self.measure();
             self.report(result.as_ref().err());
             if let Err(error) = result {
                 self.set_behind(true);
                 self.metrics.failures.inc();
+                // Each attempt fills the space that is left, and deletions may free some in between.
+                let is_full = matches!(error, ArchiveError::Store(StoreError::Full));
+                let delay = if is_full { self.options.close_after } else { Duration::ZERO };
+
                 let error = format!("{:#}", anyhow::Error::from(error));
                 if log.is_due(&error) {
-                    tracing::warn!(error, "the index could not be archived; retrying every second");
+                    tracing::warn!(error, "the index could not be archived; trying again");
                 }
-                let _ = stop.run_until_cancelled(tokio::time::sleep(ARCHIVE_RETRY_DELAY)).await;
+                let _ = stop.run_until_cancelled(tokio::time::sleep(delay.max(ARCHIVE_RETRY_DELAY))).await;
             }
         }
     }
@@ -174,25 +185,35 @@ impl Archiver {
             let _ = stop.run_until_cancelled(tokio::time::sleep(ENTRY_POLL_INTERVAL)).await;
             return Ok(());
         };
+        self.index.confirm_store().await.map_err(IndexError::from)?;
         let mut progress = self.begin(&node).await?;
+        let mut base_checked = Instant::now();
         loop {
-            let last = stop.is_cancelled();
+            let is_stopping = stop.is_cancelled();
             if node.leader_term() != Some(term) {
                 self.set_behind(false);
                 return Ok(());
             }
+
             let more = self.read_new_entries(&node, &mut progress).await?;
             let old = progress.opened.is_some_and(|opened| opened.elapsed() >= self.options.close_after)
                 || progress.builder.bytes() >= MAX_SEGMENT_BYTES;
-            if !progress.builder.is_empty() && (old || last) {
+            let is_due = !progress.builder.is_empty() && (old || is_stopping);
+            if is_due || base_checked.elapsed() >= BASE_CHECK_INTERVAL {
+                self.check_store(&node, &mut progress).await?;
+                base_checked = Instant::now();
+            }
+            if is_due {
                 self.flush(&mut progress).await?;
             }
-            if last {
+            // Segments without a snapshot restore nothing.
+            if is_stopping && !more && progress.base.is_some() {
                 return Ok(());
             }
+
             if let Err(error) = self.snapshot(&node, &mut progress) {
                 // A snapshot may fail again and again, each time before the segment is old enough.
-                if progress.has_base {
+                if progress.base.is_some() {
                     self.flush(&mut progress).await?;
                 }
                 return Err(error);
@@ -200,10 +221,27 @@ impl Archiver {
             if progress.builder.is_empty() && progress.snapshot.is_none() {
                 self.report(None); // an error may have ended without a write
             }
-            if !more {
+            if !more && is_stopping {
+                tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await;
+            } else if !more {
                 let _ = stop.run_until_cancelled(tokio::time::sleep(ENTRY_POLL_INTERVAL)).await;
             }
         }
+    }
+
+    /// Fails if the store is no longer ours. Starts a snapshot if the store has lost the one that the segments follow.
+    async fn check_store(&self, node: &Node, progress: &mut Progress) -> Result<(), ArchiveError> {
+        self.index.confirm_store().await.map_err(IndexError::from)?;
+        let Some(base) = progress.base.as_ref().filter(|_| progress.snapshot.is_none()) else { return Ok(()) };
+
+        let key = base.name.key(&self.snapshots());
+        let last_byte = object_io::get(self.store.as_ref(), &key, base.length - 1..base.length).await;
+        if matches!(last_byte, Err(StoreError::NotFound { .. } | StoreError::Truncated { .. })) {
+            tracing::warn!(%key, "the store has lost the newest snapshot of the archive; archiving a new one");
+            progress.base = None;
+            self.write_snapshot(node, progress)?;
+        }
+        Ok(())
     }
 
     /// Finds the position from which to continue the archive.
@@ -241,7 +279,7 @@ impl Archiver {
             builder: SegmentBuilder::new(entries.position + 1, entries.sum),
             opened: None,
             position: entries.position,
-            has_base: true,
+            base: Some(newest.clone()),
             snapshot: None,
             deletions: JoinSet::new(),
             entries: entries.position.saturating_sub(newest.name.position),
@@ -257,7 +295,7 @@ impl Archiver {
             builder: SegmentBuilder::new(1, 0),
             opened: None,
             position: 0,
-            has_base: false,
+            base: None,
             snapshot: None,
             deletions: JoinSet::new(),
             entries: 0,
@@ -311,7 +349,7 @@ impl Archiver {
         progress.builder = SegmentBuilder::new(name.last + 1, name.sum);
         progress.position = name.last;
         progress.opened = None;
-        if progress.has_base {
+        if progress.base.is_some() {
             self.archived.reached(progress.position);
             self.set_behind(false);
         }
@@ -334,7 +372,7 @@ impl Archiver {
             let Some(done) = task.try_join_next() else { return Ok(()) };
             let complete = done.map_err(|_| ArchiveError::Ended)??;
             progress.snapshot = None;
-            progress.has_base = true;
+            progress.base = Some(complete.clone());
             self.report(None);
             self.metrics.snapshots.inc();
             self.metrics.bytes.inc_by(complete.length);

@@ -108,6 +108,10 @@ impl Backups {
         if !self.index.is_leader() {
             return Err(BackupError::NotLeading);
         }
+        if let Some(loss) = self.index.store_loss().await {
+            return Err(IndexError::from(loss).into());
+        }
+
         let keep_until = keep.map(|keep| time.after(keep));
         self.pin(PinBackup { name: name.clone(), keep_until, snapshot: None }).await?;
         match self.pinned(&name).await? {

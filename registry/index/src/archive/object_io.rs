@@ -1,5 +1,7 @@
 //! Adapts the asynchronous store to the blocking encoders: an object as a [`Write`] and as a [`Read`], and small objects as bytes.
 
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use tokio::sync::mpsc;
 use super::ArchiveError;
 use crate::raft::snapshot_transfer::TransferError;
 use roadstead_store::{Store, StoreError};
-use roadstead_types::object_key::ObjectKey;
+use roadstead_types::object_key::{ObjectKey, blobs_prefix};
 
 /// The bytes that are passed to the store at once.
 const ARCHIVE_BUFFER_BYTES: usize = 1 << 20;
@@ -162,4 +164,25 @@ pub async fn get(store: &dyn Store, key: &ObjectKey, range: Range<u64>) -> Resul
 /// Lists the keys that begin with `prefix`.
 pub async fn list(store: &dyn Store, prefix: &str) -> Result<Vec<ObjectKey>, StoreError> {
     store.list(prefix).await?.try_collect().await
+}
+
+/// The keys of the objects that a store has for the blobs of a cluster.
+#[derive(Debug)]
+pub(crate) struct ListedBlobObjects {
+    hasher: RandomState,
+    /// Millions of keys would not fit into the memory of a Pod, but their hashes do.
+    hashes: HashSet<u64>,
+}
+
+impl ListedBlobObjects {
+    pub async fn list(store: &dyn Store, cluster: &str) -> Result<Self, StoreError> {
+        let hasher = RandomState::new();
+        let keys = store.list(&blobs_prefix(cluster)).await?;
+        let hashes = keys.map_ok(|key| hasher.hash_one(&key)).try_collect().await?;
+        Ok(Self { hasher, hashes })
+    }
+
+    pub fn contains(&self, key: &ObjectKey) -> bool {
+        self.hashes.contains(&self.hasher.hash_one(key))
+    }
 }

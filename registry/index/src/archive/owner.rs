@@ -22,6 +22,9 @@ const RESTORE_COMMAND: &str = "roadstead restore --take-over --force";
 pub struct StoreOwner {
     pub cluster: String,
     pub epoch: u64,
+    /// An administrator has created the object after the store lost it. Other objects may be lost too, and have not been looked for yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }
 
 /// Why this cluster may not use the store.
@@ -50,15 +53,22 @@ pub enum OwnerError {
     )]
     NoClaim { epoch: u64 },
     #[error(
-        "the store is not that of this index: the index knows {blobs} blobs, but the store has no object OWNER. Check that the right \
-         volume is mounted, and that bucket and prefix are right. If the content is permanently lost, allow the use of this store: create \
-         the object OWNER with the output of: printf '%-256s' '{{\"cluster\":\"{cluster}\",\"epoch\":{epoch}}}'"
+        "the store is not that of this index: the index knows {blobs} blobs, but the store has no object OWNER. {advice}"
     )]
-    Gone { blobs: u64, cluster: String, epoch: u64 },
+    Gone { blobs: u64, advice: String },
     #[error("could not read the owner of the store from its object OWNER: {reason}")]
     Unreadable { reason: String },
     #[error("could not determine the owner of the store")]
     Store(#[from] StoreError),
+}
+
+/// What to do about a store without a readable `OWNER`. It ends with a command.
+pub fn advice_without_owner(Cluster { id, epoch, .. }: &Cluster) -> String {
+    format!(
+        "Check that the right volume is mounted, and that bucket and prefix are right. If the content is permanently lost, allow the \
+         use of this store: create the object OWNER with the output of: \
+         printf '%-256s' '{{\"cluster\":\"{id}\",\"epoch\":{epoch},\"incomplete\":true}}'"
+    )
 }
 
 fn key() -> ObjectKey {
@@ -82,6 +92,11 @@ pub async fn claim_store(store: &dyn Store, cluster: &Cluster) -> Result<(), Own
 
 /// Checks that this cluster still owns the store or, for a copy that was restored next to its original, the epoch.
 pub async fn check_owner(store: &dyn Store, cluster: &Cluster) -> Result<(), OwnerError> {
+    confirmed_owner(store, cluster).await.map(drop)
+}
+
+/// Like [`check_owner`], and returns the content of `OWNER`.
+pub(crate) async fn confirmed_owner(store: &dyn Store, cluster: &Cluster) -> Result<StoreOwner, OwnerError> {
     let owner = owner(store).await?;
     let other = || OwnerError::Other {
         cluster: owner.cluster.clone(),
@@ -91,9 +106,9 @@ pub async fn check_owner(store: &dyn Store, cluster: &Cluster) -> Result<(), Own
     };
     let taken_over = || OwnerError::TakenOver { cluster: cluster.id.clone(), epoch: owner.epoch, ours: cluster.epoch };
     match &cluster.claim {
-        None if owner.cluster == cluster.id && owner.epoch == cluster.epoch => Ok(()),
+        None if owner.cluster == cluster.id && owner.epoch == cluster.epoch => Ok(owner),
         None if owner.cluster == cluster.id => Err(taken_over()),
-        Some(claim) if owner.cluster == cluster.id => check_claim(store, cluster, claim).await,
+        Some(claim) if owner.cluster == cluster.id => check_claim(store, cluster, claim).await.map(|()| owner),
         _ => Err(other()),
     }
 }
@@ -124,8 +139,14 @@ pub async fn take_over(store: &dyn Store, cluster: &Cluster) -> Result<(), Owner
     write(store, cluster).await
 }
 
+/// Records that the lost objects of an [incomplete](StoreOwner::incomplete) store are known.
+pub(crate) async fn mark_complete(store: &dyn Store, cluster: &Cluster) -> Result<(), OwnerError> {
+    check_owner(store, cluster).await?;
+    write(store, cluster).await
+}
+
 async fn write(store: &dyn Store, cluster: &Cluster) -> Result<(), OwnerError> {
-    let owner = StoreOwner { cluster: cluster.id.clone(), epoch: cluster.epoch };
+    let owner = StoreOwner { cluster: cluster.id.clone(), epoch: cluster.epoch, incomplete: false };
     let mut text = serde_json::to_vec(&owner).map_err(|error| OwnerError::Unreadable { reason: error.to_string() })?;
     text.resize(text.len().max(OWNER_OBJECT_BYTES), b' ');
     let mut writer = store.create(&key()).await?;

@@ -131,6 +131,7 @@ queries! {
         query::BlobRepositories,
         query::DueObjects,
         query::GetStatus,
+        query::GetStoredBlob,
         query::KnownObjects,
         query::ListBackups,
         query::ListBlobs,

@@ -10,7 +10,7 @@ use super::uploads::{self, UploadState};
 use super::{CommandError, Entry, links, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, try_scan};
-use roadstead_protocol::command::{CommitBlob, MarkDamaged, MountBlob, Outcome, Refusal, ReplaceSegments};
+use roadstead_protocol::command::{CommitBlob, MarkDamaged, MarkIntact, MountBlob, Outcome, Refusal, ReplaceSegments};
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
 use roadstead_types::repository_name::RepositoryName;
@@ -158,6 +158,13 @@ pub fn mark_damaged(transaction: &mut Transaction<'_>, mark: &MarkDamaged) -> Re
         }
         _ => Err(Refusal::Outdated.into()),
     }
+}
+
+pub fn mark_intact(transaction: &mut Transaction<'_>, mark: &MarkIntact) -> Result<Outcome, CommandError> {
+    let blob = get(transaction, &mark.digest)?.filter(|blob| objects::keys(&blob.segments).eq(&mark.keys));
+    let blob = blob.ok_or(Refusal::Outdated)?;
+    save(transaction, &mark.digest, &Blob { damaged: false, ..blob })?;
+    Ok(Outcome::Done)
 }
 
 /// Marks blobs whose objects a restore has not found.

@@ -16,7 +16,7 @@ use crate::db::records::{
     Records, RecordsError, Table, Transaction, exists, go_on_if, load, prefix_end, scan_keys, try_scan_prefix,
 };
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal};
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -106,6 +106,18 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<(), CommandEr
     if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
 }
 
+/// Refuses a manifest whose blobs are marked as damaged, since it could not be pulled. They count as missing, as they do for `HEAD`.
+fn check_intact(records: &dyn Records, put: &PutManifest) -> Result<(), CommandError> {
+    let mut missing = Vec::new();
+    for part in &put.blobs {
+        if blobs::get(records, &part.digest)?.is_some_and(|blob| blob.damaged) {
+            missing.push(part.digest);
+        }
+    }
+    missing.truncate(MAX_REPORTED_PARTS);
+    if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
+}
+
 pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<Outcome, CommandError> {
     let name = &put.repository;
     if let Some(tag) = put.tags.first() {
@@ -117,8 +129,15 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     {
         return Err(Refusal::MediaTypeMismatch { stored: stored.media_type.clone() }.into());
     }
+
     if before.is_none() {
         check_parts(transaction, put)?;
+    }
+    if entry.level >= DRAFT_LEVEL && !put.sparse {
+        check_intact(transaction, put)?;
+    }
+
+    if before.is_none() {
         add(transaction, entry, put)?;
     }
     for tag in &put.tags {

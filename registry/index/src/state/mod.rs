@@ -201,6 +201,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::CloseDay(close) => objects::close_day(transaction, close),
         Command::ForgetObjects(forget) => objects::forget(transaction, forget),
         Command::MarkDamaged(mark) => blobs::mark_damaged(transaction, mark),
+        Command::MarkIntact(mark) => blobs::mark_intact(transaction, mark),
         Command::ReplaceSegments(replace) => blobs::replace(transaction, entry, replace),
         Command::PinBackup(pin) => backups::pin(transaction, entry, pin),
         Command::ForgetBackup(forget) => backups::remove(transaction, forget),
@@ -266,6 +267,7 @@ fn pushed_repository(command: &Command) -> Option<&RepositoryName> {
         | Command::CloseDay(_)
         | Command::ForgetObjects(_)
         | Command::MarkDamaged(_)
+        | Command::MarkIntact(_)
         | Command::ReplaceSegments(_)
         | Command::PinBackup(_)
         | Command::ForgetBackup(_)

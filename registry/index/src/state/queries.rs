@@ -13,9 +13,9 @@ use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, exists, prefix_end, try_scan, try_scan_prefix};
 use crate::state::query::{ManifestCache, Query};
 use roadstead_protocol::query::{
-    Blob, BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetUpload, KnownObjects,
-    ListBackups, ListBlobs, ListReferrers, ListRepositories, ListTags, Lookup, Manifest, Page, PinnedBackup, Referrer,
-    Status, StoredBlob, TagChange, TagHistory, Upload,
+    Blob, BlobRepositories, DueObjects, FindParts, GetBlob, GetManifest, GetStatus, GetStoredBlob, GetUpload,
+    KnownObjects, ListBackups, ListBlobs, ListReferrers, ListRepositories, ListTags, Lookup, Manifest, Page,
+    PinnedBackup, Referrer, Status, StoredBlob, TagChange, TagHistory, Upload,
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::StoredSizes;
@@ -340,10 +340,27 @@ impl Query for ListBlobs {
         let last = self.last.as_ref().map(keys::digest);
         list_page(records, Table::Blobs, &[], last.as_deref(), self.limit, |key, value| {
             let digest = parse_key_digest(Table::Blobs, key)?;
-            let blob: blobs::Blob = decode(Table::Blobs, value)?;
-            Ok(StoredBlob { digest, size: blob.size, segments: blob.segments, damaged: blob.damaged })
+            Ok(stored_blob(digest, decode(Table::Blobs, value)?))
         })
     }
+}
+
+impl Query for GetStoredBlob {
+    type Answer = Option<StoredBlob>;
+    const NAME: &'static str = "get_stored_blob";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        Ok(blobs::get(records, &self.digest)?.map(|blob| stored_blob(self.digest, blob)))
+    }
+
+    // Each upload asks, and a blob that this node does not know yet was verified a moment ago.
+    fn accepts_stale(&self) -> bool {
+        true
+    }
+}
+
+fn stored_blob(digest: Digest, blob: blobs::Blob) -> StoredBlob {
+    StoredBlob { digest, size: blob.size, segments: blob.segments, damaged: blob.damaged }
 }
 
 impl Query for GetStatus {

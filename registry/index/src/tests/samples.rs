@@ -46,6 +46,7 @@ use roadstead_types::time::Time;
 
 mod access;
 mod changes;
+mod damage;
 mod delegation;
 mod level_12;
 mod managed_by;

@@ -1,4 +1,4 @@
-//! Which commands a process with `storage.read_only` still submits. Pure.
+//! Which commands a process still submits with `storage.read_only`, or without its store. Pure.
 
 use super::Command;
 use crate::access::messages::AccessChange;
@@ -7,7 +7,26 @@ use crate::replication::ReplicationCommand;
 use crate::scan::ScanCommand;
 use crate::worker::WorkerCommand;
 
+/// The content that a command gives a repository.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pushed {
+    /// A blob, or a part of one.
+    Blob,
+    /// A manifest, whose sender then expects that it can be pulled.
+    Image,
+}
+
 impl Command {
+    pub fn pushed(&self) -> Option<Pushed> {
+        match self {
+            Self::OnBehalf(on_behalf) => on_behalf.command.pushed(),
+            Self::Evaluated(evaluated) => evaluated.command.pushed(),
+            Self::RecordUpload(_) | Self::CommitBlob(_) | Self::MountBlob(_) => Some(Pushed::Blob),
+            Self::PutManifest(_) | Self::MountManifest(_) | Self::Promote(_) => Some(Pushed::Image),
+            _ => None,
+        }
+    }
+
     /// Whether pulls, logins or backups need the command. What it records after the last backup is lost with the old storage, so it must
     /// be something that the registry can learn again, or do without.
     #[cfg_attr(feature = "next-level", allow(clippy::match_same_arms))]
@@ -37,6 +56,7 @@ impl Command {
             | Self::ForgetBackup(_)
             | Self::RenewLink(_)
             | Self::MarkDamaged(_)
+            | Self::MarkIntact(_)
             | Self::RecordPulls(_)
             | Self::ReportImageUsage(_)
             | Self::Gate(_) => true,

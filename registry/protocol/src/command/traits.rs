@@ -12,8 +12,8 @@ use super::{Bootstrap, Command, PutManifest};
 use crate::access::messages::{AccessChange, OnBehalf};
 use crate::access::policy::Policy;
 use crate::feature_level::{
-    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RELEASE_0_3_LEVEL,
-    RELEASE_0_4_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
+    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL,
+    RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::gate::GateCommand;
 use crate::mirror::MirrorCommand;
@@ -113,6 +113,7 @@ impl Command {
                 row("forget_objects", FIRST_LEVEL, Index).with_content(128 * forget.keys.len())
             }
             Self::MarkDamaged(_) => row("mark_damaged", FIRST_LEVEL, Registry),
+            Self::MarkIntact(mark) => row("mark_intact", DRAFT_LEVEL, Registry).with_content(128 * mark.keys.len()),
             Self::ReplaceSegments(replace) => row("replace_segments", FIRST_LEVEL, Index)
                 .with_content(128 * replace.old.len() + segment_bytes(&replace.new))
                 .adding_data(),

@@ -3,13 +3,14 @@
 //! Downloads are verified chunk by chunk. If a chunk is damaged, the connection is closed before any byte of it is
 //! sent, and the blob is marked as damaged, so that the next push replaces it.
 
+pub mod damaged;
 mod multipart;
 mod ranges;
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use http::header::{ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, LOCATION};
 use http::response::Builder;
 use http::{Response, StatusCode};
@@ -22,8 +23,8 @@ use roadstead_core::api_error::{ApiError, Code, internal_error};
 use roadstead_core::app::App;
 use roadstead_core::error_mapping;
 use roadstead_core::request_context::RequestContext;
-use roadstead_index::archive::owner;
-use roadstead_protocol::command::{BlobLink, Command, MarkDamaged};
+use roadstead_index::IndexError;
+use roadstead_protocol::command::{BlobLink, Command};
 use roadstead_protocol::query::{Blob, GetBlob, Lookup};
 use roadstead_protocol::scan::SCANNER_SUBJECT;
 use roadstead_store::blob_reader::ReadError;
@@ -67,12 +68,16 @@ pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Bl
 }
 
 /// Answers from a linearizable read, because a client that sees the blob does not push it. For the same reason a link
-/// whose grace is running out is renewed, and a damaged blob is reported as missing.
+/// whose grace is running out is renewed, a damaged blob is reported as missing, and a process without its store confirms nothing.
 pub async fn head(call: &HandlerContext, repository: RepositoryName, digest: Digest) -> HandlerResult {
     let (blob, _) = find(&call.context, &repository, digest, true).await?;
+    if let Some(loss) = call.context.app.index.store_loss().await {
+        return Err(IndexError::from(loss).into());
+    }
     if blob.damaged {
         return Err(unknown());
     }
+
     if needs_renewal(&blob, call.context.app.index.time()) {
         call.context.submit(Command::RenewLink(BlobLink { repository, digest })).await?;
     }
@@ -127,7 +132,10 @@ async fn find(
     let query = GetBlob { repository: repository.clone(), digest, linearizable, for_push: false };
     let answer = context.query_allow_stale(query).await?;
     match answer.answer {
-        Lookup::Here(blob) => Ok((blob, answer.stale)),
+        Lookup::Here(blob) => {
+            damaged::look_again(&context.app, &blob);
+            Ok((blob, answer.stale))
+        }
         Lookup::Nothing => Err(unknown()),
         Lookup::NoRepository => Err(tags::unknown_repository()),
     }
@@ -175,13 +183,23 @@ async fn open_stream(
     range: Range<u64>,
 ) -> Result<ContentStream, ApiError> {
     let (app, digest) = (&context.app, blob.digest);
-    match start_read(app, blob, range.clone()).await {
+    let started = match start_read(app, blob, range.clone()).await {
         Err(error) if error.is_gone() => {
             let (blob, _) = find(context, repository, digest, true).await?;
-            start_read(app, blob, range).await.map_err(|error| read_failure(app, digest, error))
+            start_read(app, blob, range).await
         }
-        Err(error) => Err(read_failure(app, digest, error)),
+        started => started,
+    };
+
+    match started {
         Ok(stream) => Ok(stream),
+        Err(error) => {
+            damaged::report(app, digest, &error).await;
+            Err(match error {
+                ReadError::Store(error) => error.into(),
+                error => internal_error().cause(error),
+            })
+        }
     }
 }
 
@@ -191,43 +209,17 @@ async fn start_read(app: &Arc<App>, blob: Blob, range: Range<u64>) -> Result<Con
         None => return Ok(stream::empty().boxed()),
         Some(first) => first?,
     };
-    let (app, digest) = (app.clone(), blob.digest);
-    let rest = content.map(move |result| {
-        result.map_err(|error| {
-            tracing::error!(%digest, error = format!("{error:#}"), "a download failed");
-            mark_damaged(&app, digest, &error);
-            BodyError::Read(error.into())
+
+    let app = Arc::clone(app);
+    let rest = content.or_else(move |error| {
+        let app = Arc::clone(&app);
+        Box::pin(async move {
+            tracing::error!(digest = %blob.digest, error = format!("{error:#}"), "a download failed");
+            damaged::report(&app, blob.digest, &error).await;
+            Err(BodyError::Read(error.into()))
         })
     });
     Ok(stream::once(async { Ok(first) }).chain(rest).boxed())
-}
-
-fn read_failure(app: &Arc<App>, digest: Digest, error: ReadError) -> ApiError {
-    mark_damaged(app, digest, &error);
-    match error {
-        ReadError::Store(error) => error.into(),
-        error => internal_error().cause(error),
-    }
-}
-
-/// Reports a damaged or lost object to the index in the background, so that the next push of the blob replaces it. The
-/// index ignores objects that the blob no longer uses.
-fn mark_damaged(app: &Arc<App>, digest: Digest, error: &ReadError) {
-    let Some(key) = error.damaged().cloned() else { return };
-    let (app, lost) = (app.clone(), error.is_gone());
-    tokio::spawn(async move {
-        // If the configured store is another one, or empty, missing objects say nothing about the blobs of this
-        // cluster.
-        if lost && let Err(error) = owner::check_owner(app.store.as_ref(), app.index.cluster()).await {
-            tracing::warn!(%digest, %error, "an object is missing, and the store does not belong to this cluster");
-            return;
-        }
-        app.metrics.damaged.inc();
-        let command = Command::MarkDamaged(MarkDamaged { digest, key });
-        if let Err(error) = app.index.submit(None, command).await {
-            tracing::warn!(%digest, %error, "could not mark a blob as damaged");
-        }
-    });
 }
 
 #[cfg(test)]

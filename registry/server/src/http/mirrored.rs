@@ -149,7 +149,8 @@ async fn blob(
     let failed = |error| convert_error(call, repository, Code::BlobUnknown, &error);
     let query = GetBlob { repository: repository.name.clone(), digest, linearizable: false, for_push: false };
     let answer = call.context.query_allow_stale(query).await?;
-    let cached = answer.answer.into_option().filter(|blob| !blob.damaged);
+    let stored = answer.answer.into_option().inspect(|blob| blobs::damaged::look_again(&call.context.app, blob));
+    let cached = stored.filter(|blob| !blob.damaged);
     if head {
         let (size, served) = match cached {
             Some(blob) => (blob.size, Served::Cached),

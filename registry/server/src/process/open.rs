@@ -115,8 +115,10 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     let index = Index::open(&options, index_metrics).await.context("could not open the index")?;
     let index = index.with_read_only(config.storage.read_only);
     store_owner::ensure_store_owner(parts.store.as_ref(), &index, &config).await?;
+    index.watch_store(Arc::clone(&parts.store));
     index.set_gc_settings(gc_settings(&config)).await.context("could not apply the retention settings")?;
     index.log_available_level().await.context("could not read the feature level")?;
+
     let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
     let store = Arc::clone(&parts.store);
     let work = Some(parts.into_work(&config, &index));
@@ -147,6 +149,7 @@ pub(super) async fn open_remote(
     let (remote, cluster) = RemoteIndex::connect(options, index_metrics).await;
     let index = Index::with_remote(remote, cluster).with_read_only(config.storage.read_only);
     store_owner::wait_for_store(store.as_ref(), &index, &config, readiness).await?;
+    index.watch_store(Arc::clone(&store));
     if let Some(sharing) = sharing {
         sharing.check().await;
         tokio::spawn(sharing.repeat());

@@ -3,7 +3,7 @@
 //! A process is ready if the index answers a linearizable read, there is space for writes, no shutdown is in progress,
 //! and the store has answered once since the start. A store that becomes unavailable later is reported, but does not
 //! make the process unready: all processes share the same store, and content in the index can be served without it. A process
-//! whose directory turns out not to be that of the others is not ready.
+//! whose directory turns out not to be that of the others is not ready, and neither is one that a restore has replaced.
 
 pub mod endpoints;
 
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use roadstead_core::listener::drain::Drain;
 use roadstead_index::local::LocalIndex;
-use roadstead_index::{Index, IndexError};
+use roadstead_index::{Index, IndexError, StoreProblem};
 use roadstead_protocol::query::GetStatus;
 use roadstead_store::disk_space::free_bytes;
 use roadstead_store::filesystem::FilesystemStore;
@@ -150,15 +150,19 @@ impl Readiness {
             let (index, space) = (starting(), starting());
             return ReadinessReport { ready: false, index, store, space, process, mirrors: None };
         };
-        let (index, (store, answers)) = tokio::join!(needs.index(), self.check_store(needs));
+        let (index, (store, answers), loss) = tokio::join!(needs.index(), self.check_store(needs), needs.store_loss());
+        let is_replaced = matches!(loss, Some(StoreProblem::Replaced(_)));
         let space = needs.space();
         let mut observed = self.observed();
         observed.has_store |= answers;
         let is_shared = needs.store.as_directory().is_none_or(FilesystemStore::is_shared);
+        // The present error of a store says more than an earlier loss.
+        let store = loss.filter(|_| answers).map_or(store, |loss| DependencyState(loss.cause().to_owned()));
         let problem = observed.directory.clone().or_else(|| observed.refused.clone());
         let store = problem.filter(|_| store.is_good() || !is_shared).map_or(store, DependencyState);
-        let ready =
-            observed.has_store && is_shared && [&index, &space, &process].into_iter().all(DependencyState::is_good);
+
+        let has_store = observed.has_store && is_shared && !is_replaced;
+        let ready = has_store && [&index, &space, &process].into_iter().all(DependencyState::is_good);
         ReadinessReport { ready, index, store, space, process, mirrors: observed.mirrors.clone() }
     }
 
@@ -191,6 +195,13 @@ impl Dependencies {
             Ok(Ok(())) => DependencyState::good(),
             Ok(Err(error)) => DependencyState(error.to_string()),
             Err(_) => DependencyState("the index does not answer".into()),
+        }
+    }
+
+    async fn store_loss(&self) -> Option<StoreProblem> {
+        match &self.index {
+            IndexDependency::Index(index) => index.store_loss().await,
+            IndexDependency::Local(_) => None,
         }
     }
 

@@ -10,9 +10,9 @@ use object_store::client::HttpError;
 use serde::Deserialize;
 
 use super::Provider;
-use crate::StoreError;
 use crate::bucket::Operation;
 use crate::bucket::throttle::CallFailure;
+use crate::{LastingCause, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
 const MAX_MESSAGE_CHARS: usize = 300;
@@ -129,9 +129,17 @@ pub fn store_error(
     if response.is_some_and(|response| response.status == 416) {
         return StoreError::Truncated { key: key.clone() };
     }
-    match response.and_then(|response| response.advice(provider)) {
-        Some(advice) => operation.failed(key, format!("{cause}; {advice}")),
-        None => operation.failed(key, cause),
+
+    let Some(response) = response else { return operation.failed(key, cause) };
+    let cause = match response.advice(provider) {
+        Some(advice) => format!("{cause}; {advice}"),
+        None => cause,
+    };
+    match (response.status, response.code.as_str()) {
+        (_, "ContainerNotFound" | "NoSuchBucket") => operation.failed(key, LastingCause::NoBucket(cause.into())),
+        // A blob in Azure's archive tier is `409 BlobArchived`.
+        (403 | 409, _) if operation == Operation::Read => operation.failed(key, LastingCause::Unreadable(cause.into())),
+        _ => operation.failed(key, cause),
     }
 }
 

@@ -4,7 +4,7 @@ use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
 use crate::bucket::Operation;
-use crate::{BoxError, StoreError};
+use crate::{BoxError, LastingCause, StoreError};
 use roadstead_config::input::certificates::tls_error;
 use roadstead_types::object_key::ObjectKey;
 
@@ -23,6 +23,12 @@ where
         (_, "NoSuchKey" | "NoSuchUpload", Some(not_found)) | (404, "NotFound", Some(not_found)) => not_found,
         (416, ..) => StoreError::Truncated { key: key.clone() },
         (507, ..) | (_, "QuotaExceeded" | "InsufficientStorage" | "XMinioStorageFull", _) => StoreError::Full,
+        (_, "NoSuchBucket", _) => operation.failed(key, LastingCause::NoBucket(describe(error, status))),
+        // An object in an archive class is `403 InvalidObjectState`, and the codes of a disabled or deleted key begin with `KMS.`:
+        // <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
+        _ if operation == Operation::Read && (status == 403 || code.starts_with("KMS.")) => {
+            operation.failed(key, LastingCause::Unreadable(describe(error, status)))
+        }
         _ => operation.failed(key, describe(error, status)),
     }
 }

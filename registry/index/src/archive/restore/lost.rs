@@ -3,18 +3,16 @@
 //! Backups and the archive do not keep the blobs of mirrors. The archive keeps pushed blobs only for its newest position, and not
 //! while the store is full.
 
-use std::collections::{BTreeSet, HashSet};
-use std::hash::{BuildHasher, RandomState};
-
-use futures::TryStreamExt;
+use std::collections::BTreeSet;
 
 use super::RestoreError;
+use crate::archive::object_io::ListedBlobObjects;
 use crate::raft::restore::{VolumeError, VolumeRestore};
 use crate::state::blobs::{self, Blob};
 use crate::state::{mirrors, objects};
 use roadstead_store::Store;
 use roadstead_types::digest::Digest;
-use roadstead_types::object_key::{ObjectKey, blobs_prefix};
+use roadstead_types::object_key::ObjectKey;
 
 pub(super) struct LostBlobs {
     pub pushed: BTreeSet<Digest>,
@@ -23,11 +21,8 @@ pub(super) struct LostBlobs {
 }
 
 pub(super) async fn find(store: &dyn Store, cluster: &str, volume: &VolumeRestore) -> Result<LostBlobs, RestoreError> {
-    // Millions of keys would not fit into the memory of a Pod, but their hashes do.
-    let hasher = RandomState::new();
-    let keys = store.list(&blobs_prefix(cluster)).await?;
-    let present: HashSet<u64> = keys.map_ok(|key| hasher.hash_one(&key)).try_collect().await?;
-    let is_gone = |key: &ObjectKey| !present.contains(&hasher.hash_one(key));
+    let listed = ListedBlobObjects::list(store, cluster).await?;
+    let is_gone = |key: &ObjectKey| !listed.contains(key);
 
     let view = volume.view();
     let is_lost = |blob: &Blob| !blob.is_mirrored && objects::keys(&blob.segments).any(is_gone);

@@ -30,7 +30,7 @@ fn snapshot(epoch: u64, backup: Option<&str>) -> [ObjectKey; 2] {
 #[tokio::test]
 async fn the_epoch_of_the_owner_is_preferred_and_without_an_owner_it_must_be_chosen() {
     let directory = tempfile::tempdir().unwrap();
-    let owner = |epoch| Some(StoreOwner { cluster: "c".into(), epoch });
+    let owner = |epoch| Some(StoreOwner { cluster: "c".into(), epoch, incomplete: false });
     let keys =
         [snapshot(1, Some("nightly")), snapshot(2, Some("nightly")), snapshot(1, None), snapshot(2, None)].concat();
     let epoch_of = async |wanted: RestoreTarget, epoch, owner: Option<StoreOwner>| {
@@ -49,7 +49,7 @@ async fn the_epoch_of_the_owner_is_preferred_and_without_an_owner_it_must_be_cho
 #[tokio::test]
 async fn without_an_archive_the_newest_backup_is_restored() {
     let directory = tempfile::tempdir().unwrap();
-    let owner = Some(StoreOwner { cluster: "c".into(), epoch: 1 });
+    let owner = Some(StoreOwner { cluster: "c".into(), epoch: 1, incomplete: false });
     let restore = restore(directory.path(), RestoreTarget::Newest, None).await;
     let backup = snapshot(1, Some("nightly"));
     let source = restore.source("c".into(), owner.as_ref(), &backup).unwrap();

@@ -200,6 +200,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         | Command::CloseDay(_)
         | Command::ForgetObjects(_)
         | Command::MarkDamaged(_)
+        | Command::MarkIntact(_)
         | Command::ReplaceSegments(_)
         | Command::PinBackup(_)
         | Command::ForgetBackup(_)

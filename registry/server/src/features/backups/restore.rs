@@ -143,7 +143,7 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
 /// Refuses to replace the index that owns the store by a copy: nothing could then delete the backups and objects of the
 /// original.
 async fn refuse_copy_in_place(config: &Config, store: &dyn Store, directory: &Path) -> anyhow::Result<()> {
-    let Some(StoreOwner { cluster, epoch }) = owner::read_owner(store).await? else { return Ok(()) };
+    let Some(StoreOwner { cluster, epoch, .. }) = owner::read_owner(store).await? else { return Ok(()) };
     if cluster_of(directory) != Some((cluster, epoch)) {
         return Ok(());
     }

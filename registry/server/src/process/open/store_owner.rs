@@ -15,7 +15,7 @@ use roadstead_index::Index;
 use roadstead_index::archive::layout::cluster_prefix;
 use roadstead_index::archive::owner::{self, OwnerError, StoreOwner};
 use roadstead_index::raft::restore::index_files;
-use roadstead_protocol::query::{Cluster, GetStatus};
+use roadstead_protocol::query::GetStatus;
 use roadstead_store::{Store, StoreError};
 
 /// The time in which the leader of a new cluster claims the store.
@@ -58,8 +58,8 @@ pub async fn ensure_store_owner(store: &dyn Store, index: &Index, config: &Confi
         Err(OwnerError::Store(StoreError::NotFound { .. })) => {
             let blobs = index.query(GetStatus).await?.counts.blobs;
             if blobs > 0 {
-                let Cluster { id, epoch, .. } = index.cluster().clone();
-                return Err(OwnerError::Gone { blobs, cluster: id, epoch }).with_context(name);
+                let advice = owner::advice_without_owner(index.cluster());
+                return Err(OwnerError::Gone { blobs, advice }).with_context(name);
             }
             reclaim::claim_store(store, index.cluster()).await
         }
@@ -71,6 +71,9 @@ pub async fn ensure_store_owner(store: &dyn Store, index: &Index, config: &Confi
         {
             warn_unavailable(error);
             Ok(())
+        }
+        Err(OwnerError::Unreadable { .. } | OwnerError::Store(StoreError::Truncated { .. })) => {
+            bail!("{}: its object OWNER is damaged. {}", name(), owner::advice_without_owner(index.cluster()))
         }
         Err(OwnerError::Other { cluster, epoch, ours, .. }) => Err(OwnerError::Other {
             cluster,

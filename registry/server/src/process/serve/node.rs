@@ -215,7 +215,10 @@ async fn lead(
         loop {
             let term = index.health().map(|health| health.term);
             if index.is_leader() && prepared != term {
-                match prepare(&index, store.as_ref(), &config).await {
+                let outcome = prepare(&index, store.as_ref(), &config).await;
+                // Not earlier, since the store of a new cluster has no owner until then.
+                index.watch_store(Arc::clone(&store));
+                match outcome {
                     Ok(()) => {
                         readiness.set_store_write_error(None);
                         prepared = term;

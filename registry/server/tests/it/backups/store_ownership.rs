@@ -82,11 +82,8 @@ async fn after_a_take_over_only_the_new_owner_deletes_objects() {
     succeed(&["restore", "--take-over"], &set, directory.path()).await;
     // The original is still running.
     let manifest = original.client().get("/v2/a/manifests/latest").await.expect(200);
-    original.client().delete(&format!("/v2/a/manifests/{}", Digest::of(&manifest.body))).await.expect(202);
-    eventually("the original fails to delete objects", async || {
-        original.metric("roadstead_reclaim_failures_total").await.unwrap() > 0.0
-    })
-    .await;
+    eventually("the original notices", async || original.admin("/readyz").await.0 == 503).await;
+    original.client().delete(&format!("/v2/a/manifests/{}", Digest::of(&manifest.body))).await.expect(503);
     assert!(!objects(&bucket, 1).is_empty());
     original.kill();
     let refused = fail(&SERVE_COMMAND, &set, original.data()).await;

@@ -139,6 +139,9 @@ async fn a_byte_flipped_in_transit_from_a_bucket_is_never_served(cloud: Cloud) {
         assert!(!is_served(&server, &digest, &content, range).await, "a flipped byte in {range:?} was not detected");
         bucket.stop_faults();
         check_responses(&server, &digest, &content).await;
-        push_and_check(&server, &digest, &content).await;
+        // The stored object is intact, so the blob needs no push.
+        let path = format!("/v2/a/blobs/{digest}");
+        eventually("the blob is confirmed again", async || server.client().head(&path).await.status == 200).await;
+        assert!(is_served(&server, &digest, &content, range).await);
     }
 }

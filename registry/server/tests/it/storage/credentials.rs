@@ -123,7 +123,7 @@ async fn a_restart_with_a_wrong_key_or_bucket_names_the_cause_and_damages_no_blo
     for (access, cause) in mistakes(&bucket) {
         let options = Options { set: access.settings(), data: Some(data.path().to_owned()), ..Options::default() };
         let server = Server::unready(options);
-        eventually("the index is open", async || server.client().head(&path).await.status == 200).await;
+        eventually("the index is open", async || server.client().get("/v2/_catalog").await.status == 200).await;
         check_refused(&server, &path, cause).await;
         assert_eq!(server.admin("/readyz").await.0, 503);
     }
@@ -141,14 +141,14 @@ async fn a_later_refusal_names_its_cause_and_damages_no_blob(cloud: Cloud) {
     assert!(server.client().get(&path).await.expect(200).body == content(LAYER_BYTES));
     server.terminate().await;
 
-    // Scrub marks a blob only if it can read `OWNER`, so that object is not refused.
+    // A refusal that spares `OWNER` may mark the blob, until it can be read again.
     let set = bucket.access.settings();
     for (status, cause) in refusals(cloud) {
         bucket.inject_faults(move |_, key| key.starts_with("blobs/").then_some(Fault::Refused(status, cause)));
         assert_has(&fail(&["scrub"], &set, data.path()).await, &["not read: ", cause]);
+        bucket.stop_faults();
+        succeed(&["scrub"], &set, data.path()).await;
     }
-    bucket.stop_faults();
-    succeed(&["scrub"], &set, data.path()).await;
 }
 
 async fn workload_identity_needs_no_key_and_renews_its_token(cloud: Cloud) {

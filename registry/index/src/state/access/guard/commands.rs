@@ -82,6 +82,7 @@ pub fn authorize_command<'c>(
         | Command::CloseDay(_)
         | Command::ForgetObjects(_)
         | Command::MarkDamaged(_)
+        | Command::MarkIntact(_)
         | Command::ReplaceSegments(_)
         | Command::PinBackup(_)
         | Command::ForgetBackup(_)

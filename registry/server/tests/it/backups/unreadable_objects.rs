@@ -1,0 +1,90 @@
+//! An upload is dropped as a duplicate only while nothing speaks against the stored copy.
+
+use http::Method;
+use roadstead_types::digest::Digest;
+
+use crate::support::archive::{LARGE, options, settings};
+use crate::support::image;
+use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
+use crate::support::server::Server;
+use crate::support::wait::eventually;
+
+fn path(repository: &str) -> String {
+    format!("/v2/{repository}/blobs/{}", Digest::of(LARGE.as_bytes()))
+}
+
+/// A registry with the image `a:old`, and the key of the object of its layer.
+async fn start(bucket: &FakeS3) -> (Server, String) {
+    let server = Server::with(options([settings(bucket), short_store_timeouts()].concat())).await;
+    server.client().push_image("a", "old", LARGE).await;
+    let key = bucket.keys().into_iter().find(|key| key.contains("blobs/")).unwrap();
+    (server, key)
+}
+
+fn fail_reads(bucket: &FakeS3, key: &str, fault: Fault) {
+    let name = key.rsplit('/').next().unwrap().to_owned();
+    bucket.inject_faults(move |method, path| (method == Method::GET && path.contains(&name)).then_some(fault));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_that_the_store_refuses_to_return_counts_as_missing_from_its_first_read() {
+    for (status, code) in [(403, "InvalidObjectState"), (403, "AccessDenied"), (400, "KMS.DisabledException")] {
+        let bucket = FakeS3::start().await;
+        let (server, key) = start(&bucket).await;
+        let client = server.client();
+        fail_reads(&bucket, &key, Fault::Refused(status, code));
+
+        client.get(&path("a")).await.expect(503);
+        client.head(&path("a")).await.expect(404);
+        client.put_manifest("a", "new", &image(LARGE)).await.expect_error(400, "MANIFEST_BLOB_UNKNOWN");
+        client.push_image("a", "new", LARGE).await;
+        assert_eq!(client.get(&path("a")).await.expect(200).body, LARGE.as_bytes(), "{code}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_replaces_a_bad_copy_that_nothing_has_read_yet() {
+    let spoilers: [fn(&FakeS3, &str); 3] = [
+        |bucket, key| drop(bucket.edit(|objects| objects.remove(key))),
+        |bucket, key| bucket.corrupt_one(key),
+        |bucket, key| fail_reads(bucket, key, Fault::Status(500)),
+    ];
+    for spoil in spoilers {
+        let bucket = FakeS3::start().await;
+        let (server, key) = start(&bucket).await;
+        spoil(&bucket, &key);
+
+        server.client().push_blob("b", LARGE.as_bytes()).await;
+        for repository in ["a", "b"] {
+            assert_eq!(server.client().get(&path(repository)).await.expect(200).body, LARGE.as_bytes());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_refuses_everything_or_fails_for_a_while_marks_no_blob() {
+    let bucket = FakeS3::start().await;
+    let (server, key) = start(&bucket).await;
+    bucket.inject_faults(|_, _| Some(Fault::Refused(403, "InvalidAccessKeyId")));
+    server.client().get(&path("a")).await.expect(503);
+    fail_reads(&bucket, &key, Fault::Status(500));
+    server.client().get(&path("a")).await.expect(503);
+    server.client().head(&path("a")).await.expect(200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blob_whose_object_is_back_loses_its_mark_and_one_with_wrong_bytes_keeps_it() {
+    let bucket = FakeS3::start().await;
+    let (server, key) = start(&bucket).await;
+    let client = server.client();
+    let intact = bucket.edit(|objects| objects[&key].clone());
+    bucket.corrupt_one(&key);
+    for _ in 0..10 {
+        client.get(&path("a")).await.expect(500);
+        client.head(&path("a")).await.expect(404);
+    }
+
+    bucket.edit(|objects| objects.insert(key, intact));
+    eventually("the blob is confirmed", async || client.head(&path("a")).await.status == 200).await;
+    client.put_manifest("a", "new", &image(LARGE)).await.expect(201);
+}
