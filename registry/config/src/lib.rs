@@ -352,9 +352,8 @@ impl Default for History {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Archive {
-    /// Whether the index is archived. If not set, it is archived in a bucket, but not with a directory, which is usually
-    /// lost together with the index.
-    pub enabled: Option<bool>,
+    /// Whether the index is archived in the store, so that `roadstead restore` can bring it back after damage or loss.
+    pub enabled: bool,
     /// The maximum time until a change is archived, while the store is available. Changes of this period can be lost if all volumes of the
     /// index are.
     pub seconds: u64,
@@ -371,7 +370,7 @@ pub struct Archive {
 impl Default for Archive {
     fn default() -> Self {
         Self {
-            enabled: None,
+            enabled: true,
             seconds: 10,
             snapshot_entries: 100_000,
             snapshot_bytes: 256 << 20,

@@ -77,6 +77,16 @@ impl FilesystemStore {
         Self { floor, ..self }
     }
 
+    /// The bytes that an object must leave free. The archive and backups go on when blobs no longer fit, but leave the index the quarter
+    /// of the floor that deletions need. No registry starts without [`OWNER`].
+    fn floor_of(&self, key: &ObjectKey) -> u64 {
+        match key.day() {
+            Some(_) => self.floor,
+            None if key.0 == OWNER => 0,
+            None => self.floor / 2,
+        }
+    }
+
     /// Lists the files that are being written, or that a crashed process has left.
     pub fn list_unfinished(&self) -> BoxStream<'static, Result<ListedObject, StoreError>> {
         self.walk(temp_file::UNFINISHED_DIRECTORY.to_owned(), with_size)
@@ -233,8 +243,7 @@ impl Store for FilesystemStore {
     async fn create(&self, key: &ObjectKey) -> Result<Box<dyn ObjectWriter>, StoreError> {
         self.check_shared("create", key)?;
         let path = self.path(key)?;
-        let floor = if key.day().is_some() { self.floor } else { 0 };
-        let unfinished = TempFile::new(self, path, floor);
+        let unfinished = TempFile::new(self, path, self.floor_of(key));
         let unfinished = unfinished.map_err(|error| store_error("create", key, io::Error::other(error)))?;
         Ok(Box::new(Writer::new(key.clone(), unfinished)))
     }

@@ -5,7 +5,7 @@ mod compaction;
 mod follower;
 pub mod frame;
 mod health;
-mod log;
+pub mod log;
 mod log_cache;
 mod log_conflict;
 pub mod log_reader;

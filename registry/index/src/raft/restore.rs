@@ -14,6 +14,7 @@ use openraft::storage::RaftLogStorage;
 use super::log::Log;
 use super::node::NodeError;
 use super::quarantine;
+use super::rollback_detection::forget_generation;
 use super::snapshot_transfer::{self, TransferError};
 use super::state_dirs::{CURRENT_FILE, StateDirs};
 use super::state_machine::{StateMachine, read_applied};
@@ -209,6 +210,7 @@ impl RestoredState {
         let vote = StoredVote { term: position.term, node: identity.node, committed: false };
         log.save_vote(&vote.into()).await.map_err(failed)?;
         log.close().await.map_err(failed)?;
+        forget_generation(&volume.directory).map_err(failed)?;
         sync_directories(&volume.directory).map_err(failed)?;
         fail_points::pass("index::restore::before_identity");
         write_identity(&volume.directory, &identity).map_err(failed)?;

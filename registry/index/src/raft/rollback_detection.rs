@@ -26,6 +26,14 @@ pub fn start_generation(directory: &Path, start: u64) -> io::Result<Generation> 
     Ok(generation)
 }
 
+/// Removes the count of starts, for a volume that becomes a new node.
+pub fn forget_generation(directory: &Path) -> io::Result<()> {
+    match std::fs::remove_file(directory.join(GENERATION_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 /// The proof that a volume is an older copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackProof {

@@ -1,5 +1,6 @@
 //! Opens what `serve` and `scrub` need: the data directory, the store, the index and its retention settings.
 
+pub(crate) mod damaged_index;
 pub(crate) mod store_owner;
 
 use std::fs::File;
@@ -96,7 +97,7 @@ impl StoreParts {
             keep: usize::try_from(archive.snapshots).unwrap_or(usize::MAX),
         };
         let archiver = || Archiver::new(index.clone(), Arc::clone(&self.store), options, self.archive_metrics);
-        let archiver = config.is_archive_enabled().then(archiver);
+        let archiver = archive.enabled.then(archiver);
         let archived = archiver.as_ref().map(Archiver::archived);
         let reclaimer = Reclaimer { index: index.clone(), store: self.store, metrics: self.reclaim_metrics, archived };
         IndexWork { reclaimer, workers: self.workers, archiver }
@@ -112,8 +113,11 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     store_owner::refuse_lost_index(&config, parts.store.as_ref()).await?;
     let options =
         IndexOptions { directory: config.server.data.join("index"), min_free_bytes: config.server.min_free_bytes };
-    let index = Index::open(&options, index_metrics).await.context("could not open the index")?;
-    let index = index.with_read_only(config.storage.read_only);
+    let index = match Index::open(&options, index_metrics).await {
+        Ok(index) => index.with_read_only(config.storage.read_only),
+        Err(error) => return Err(damaged_index::explain_failed_start(error, parts.store.as_ref()).await),
+    };
+
     store_owner::ensure_store_owner(parts.store.as_ref(), &index, &config).await?;
     index.watch_store(Arc::clone(&parts.store));
     index.set_gc_settings(gc_settings(&config)).await.context("could not apply the retention settings")?;

@@ -97,7 +97,7 @@ fn all_pods_write_to_the_shared_volume_and_know_the_index_nodes() {
         assert_eq!(volume["persistentVolumeClaim"], json!({ "claimName": "layers" }));
         assert_eq!(*mount, json!({ "name": "store", "mountPath": config.store_directory() }));
         assert!(!config.store_directory().starts_with(&config.server.data));
-        assert!(config.is_archive_enabled());
+        assert!(config.archive.enabled);
         assert_eq!(config.cluster.index.len(), 5);
         assert_eq!(template["spec"]["securityContext"]["fsGroupChangePolicy"], "OnRootMismatch");
     }

@@ -128,7 +128,7 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("the previous index is in {} now; delete it when you no longer need it", aside.display());
     }
     print_result(&restored, arguments.take_over, began.elapsed().as_secs_f64());
-    if restore.wanted == RestoreTarget::Newest && !config.is_archive_enabled() {
+    if restore.wanted == RestoreTarget::Newest && !config.archive.enabled {
         println!(
             "this configuration archives nothing (archive.enabled): the index lacks everything that was pushed after position {}",
             restored.position

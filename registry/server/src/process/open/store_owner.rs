@@ -4,15 +4,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use futures::StreamExt;
 
+use super::damaged_index::way_back;
 use crate::features::backups::restore;
 use crate::process::readiness::Readiness;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_config::{Config, StorageKind};
 use roadstead_core::reclaim;
 use roadstead_index::Index;
-use roadstead_index::archive::layout::cluster_prefix;
 use roadstead_index::archive::owner::{self, OwnerError, StoreOwner};
 use roadstead_index::raft::restore::index_files;
 use roadstead_protocol::query::GetStatus;
@@ -35,14 +34,10 @@ pub(super) async fn refuse_lost_index(config: &Config, store: &dyn Store) -> any
     let name = config.store_name();
     let owner = owner::read_owner(store).await.with_context(|| format!("could not claim the store ({name})"))?;
     let Some(StoreOwner { cluster, .. }) = owner else { return Ok(()) };
-    let mut archived = store.list(&cluster_prefix(&cluster)).await.with_context(|| format!("could not list {name}"))?;
-    let way_out = match archived.next().await {
-        Some(_) => format!("restore it from the archive: {}", restore::recommended_command::restore_command(false)),
-        None => "it can only be recovered from a copy of that directory, since the store contains no archive".into(),
-    };
+    let way_back = way_back(store, false).await;
     bail!(
         "{name} belongs to cluster {cluster}, whose index is not in {} (server.data); check that the right volume is mounted there. For a \
-         new registry, use another store. If the index is lost, {way_out}",
+         new registry, use another store. If the index is lost, {way_back}",
         config.server.data.display()
     )
 }

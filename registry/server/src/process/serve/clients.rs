@@ -173,7 +173,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
             tracing::info!(signal, "shutting down: waiting for running requests; a second signal stops immediately");
             Ok(())
         }
-        reason = stopped(&app.index) => Err(anyhow::anyhow!("the index stopped: {reason}")),
+        reason = stopped(&app.index) => Err(open::damaged_index::explain_stop(&reason, &app).await),
     };
     systemd::notify_stopping();
     finish(clients, &process.drain, Duration::from_secs(app.config.server.drain_seconds), &mut process.signals).await;

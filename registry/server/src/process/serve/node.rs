@@ -8,6 +8,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{Process, SHUTDOWN_TIMEOUT, admin_rpc, bind, startup_message, systemd};
+use crate::features::backups::restore::recommended_command::restore_command;
 use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open;
 use crate::process::open::store_owner::ensure_store_owner;
@@ -71,7 +72,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
                 "the store belongs to a cluster already ({}). To add this node to it, run `roadstead index add`. If all index volumes of that \
                  cluster are lost, restore its index here and do not run `roadstead index init`: {}",
                 owner.cluster,
-                crate::features::backups::restore::recommended_command::restore_command(false)
+                restore_command(false)
             );
         }
     }
@@ -137,8 +138,10 @@ async fn start(config: &Config, name: &str, options: &NodeOptions, metrics: &Ind
             let before = rebuild::read(data).context("could not read which node this one replaces")?;
             let candidates = ReplacedMember::candidates(before, &identity.cluster, identity.node);
             let Some(replaces) = rebuild::first_replaceable(&dialer, &others, candidates).await else {
-                return Err(
-                    error.context("could not open the index, and no leader is available to rebuild this node from")
+                bail!(
+                    "could not open the index, and no leader is available to rebuild this node from: {error:#}. Start the other index \
+                     nodes. If most of their volumes are damaged or lost too, restore the index from the archive: {}",
+                    restore_command(true)
                 );
             };
             rebuild::write(data, &replaces).context("could not record which node this one replaces")?;

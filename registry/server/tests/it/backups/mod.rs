@@ -1,5 +1,7 @@
 //! The archive of the index, backups, restores, and the owner of a store.
 
+mod acknowledged;
+mod damaged_index;
 mod full_store;
 mod restore;
 mod retention;

@@ -144,7 +144,10 @@ async fn a_registry_at_level_11_has_the_figures_and_the_ranking_on_the_command_l
     server.client().push_image("team/app", "latest", &layer("old", 50_000)).await;
     server.client().push_image("team/app", "latest", &layer("new", 60_000)).await;
     let space = json(&server, "du --free-space");
-    assert_eq!(space["store"]["bytes"], histories::bytes_under(&server.data().join("blobs")) + 256);
+    // The archive grows meanwhile.
+    let kinds = space["store"]["kinds"].as_array().unwrap();
+    let archive = kinds.iter().find(|figure| figure["kind"] == "archive").unwrap()["bytes"].as_u64().unwrap();
+    assert_eq!(space["store"]["bytes"], histories::bytes_under(&server.data().join("blobs")) + archive + 256);
     assert_eq!(ranking(&space)[0], json!(["team/app", "untagged", 50_000]));
     let printed = cli(&server, "du --free-space --measure", "").unwrap();
     assert_has(&printed, &["In use", "1 untagged image", "roadstead image prune team/app --dry-run"]);

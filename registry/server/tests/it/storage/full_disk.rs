@@ -4,6 +4,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
+use crate::support::archive::wait_until_archived;
 use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
 use crate::support::{Answer, digest_of, noise};
@@ -132,4 +133,33 @@ async fn a_volume_filled_by_pushes_keeps_acknowledged_blobs_and_allows_deletes()
         assert_eq!(pulled.body, content);
     }
     assert!(File::open(server.inside(&server.data().join("lock"))).is_ok(), "the process has exited");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "mounts a volume: make test-system ONLY=faults"]
+async fn the_archive_leaves_deletions_their_space_and_delays_none_while_it_does_not_fit() {
+    let settings = ["server.min_free_bytes=33554432", "archive.seconds=1", "reclaim.interval_seconds=1"];
+    let server =
+        Server::with(Options::set(&[&settings[..], &["reclaim.reader_pause_seconds=0"]].concat()).on_a_volume(224))
+            .await;
+    server.client().push_image("full", "v1", &"x".repeat(40 * MIB)).await;
+    let position = wait_until_archived(&server).await;
+    // Between a quarter and half of the minimum free space, only deletions are written.
+    fill(&server, 12 << 20);
+
+    server.client().delete("/api/v1/images?repository=full&now=true").await.expect(200);
+    eventually("the space is free", async || server.admin("/readyz").await.0 == 200).await;
+    assert!(server.log().contains("could not be archived"), "{}", server.log());
+    assert!(wait_until_archived(&server).await > position);
+}
+
+#[tokio::test]
+async fn a_registry_whose_archive_does_not_fit_starts_and_deletes() {
+    let mut server = Server::with(Options::set(&["archive.enabled=false"])).await;
+    server.client().push_image("full", "v1", "a layer").await;
+    server.terminate().await;
+
+    let server = Server::wanting_space(3, server.data()).await;
+    eventually("the archive fails", async || server.log().contains("the store is full")).await;
+    server.client().delete("/v2/full/manifests/v1").await.expect(202);
 }

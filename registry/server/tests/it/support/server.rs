@@ -83,32 +83,35 @@ impl Server {
 
     /// Starts a server without waiting until it is ready.
     pub fn unready(options: Options) -> Self {
+        Self::try_start(options).unwrap_or_else(|log| panic!("the server did not start:\n{log}"))
+    }
+
+    /// Like [`Self::unready`]. The error is the log of a process that has exited instead.
+    pub fn try_start(options: Options) -> Result<Self, String> {
         let directory = options.data.is_none().then(|| tempfile::tempdir().unwrap());
         let mut server = Self { options, directory, process: None };
-        server.launch();
-        server
+        server.launch().map(|()| server)
     }
 
     /// Starts the process and reads the addresses that it prints.
-    fn launch(&mut self) {
+    fn launch(&mut self) -> Result<(), String> {
         let mut command = command(self.data(), &self.options);
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let log = Arc::new(Mutex::new(String::new()));
-        collect(child.stderr.take().unwrap(), Arc::clone(&log));
+        let collecting = collect(child.stderr.take().unwrap(), Arc::clone(&log));
+
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut next = |intro: &str| {
-            let line = lines.next().and_then(Result::ok).unwrap_or_default();
-            let address = line.strip_prefix(intro).map(str::to_owned);
-            // Wait for the error message of the process.
-            address.unwrap_or_else(|| {
-                std::thread::sleep(Duration::from_millis(200));
-                panic!("the server did not start: {line:?}\n{}", log.lock().unwrap())
-            })
+        let mut next = |intro: &str| Some(lines.next()?.ok()?.strip_prefix(intro)?.to_owned());
+        let Some((url, admin_url)) = next("roadstead is listening on ").zip(next("health and metrics are on ")) else {
+            let _ = child.kill();
+            child.wait().unwrap();
+            collecting.join().unwrap();
+            return Err(log.lock().unwrap().clone());
         };
-        let url = next("roadstead is listening on ");
-        let admin_url = next("health and metrics are on ");
+
         let client = Client::with(&url, reqwest::Client::builder().danger_accept_invalid_certs(true));
         self.process = Some(Process { child, url, admin_url, client, log });
+        Ok(())
     }
 
     async fn wait_until_ready(&self) {
@@ -231,7 +234,7 @@ impl Server {
     /// Like [`Self::restart`], without waiting until the server is ready.
     pub fn restart_unready(&mut self) {
         assert!(self.process.is_none(), "the server still runs");
-        self.launch();
+        self.launch().unwrap_or_else(|log| panic!("the server did not start:\n{log}"));
     }
 }
 
@@ -294,11 +297,11 @@ fn on_a_volume(binary: &str, data: &Path, mib: u32) -> Command {
     command
 }
 
-fn collect(mut from: impl Read + Send + 'static, into: Arc<Mutex<String>>) {
+fn collect(mut from: impl Read + Send + 'static, into: Arc<Mutex<String>>) -> std::thread::JoinHandle<()> {
     std::thread::spawn(move || {
         let mut buffer = [0; 4096];
         while let Ok(count @ 1..) = from.read(&mut buffer) {
             into.lock().unwrap().push_str(&String::from_utf8_lossy(&buffer[..count]));
         }
-    });
+    })
 }
