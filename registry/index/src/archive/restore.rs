@@ -5,6 +5,7 @@
 //! objects of the original, unless `take_over` confirms that the original no longer exists.
 
 mod lost;
+mod trial;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,15 +1,20 @@
-//! Verifies backups and the archive: reads them completely, without changes, and reports the problems.
+//! Verifies backups and the archive: reads them completely, looks for the objects that they refer to, and reports the problems. It changes
+//! nothing in the store.
 
+use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
 use std::sync::Arc;
 
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
 
 use super::layout::{backup_prefix, log_prefix, snapshots_prefix};
 use super::listing::Listing;
-use super::restore::{FoundBackup, read_segment};
+use super::restore::{FoundBackup, Restore, RestoreError, RestoreTarget, read_segment};
 use super::{ArchiveError, object_io, snapshots};
-use roadstead_store::{Store, StoreError};
+use crate::metrics::IndexMetrics;
+use roadstead_protocol::rpc::client::causes;
+use roadstead_store::{LastingCause, Store, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
 /// The store objects that are checked concurrently.
@@ -25,36 +30,102 @@ pub struct VerifyReport {
     pub entries: u64,
     /// Bytes read.
     pub bytes: u64,
-    /// The number of referenced blob objects, if they were checked.
+    /// The number of objects that were looked for; `None` if the state that names them could not be read.
     pub objects: Option<u64>,
     /// The problems as text; empty when there are none.
     pub problems: Vec<String>,
 }
 
-/// Verifies a backup. With `objects`, also checks that every blob object exists to which it refers.
-pub async fn verify_backup(
-    store: &Arc<dyn Store>,
-    cluster: &str,
-    found: &FoundBackup,
-    objects: bool,
-) -> Result<VerifyReport, ArchiveError> {
-    let prefix = backup_prefix(cluster, found.epoch, &found.name);
-    let mut report = VerifyReport { position: found.snapshot.name.position, snapshots: 1, ..VerifyReport::default() };
-    match snapshots::verify(store, &prefix, cluster, &found.snapshot, objects).await {
-        Ok(contents) => {
-            report.bytes = found.snapshot.length;
-            if objects {
-                report.objects = Some(contents.objects.len() as u64);
-                report.problems = missing(store, contents.objects).await?;
-            }
-        }
-        Err(error) => report.problems.push(damage(error)?),
-    }
-    Ok(report)
+/// Verifies the backups and the archive of a cluster.
+#[derive(Debug)]
+pub struct Verifier {
+    store: Arc<dyn Store>,
+    cluster: String,
+    /// The objects that were found. Most are in many backups.
+    found: HashSet<ObjectKey>,
 }
 
-/// Verifies the archive of an epoch: every snapshot and every log segment. Objects that the archiver removes meanwhile are not reported.
-pub async fn verify_archive(store: &Arc<dyn Store>, cluster: &str, epoch: u64) -> Result<VerifyReport, ArchiveError> {
+impl Verifier {
+    pub fn new(store: Arc<dyn Store>, cluster: String) -> Self {
+        Self { store, cluster, found: HashSet::new() }
+    }
+
+    pub async fn backup(&mut self, backup: &FoundBackup) -> Result<VerifyReport, ArchiveError> {
+        let FoundBackup { name, epoch, snapshot, .. } = backup;
+        let prefix = backup_prefix(&self.cluster, *epoch, name);
+        let mut report = VerifyReport { position: snapshot.name.position, snapshots: 1, ..VerifyReport::default() };
+        match snapshots::verify(&self.store, &prefix, &self.cluster, snapshot, true).await {
+            Ok(contents) => {
+                report.bytes = snapshot.length;
+                report.objects = Some(contents.objects.len() as u64);
+                report.problems = self.look_for(contents.objects).await?.into_values().collect();
+            }
+            Err(error) => report.problems.push(damage(error)?),
+        }
+        Ok(report)
+    }
+
+    /// Verifies the archive of an epoch. Its newest state is rebuilt in the empty directory `scratch`.
+    pub async fn archive(
+        &mut self,
+        epoch: u64,
+        scratch: &Path,
+        metrics: IndexMetrics,
+    ) -> Result<VerifyReport, RestoreError> {
+        let mut report = verify_archive(&self.store, &self.cluster, epoch).await?;
+        if !report.problems.is_empty() {
+            return Ok(report);
+        }
+
+        let trial = Restore {
+            store: Arc::clone(&self.store),
+            directory: scratch.to_owned(),
+            wanted: RestoreTarget::Newest,
+            cluster: Some(self.cluster.clone()),
+            epoch: Some(epoch),
+            take_over: false,
+            member: String::new(),
+            metrics,
+        };
+        let needed = trial.needed_objects(&self.cluster).await?;
+        report.objects = Some(needed.len() as u64);
+        let mut problems = self.look_for(needed).await?;
+
+        // A running registry may have deleted objects meanwhile, which its archive then no longer needs.
+        if !problems.is_empty() {
+            let still_needed = trial.needed_objects(&self.cluster).await?;
+            report.problems = still_needed.iter().filter_map(|(key, _)| problems.remove(key)).collect();
+        }
+        Ok(report)
+    }
+
+    /// Describes each object that is missing, too short or unreadable.
+    async fn look_for(
+        &mut self,
+        mut objects: Vec<(ObjectKey, u64)>,
+    ) -> Result<BTreeMap<ObjectKey, String>, StoreError> {
+        objects.retain(|(key, _)| !self.found.contains(key));
+        let checks = futures::stream::iter(objects).map(|(key, length)| check_object(self.store.as_ref(), key, length));
+        let checked: Vec<_> = checks.buffer_unordered(CONCURRENT_OBJECT_CHECKS).try_collect().await?;
+
+        let mut problems = BTreeMap::new();
+        for (key, problem) in checked {
+            if let Some(problem) = problem {
+                problems.insert(key, problem);
+            } else {
+                self.found.insert(key);
+            }
+        }
+        Ok(problems)
+    }
+}
+
+/// Reads every snapshot and every log segment of an epoch. Objects that the archiver removes meanwhile are not reported.
+pub(super) async fn verify_archive(
+    store: &Arc<dyn Store>,
+    cluster: &str,
+    epoch: u64,
+) -> Result<VerifyReport, ArchiveError> {
     let prefix = snapshots_prefix(cluster, epoch);
     let list = async || -> Result<Vec<ObjectKey>, ArchiveError> {
         let mut keys = object_io::list(store.as_ref(), &prefix).await?;
@@ -103,17 +174,18 @@ fn damage(error: ArchiveError) -> Result<String, ArchiveError> {
     Ok(format!("{:#}", anyhow::Error::from(error)))
 }
 
-/// Reports the objects that are missing or too short.
-async fn missing(store: &Arc<dyn Store>, objects: Vec<(ObjectKey, u64)>) -> Result<Vec<String>, ArchiveError> {
-    let checks = futures::stream::iter(objects).map(|(key, length)| async move {
-        let last = length.saturating_sub(1)..length;
-        match object_io::get(store.as_ref(), &key, last).await {
-            Ok(_) => Ok(None),
-            Err(StoreError::NotFound { key }) => Ok(Some(format!("object {key} is missing"))),
-            Err(StoreError::Truncated { key }) => Ok(Some(format!("object {key} is shorter than {length} bytes"))),
-            Err(error) => Err(ArchiveError::from(error)),
-        }
-    });
-    let found: Vec<_> = checks.buffer_unordered(CONCURRENT_OBJECT_CHECKS).collect().await;
-    found.into_iter().filter_map(Result::transpose).collect()
+/// Reads the last byte of an object. Returns its key, and what is wrong with it.
+async fn check_object(
+    store: &dyn Store,
+    key: ObjectKey,
+    length: u64,
+) -> Result<(ObjectKey, Option<String>), StoreError> {
+    let problem = match object_io::get(store, &key, length.saturating_sub(1)..length).await {
+        Ok(_) => None,
+        Err(StoreError::NotFound { .. }) => Some(format!("object {key} is missing")),
+        Err(StoreError::Truncated { .. }) => Some(format!("object {key} is shorter than {length} bytes")),
+        Err(error) if matches!(error.lasting_cause(), Some(LastingCause::Unreadable(_))) => Some(causes(&error)),
+        Err(error) => return Err(error),
+    };
+    Ok((key, problem))
 }

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use super::super::{Entry, blobs, links, queries, scans, settings};
 use super::fills::{self, CacheFillRecord, FILL_KEY};
 use super::{MirrorKey, definitions};
-use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix_decoded, try_scan};
 use roadstead_protocol::mirror::DefinedMirror;
 use roadstead_types::digest::Digest;
 use roadstead_types::object_key::ObjectKey;
@@ -27,6 +27,17 @@ pub struct NeededObjects {
 }
 
 impl NeededObjects {
+    /// The objects that a state needs, with their lengths.
+    pub fn of_state(records: &dyn Records) -> Result<Vec<(ObjectKey, u64)>, RecordsError> {
+        let mut needed = Self::default();
+        for table in [Table::Blobs, Table::Scans, Table::Mirrors] {
+            try_scan(records, table, (&[], &[]), false, |key, value| {
+                needed.read(table, key, value).map(ControlFlow::Continue)
+            })?;
+        }
+        Ok(needed.finish())
+    }
+
     pub fn read(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordsError> {
         if table == Table::Blobs {
             let blob: blobs::Blob = decode(table, value)?;

@@ -15,8 +15,9 @@ use roadstead_client::times::parse_duration;
 use roadstead_client::{ConfigArgs, Failure, block_on};
 use roadstead_config::{Config, StorageKind};
 use roadstead_index::archive::restore::{FoundBackup, find_backups};
-use roadstead_index::archive::verify::{self, VerifyReport};
+use roadstead_index::archive::verify::{Verifier, VerifyReport};
 use roadstead_index::archive::{layout, object_io, owner};
+use roadstead_index::metrics::IndexMetrics;
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::messages::CreateBackup;
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
@@ -58,12 +59,12 @@ pub(crate) enum BackupCommand {
         #[command(flatten)]
         config: ConfigArgs,
     },
-    /// Verify the checksums of a backup, or of the archive and all backups. Exits with 1 when anything is damaged or
-    /// missing.
+    /// Verify a backup, or the archive and all backups, and look for every object that they refer to. Exits with 1 when anything is
+    /// damaged or missing.
     Verify {
         /// The name of the backup. Default: the archive and all backups.
         name: Option<String>,
-        /// Also check that every object that the backups refer to exists.
+        /// Has no effect: the objects are always looked for.
         #[arg(long)]
         objects: bool,
         /// The id of the cluster whose backups are verified. Default: the cluster that owns the store.
@@ -87,8 +88,8 @@ pub(crate) fn run(verb: BackupCommand) -> Result<(), Failure> {
     Ok(match verb {
         BackupCommand::Now { name, keep, json, config } => block_on(now(&config.load()?, name, keep, json)),
         BackupCommand::List { cluster, json, config } => block_on(list(&config.load()?, cluster, json)),
-        BackupCommand::Verify { name, objects, cluster, json, config } => {
-            block_on(verify(&config.load()?, name, objects, cluster, json))
+        BackupCommand::Verify { name, objects: _, cluster, json, config } => {
+            block_on(verify(&config.load()?, name, cluster, json))
         }
         BackupCommand::Delete { name, config } => block_on(delete(&config.load()?, name)),
     }?)
@@ -145,7 +146,10 @@ pub(super) async fn open_store(
         );
     }
     let metrics = StoreMetrics::register(&prometheus::Registry::new()).context("could not set up metrics")?;
-    let store = roadstead_store::open::open(config, metrics).await.context("could not open the store")?;
+    // No registry needs the space that a restore takes from a nearly full volume.
+    let mut config = config.clone();
+    config.server.min_free_bytes = 0;
+    let store = roadstead_store::open::open(&config, metrics).await.context("could not open the store")?;
     if let Some(cluster) = cluster {
         return Ok((store, cluster));
     }
@@ -218,15 +222,10 @@ fn time_of(milliseconds: u64) -> String {
     format!("{:04}-{:02}-{:02} {hours:02}:{minutes:02}:{seconds:02}", day / 10_000, day / 100 % 100, day % 100)
 }
 
-async fn verify(
-    config: &Config,
-    name: Option<String>,
-    objects: bool,
-    cluster: Option<String>,
-    as_json: bool,
-) -> anyhow::Result<()> {
+async fn verify(config: &Config, name: Option<String>, cluster: Option<String>, as_json: bool) -> anyhow::Result<()> {
     let (store, cluster) = open_store(config, cluster, "--cluster").await?;
     let mut backups = list_backups(store.as_ref(), &cluster).await?;
+    let mut verifier = Verifier::new(Arc::clone(&store), cluster.clone());
     let mut reports: BTreeMap<String, VerifyReport> = BTreeMap::new();
     if let Some(name) = &name {
         backups.retain(|backup| backup.name == *name);
@@ -236,12 +235,17 @@ async fn verify(
     } else if let Some(owner) = owner::read_owner(store.as_ref()).await?.filter(|owner| owner.cluster == cluster) {
         let keys = object_io::list(store.as_ref(), &layout::snapshots_prefix(&cluster, owner.epoch)).await?;
         if !keys.is_empty() {
-            let report = verify::verify_archive(&store, &cluster, owner.epoch).await?;
+            // A Pod can write only to its data directory.
+            let scratch = tempfile::tempdir().or_else(|_| tempfile::tempdir_in(&config.server.data));
+            let scratch =
+                scratch.context("could not create a temporary directory for the archived state; set TMPDIR")?;
+            let metrics = IndexMetrics::register(&prometheus::Registry::new()).context("could not set up metrics")?;
+            let report = verifier.archive(owner.epoch, scratch.path(), metrics).await?;
             reports.insert(format!("archive of epoch {}", owner.epoch), report);
         }
     }
     for backup in &backups {
-        let report = verify::verify_backup(&store, &cluster, backup, objects).await?;
+        let report = verifier.backup(backup).await?;
         reports.insert(format!("backup {}", backup.name), report);
     }
     if as_json {

@@ -6,3 +6,5 @@ mod full_store;
 mod restore;
 mod retention;
 mod store_ownership;
+mod unreadable_objects;
+mod verify;
