@@ -43,6 +43,9 @@ pub fn is_in_pod() -> bool {
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
 }
 
+/// Where each release of the operator mounts the certificates of `cluster` in its Pods.
+pub const OPERATOR_PEERS_DIR: &str = "/etc/roadstead/peers";
+
 /// The complete configuration. Every key has a default, so `roadstead serve` works without any settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -176,6 +179,17 @@ pub struct Cluster {
     pub election_milliseconds: u64,
     /// The number of log entries between two snapshots. After a snapshot, the log is compacted.
     pub snapshot_entries: u64,
+    /// Who raises the feature level after an upgrade, also in a registry of one process. `automatic`: the leader, once all index nodes
+    /// support the level, and after a backup that is kept for seven days. `manual`: an administrator, with `roadstead index raise`.
+    pub feature_level: LevelRaise,
+}
+
+/// Who raises the feature level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LevelRaise {
+    Automatic,
+    Manual,
 }
 
 impl Default for Cluster {
@@ -189,6 +203,7 @@ impl Default for Cluster {
             ca: None,
             election_milliseconds: 600,
             snapshot_entries: 10_000,
+            feature_level: LevelRaise::Automatic,
         }
     }
 }
@@ -381,9 +396,10 @@ impl Default for Archive {
 }
 
 impl Config {
-    /// Whether the index is archived.
-    pub fn is_archive_enabled(&self) -> bool {
-        self.archive.enabled.unwrap_or(self.storage.is_bucket())
+    /// Whether the leader raises the feature level by itself. In a Pod of the operator, `spec.index.featureLevel` decides instead.
+    pub fn raises_feature_level(&self) -> bool {
+        let has_operator = is_in_pod() && self.cluster.ca.as_ref().is_some_and(|ca| ca.starts_with(OPERATOR_PEERS_DIR));
+        self.cluster.feature_level == LevelRaise::Automatic && !has_operator && !self.storage.read_only
     }
 
     /// Whether the process needs the certificates of `cluster`. A complete registry has them only for administrators on other machines.

@@ -31,6 +31,11 @@ pub async fn enable(local: &LocalIndex, wanted: Option<u32>) -> Result<u32, Faul
     }
 }
 
+/// Checks that every member answers and supports `level`. The error names the members that do not.
+pub async fn check_members(local: &LocalIndex, level: u32) -> Result<(), String> {
+    decide(Some(level), &levels_of_others(local, &local.node().members()).await).map(drop)
+}
+
 /// The level for the first entry of a cluster; `None` if a member has an older version.
 ///
 /// A member that does not answer is ignored. It has no data yet, and stops with an error if it does not support the level.

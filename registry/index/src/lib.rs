@@ -20,6 +20,7 @@ mod feature_level;
 pub mod free_space;
 mod fsync_failure;
 mod large_commands;
+pub mod level_raise;
 pub mod local;
 mod manifest_cache;
 pub mod metrics;

@@ -62,6 +62,7 @@ struct Inner {
     space: FreeSpace,
     gap: UseGap,
     archive_error: Mutex<Option<String>>,
+    raise_error: Mutex<Option<String>>,
     /// Whether this node is permanently the only voter.
     alone: bool,
     wall: WallClock,
@@ -94,6 +95,7 @@ impl LocalIndex {
             barrier,
             gap: UseGap::open(space.directory()),
             archive_error: Mutex::default(),
+            raise_error: Mutex::default(),
             space,
             alone,
             wall,
@@ -130,6 +132,7 @@ impl LocalIndex {
             has_space: self.has_space(),
             lacks_reserve: !self.space().has_reserve(),
             archive_error: self.inner.archive_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            raise_error: self.inner.raise_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             matched,
         }
     }
@@ -137,6 +140,11 @@ impl LocalIndex {
     /// Sets what the status says about the archive.
     pub(crate) fn set_archive_error(&self, error: Option<String>) {
         *self.inner.archive_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
+    }
+
+    /// Sets what the status says about the raise of the feature level.
+    pub(crate) fn set_raise_error(&self, error: Option<String>) {
+        *self.inner.raise_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
     }
 
     /// The status of a member of the cluster, or why it does not answer.

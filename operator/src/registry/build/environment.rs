@@ -10,7 +10,7 @@ use crate::crd::identities::Ldap;
 use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT, PLAIN_HTTP_PORT};
 
 pub(super) const DATA_DIR: &str = "/var/lib/roadstead";
-pub(super) const PEERS_DIR: &str = "/etc/roadstead/peers";
+pub(super) const PEERS_DIR: &str = roadstead_config::OPERATOR_PEERS_DIR;
 pub(super) const LDAP_CA_DIR: &str = "/etc/roadstead/directory";
 pub(super) const LOGIN_CLIENTS_DIR: &str = "/etc/roadstead/login-clients";
 pub(super) const TLS_DIR: &str = "/etc/roadstead/tls";

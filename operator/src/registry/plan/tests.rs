@@ -71,6 +71,7 @@ pub(crate) fn empty_node(id: u64, ordinal: u32) -> NodeStatus {
         has_space: true,
         lacks_reserve: false,
         archive_error: None,
+        raise_error: None,
         matched: Vec::new(),
     }
 }

@@ -22,6 +22,7 @@ use crate::{Index, IndexError};
 use roadstead_protocol::command::{Command, ForgetBackup, PinBackup, Refusal, StoredSnapshot};
 use roadstead_protocol::query::{ListBackups, PinnedBackup};
 use roadstead_store::Store;
+use roadstead_types::object_key::{DAY_MILLIS, utc_day};
 use roadstead_types::time::Time;
 
 /// A pin that has no snapshot after this time was abandoned by a process that ended.
@@ -99,9 +100,7 @@ impl Backups {
     /// time. `keep` is the retention in milliseconds; `None` means until the backup is deleted.
     pub async fn start(&self, name: Option<String>, keep: Option<u64>) -> Result<StartedBackup, BackupError> {
         let time = self.index.time();
-        let name = name.unwrap_or_else(|| {
-            format!("{}-{}", roadstead_types::object_key::utc_day(time), time.0 % 86_400_000 / 1000)
-        });
+        let name = name.unwrap_or_else(|| name_of_time(time));
         if !is_backup_name(&name) {
             return Err(BackupError::Name { name });
         }
@@ -316,6 +315,11 @@ impl Backups {
         }
         Ok(())
     }
+}
+
+/// The date and the seconds since midnight in UTC, such as `20261225-66981`.
+pub(crate) fn name_of_time(time: Time) -> String {
+    format!("{}-{}", utc_day(time), time.0 % DAY_MILLIS / 1000)
 }
 
 /// Whether a backup has expired or was abandoned.

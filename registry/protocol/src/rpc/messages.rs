@@ -165,6 +165,9 @@ pub struct NodeStatus {
     /// The current error of its archiver, which runs only on the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_error: Option<String>,
+    /// Why it has not raised the feature level yet, if it is the leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raise_error: Option<String>,
     /// The replication progress of each member, if this node is the leader.
     #[serde(default)]
     pub matched: Vec<(u64, u64)>,

@@ -30,12 +30,16 @@ use roadstead_core::reclaim::{ReclaimMetrics, Reclaimer, gc_settings};
 use roadstead_index::Index;
 use roadstead_index::archive::{self, ArchiveMetrics, Archiver};
 use roadstead_index::client::IndexOptions;
+use roadstead_index::level_raise::LevelRaise;
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::remote::{RemoteIndex, RemoteOptions};
 use roadstead_protocol::rpc::identity::TlsIdentity;
 use roadstead_store::Store;
 use roadstead_store::cache::CacheMetrics;
 use roadstead_store::instrumented::StoreMetrics;
+
+/// How long the start waits for the raise of the feature level.
+const RAISE_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Everything that a command needs to run the registry.
 pub(super) struct OpenRegistry {
@@ -54,15 +58,31 @@ pub(super) struct IndexWork {
     workers: Workers,
     /// `None` if the index is not archived.
     archiver: Option<Archiver>,
+    /// `None` if something else raises the feature level.
+    level_raise: Option<LevelRaise>,
 }
 
 impl IndexWork {
+    /// Raises the feature level before the first client is served. The backup of a large index goes on in the background.
+    pub async fn raise_level(&self) {
+        if let Some(raise) = self.level_raise.clone() {
+            let attempt = tokio::spawn(async move { raise.attempt().await });
+            let _ = tokio::time::timeout(RAISE_STARTUP_TIMEOUT, attempt).await;
+        }
+    }
+
     /// Returns the task of the archiver, and the other tasks.
     pub fn start(self, config: &Config, stop: &CancellationToken) -> (Option<JoinHandle<()>>, Vec<JoinHandle<()>>) {
         let archiving = self.archiver.map(|archiver| archiver.start(stop));
         let index = self.reclaimer.index.clone();
         let mut tasks = self.reclaimer.start(config, stop);
         tasks.push(self.workers.start(index, config, stop));
+        if let Some(raise) = self.level_raise {
+            let stop = stop.clone();
+            tasks.push(tokio::spawn(async move {
+                stop.run_until_cancelled(raise.run()).await;
+            }));
+        }
         (archiving, tasks)
     }
 }
@@ -99,8 +119,10 @@ impl StoreParts {
         let archiver = || Archiver::new(index.clone(), Arc::clone(&self.store), options, self.archive_metrics);
         let archiver = archive.enabled.then(archiver);
         let archived = archiver.as_ref().map(Archiver::archived);
+        let level_raise =
+            config.raises_feature_level().then(|| LevelRaise::new(index.clone(), Arc::clone(&self.store)));
         let reclaimer = Reclaimer { index: index.clone(), store: self.store, metrics: self.reclaim_metrics, archived };
-        IndexWork { reclaimer, workers: self.workers, archiver }
+        IndexWork { reclaimer, workers: self.workers, archiver, level_raise }
     }
 }
 

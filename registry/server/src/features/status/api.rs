@@ -69,7 +69,8 @@ fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
 fn problem_of(status: &NodeStatus) -> Option<String> {
     let space = (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned());
     let archive = status.archive_error.as_ref().map(|error| format!("it cannot archive the index: {error}"));
-    space.into_iter().chain(archive).reduce(|all, next| format!("{all}; {next}"))
+    let raise = status.raise_error.as_ref().map(|error| format!("it cannot raise the feature level: {error}"));
+    space.into_iter().chain(archive).chain(raise).reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// The nodes with their distance from the end of the log.

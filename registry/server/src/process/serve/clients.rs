@@ -100,6 +100,9 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
             }
             None => Box::pin(open::open_local(config, &process.registry, process.drain.clone())).await?,
         };
+        if let Some(work) = &opened.work {
+            work.raise_level().await;
+        }
         let services = Services::open(Arc::clone(&opened.app), &process.registry).await?;
         services.replications.load().await;
         // If this fails, it is repeated in the background.

@@ -3,6 +3,8 @@
 mod acknowledged;
 mod damaged_index;
 mod full_store;
+mod level_raise;
+mod lost_store;
 mod restore;
 mod retention;
 mod store_ownership;

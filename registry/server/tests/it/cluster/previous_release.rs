@@ -37,8 +37,8 @@ async fn push_and_pull_until(clients: Vec<Client>, is_done: Arc<AtomicBool>) -> 
     acknowledged
 }
 
-/// A setting that the previous release does not know. It stays in the environment during the downgrade.
-const NEW_SETTING: (&str, &str) = ("OPTIONAL_ROADSTEAD_SERVER_PUBLIC_URL", "https://registry.example.com");
+/// Keeps the way back open. The previous release does not know this setting, which stays in the environment during the downgrade.
+const NEW_SETTING: (&str, &str) = ("OPTIONAL_ROADSTEAD_CLUSTER_FEATURE_LEVEL", "manual");
 
 /// The cluster begins with the previous release, because a new one has the newest feature level.
 #[tokio::test(flavor = "multi_thread")]

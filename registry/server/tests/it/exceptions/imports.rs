@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::access::api;
+use crate::support::archive::released_data;
 use crate::web::Browser;
 
 const APP: &str = "pkg:oci/app?repository_url=registry.test/prod/app";
@@ -130,16 +131,7 @@ async fn an_sbom_that_cannot_be_read_is_an_error_and_is_read_only_for_an_excepti
 #[tokio::test]
 async fn package_urls_need_the_feature_level_after_that_of_the_third_release() {
     let directory = tempfile::tempdir().unwrap();
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../testdata/data-427da0d5.tar.gz");
-    assert!(
-        std::process::Command::new("tar")
-            .args(["-xzf", archive, "-C"])
-            .arg(directory.path())
-            .status()
-            .unwrap()
-            .success()
-    );
-    let server = Server::with(Options { data: Some(directory.path().join("data")), ..Options::default() }).await;
+    let server = Server::with(released_data("data-427da0d5", directory.path())).await;
     cli(&server, "index raise --level 11", "").unwrap();
     let statements = [statement("fixed", "pkg:oci/app"), within("server")];
     let said = import(&server, "--repository team/app", &statements).unwrap();

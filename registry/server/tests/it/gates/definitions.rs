@@ -4,11 +4,11 @@
 //! `regex` on `release/**` with `tags: ["release-.*"]`. Under `blank`, it gave an unsigned file the tag `old/app:sha256-000….sig`.
 
 use std::path::Path;
-use std::process::Command;
 
 use super::exemptions::{FILE, SBOM, artifact, put_artifact};
 use super::signing::Sigstore;
 use super::*;
+use crate::support::archive::released_data;
 use crate::support::upstream::FakeUpstream;
 use crate::web::Browser;
 
@@ -16,9 +16,9 @@ const ISSUER: &str = "https://token.actions.githubusercontent.com";
 
 /// A registry at feature level 11.
 pub async fn serve_data_of_0_3(directory: &Path) -> Server {
-    let archive = format!("{}/../testdata/gates-00444070.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(directory).status().unwrap().success());
-    Server::with(Options { data: Some(directory.join("data")), ..Options::set(&["mirrors.private=127.0.0.1"]) }).await
+    let mut options = released_data("gates-00444070", directory);
+    options.set.push("mirrors.private=127.0.0.1".into());
+    Server::with(options).await
 }
 
 fn keyless(more: Value) -> Value {

@@ -10,17 +10,14 @@
 //! `build/flawed:1`, and none in `clean`, `azure`, `embedded`, `empty` and `sid`. Only `clean` is so. The gate `prod` guards `prod/**`
 //! and its pulls, and has admitted `prod/azure:1`. `tests/clients/rescans` lets a scanner work on it.
 
-use std::process::Command;
-
+use crate::support::archive::released_data;
 use crate::support::assert_has;
 use crate::support::cli::{admin, cli};
-use crate::support::server::{Options, Server};
+use crate::support::server::Server;
 use crate::support::wait::eventually;
 
 async fn serve_data_of(release: &str, directory: &std::path::Path) -> Server {
-    let archive = format!("{}/../testdata/data-{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(directory).status().unwrap().success());
-    Server::with(Options { data: Some(directory.join("data")), ..Options::default() }).await
+    Server::with(released_data(&format!("data-{release}"), directory)).await
 }
 
 #[tokio::test]

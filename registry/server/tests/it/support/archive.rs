@@ -84,3 +84,21 @@ pub async fn fail(verb: &[&str], set: &[String], data: &Path) -> String {
     assert_eq!(output.status.code(), Some(1), "{verb:?}: {message}");
     message
 }
+
+/// Runs the command with which a message ends, from the word `start` on, and returns its stdout.
+pub async fn run_advice(message: &str, start: &str) -> Result<Vec<u8>, String> {
+    let at = message.rfind(start).ok_or_else(|| format!("the message names no command: {message}"))?;
+    let command = message[at..].lines().next().unwrap().to_owned();
+    let output = tokio::process::Command::new("sh").args(["-c", &command]).output().await.unwrap();
+    if !output.status.success() {
+        return Err(format!("{command}: {}", String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(output.stdout)
+}
+
+/// Unpacks `testdata/NAME.tar.gz`, which an earlier release wrote, and returns the options of a server that keeps its feature level.
+pub fn released_data(name: &str, directory: &Path) -> Options {
+    let archive = format!("{}/../testdata/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(directory).status().unwrap().success());
+    Options { data: Some(directory.join("data")), ..Options::set(&["cluster.feature_level=manual"]) }
+}
