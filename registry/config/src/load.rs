@@ -72,12 +72,6 @@ pub fn load(sources: &Sources) -> Result<Config, LoadError> {
     for (place, key, text) in assignments(sources, &known)? {
         set(place, key, &Value::String(text))?;
     }
-    // Configurations from before the undo window go on freeing space when they did.
-    if let Some(Value::Table(reclaim)) = table.get_mut("reclaim")
-        && reclaim.contains_key("grace_seconds")
-    {
-        reclaim.entry("undo_seconds").or_insert(Value::Integer(0));
-    }
     // Each value was validated separately, so this cannot fail.
     Config::deserialize(table)
         .map_err(|error| LoadError::File { place: "the configuration".into(), reason: error.message().to_owned() })

@@ -58,6 +58,7 @@ pub fn command(start: &StartOptions) -> Result<Command> {
         set("mirrors.lease_seconds", "3");
     }
     if start.settings.reclaims {
+        set("reclaim.undo_seconds", "0");
         set("reclaim.grace_seconds", "1");
         set("reclaim.reader_pause_seconds", "1");
         set("reclaim.interval_seconds", "1");

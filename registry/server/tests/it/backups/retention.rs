@@ -11,7 +11,9 @@ const LATER_LAYER: &str = "a layer that was pushed after the backup, and is as l
 
 fn settings_without_grace(bucket: &FakeS3) -> Vec<String> {
     let mut set = settings(bucket);
-    set.extend(["reclaim.grace_seconds=0", "reclaim.reader_pause_seconds=0"].map(str::to_owned));
+    set.extend(
+        ["reclaim.undo_seconds=0", "reclaim.grace_seconds=0", "reclaim.reader_pause_seconds=0"].map(str::to_owned),
+    );
     set
 }
 

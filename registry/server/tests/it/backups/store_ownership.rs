@@ -13,7 +13,9 @@ const SERVE_COMMAND: [&str; 5] = ["serve", "--listen", "127.0.0.1:0", "--admin-l
 /// Settings without grace periods: unused objects are deleted at once.
 fn settings_without_grace(bucket: &FakeS3) -> Vec<String> {
     let mut set = settings(bucket);
-    set.extend(["reclaim.grace_seconds=0", "reclaim.reader_pause_seconds=0"].map(str::to_owned));
+    set.extend(
+        ["reclaim.undo_seconds=0", "reclaim.grace_seconds=0", "reclaim.reader_pause_seconds=0"].map(str::to_owned),
+    );
     set
 }
 

@@ -3,6 +3,7 @@
 mod artifacts;
 mod definitions;
 mod delegation;
+mod deletions;
 mod deliveries;
 mod editors;
 mod formats;

@@ -115,7 +115,7 @@ async fn a_large_layer_goes_on_at_its_last_chunk_after_a_kill_and_at_its_last_by
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_image_whose_copy_takes_longer_than_the_grace_arrives_whole() {
-    let (server, source) = start(&["reclaim.grace_seconds=3"]).await;
+    let (server, source) = start(&["reclaim.undo_seconds=0", "reclaim.grace_seconds=3"]).await;
     let slow = source.add_image("app", "1", content(1, 1 << 20));
     source.change(|habits| habits.holds_at = Some(512 << 10));
     apply(&server, &source.url(), "").unwrap();

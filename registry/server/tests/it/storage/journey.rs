@@ -57,7 +57,12 @@ async fn a_registry_reclaims_caches_restores_redirects_and_scrubs(cloud: Cloud) 
 }
 
 async fn check_reclaiming(bucket: &Bucket, set: &[String], data: &Path) {
-    let at_once = ["reclaim.interval_seconds=1", "reclaim.grace_seconds=0", "reclaim.reader_pause_seconds=0"];
+    let at_once = [
+        "reclaim.interval_seconds=1",
+        "reclaim.undo_seconds=0",
+        "reclaim.grace_seconds=0",
+        "reclaim.reader_pause_seconds=0",
+    ];
     let mut server = serve([set, &at_once.map(str::to_owned)].concat(), data).await;
     let image = server.client().push_image_without_grace("old", "v1", LARGE).await;
     assert!(!bucket.blob_keys().await.is_empty());

@@ -69,13 +69,23 @@ async fn changes_are_refused_and_pulls_logins_and_backups_work() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_reclaimed_and_a_blob_whose_grace_is_over_stays_readable() {
     let data = tempfile::tempdir().unwrap();
-    let server = restart(None, data.path(), &["reclaim.grace_seconds=2", "reclaim.interval_seconds=3600"]).await;
+    let server = restart(
+        None,
+        data.path(),
+        &["reclaim.undo_seconds=0", "reclaim.grace_seconds=2", "reclaim.interval_seconds=3600"],
+    )
+    .await;
     let blob = format!("/v2/app/blobs/{}", server.client().push_blob("app", b"unreferenced").await);
-    let server = restart(Some(server), data.path(), &["storage.read_only=true", "reclaim.grace_seconds=0"]).await;
+    let server = restart(
+        Some(server),
+        data.path(),
+        &["storage.read_only=true", "reclaim.undo_seconds=0", "reclaim.grace_seconds=0"],
+    )
+    .await;
 
     // After four runs of another registry, the grace is over, and this one has had the time for a run.
     let other_data = tempfile::tempdir().unwrap();
-    let other = restart(None, other_data.path(), &["reclaim.grace_seconds=0"]).await;
+    let other = restart(None, other_data.path(), &["reclaim.undo_seconds=0", "reclaim.grace_seconds=0"]).await;
     for _ in 0..4 {
         other.client().push_blob("app", b"unreferenced").await;
         eventually("the other registry reclaims", async || other.client().get(&blob).await.status == 404).await;
@@ -84,7 +94,7 @@ async fn nothing_is_reclaimed_and_a_blob_whose_grace_is_over_stays_readable() {
     server.client().get(&blob).await.expect(200);
     assert!(!server.log().contains("did not finish"), "{}", server.log());
 
-    let server = restart(Some(server), data.path(), &["reclaim.grace_seconds=0"]).await;
+    let server = restart(Some(server), data.path(), &["reclaim.undo_seconds=0", "reclaim.grace_seconds=0"]).await;
     eventually("reclaiming goes on", async || server.client().get(&blob).await.status == 404).await;
 }
 
