@@ -1,6 +1,7 @@
 //! Reconciles a RegistryRelease. It is made once for each spec, so the operator does not revert a later push or an undo.
 
 use kube::ResourceExt;
+use roadstead_api::images::OverrideWriteOnce;
 use roadstead_api::releases::{Release, ReleaseBody};
 use serde_json::json;
 
@@ -39,7 +40,7 @@ impl AccessResource for RegistryRelease {
         let was_made = recorded.is_some_and(|recorded| recorded.checksum == applied(&name, &release).sum);
         if !was_made && !reconciliation.is_applied(&name, &release) {
             // If the reply is lost, the next attempt finds the release in place.
-            let changes = admin_client.send(Release {}, &release).await?;
+            let changes = admin_client.send(Release { write_once: OverrideWriteOnce(false) }, &release).await?;
             reconciliation.status.position =
                 changes.positions.first().and_then(|position| i64::try_from(*position).ok());
             reconciliation.publish_about("Released", "release", &name).await;

@@ -11,16 +11,39 @@ use roadstead_types::image_name::ImageName;
 
 endpoints! {
     /// Sets, moves and deletes tags, also from one repository to another.
-    MoveTags {} = POST "moves" (TagMoves) -> Changes,
+    MoveTags { write_once: OverrideWriteOnce } = POST "moves" (TagMoves) -> Changes,
         name "api_move_tags", needs Index, 409 "One of the moves is not possible, and none was made";
 
     /// Reverts the changes at a position of the log, as far as nothing has changed them since.
-    Undo {} = POST "undo" (UndoBody) -> Changes,
+    Undo { write_once: OverrideWriteOnce } = POST "undo" (UndoBody) -> Changes,
         name "api_undo", needs Index, 404 "There is nothing to undo at this position";
 
     /// Deletes an image with its tags, platforms and attachments. Without a tag or a digest, the whole repository is deleted.
-    DeleteImages { permanent: Permanent, image: ImageName } = DELETE "images" () -> Changes,
+    DeleteImages { permanent: Permanent, write_once: OverrideWriteOnce, image: ImageName } = DELETE "images" () -> Changes,
         name "api_delete_images", needs Index, about image.repository;
+}
+
+/// `overrideWriteOnce`: whether a request may move and delete write-once tags.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OverrideWriteOnce(pub bool);
+
+impl OverrideWriteOnce {
+    const NAME: &str = "overrideWriteOnce";
+}
+
+impl Parameter for OverrideWriteOnce {
+    fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
+        let value: Option<bool> = from.get(Self::NAME)?;
+        Ok(Self(value.unwrap_or_default()))
+    }
+
+    fn write(&self, _: &'static str, to: &mut Parameters) {
+        to.add(Self::NAME, &self.0.then_some(true));
+    }
+
+    fn describe(_: &'static str, _: &'static str) -> Vec<ParameterInfo> {
+        optional::<bool>(Self::NAME, "Also move and delete write-once tags. Needs the role admin on their repositories")
+    }
 }
 
 /// `now`: whether a deletion frees the space at once.
@@ -30,10 +53,11 @@ pub struct Permanent(pub bool);
 impl Parameter for Permanent {
     /// Strict about the whole query, because a misspelled `tag` would delete the whole repository, and a misread `now` could not be undone.
     fn read(_: &'static str, from: &Parameters) -> Result<Self, ParameterError> {
-        const OTHERS: &str =
-            "nothing was deleted; a deletion takes only the parameters repository, tag, digest and now, each once";
-        let is_allowed =
-            |name: &str| ["repository", "tag", "digest", "now"].contains(&name) && from.all(name).count() == 1;
+        const OTHERS: &str = "nothing was deleted; a deletion takes only the parameters repository, tag, digest, now and overrideWriteOnce, each once";
+        let is_allowed = |name: &str| {
+            ["repository", "tag", "digest", "now", OverrideWriteOnce::NAME].contains(&name)
+                && from.all(name).count() == 1
+        };
         if !from.query.iter().all(|(name, _)| is_allowed(name)) {
             return Err(ParameterError::Invalid(OTHERS));
         }

@@ -30,7 +30,7 @@ pub struct Preview {
     /// The number of existing tags that would be deleted or moved, and the first of them, such as `team/app:1.4`.
     pub tag_count: usize,
     pub tags: Vec<String>,
-    /// The same for those that are write-once, where the caller has the role `admin` and so can change them.
+    /// The same for those that are write-once, where the caller has the role `admin` and so can override that.
     pub write_once_count: usize,
     pub write_once: Vec<WriteOnceTag>,
     /// For the deletion of an image or a repository, from feature level 11 on.

@@ -74,7 +74,10 @@ pub fn denial_error(denial: Denial) -> ApiError {
         )
         .header(WWW_AUTHENTICATE, INSUFFICIENT_SCOPE),
         Denial::Denied => forbidden("permission denied; ask a registry administrator for access"),
-        Denial::WriteOnce => forbidden("the tag is write-once: it cannot be moved or deleted; push another tag"),
+        Denial::WriteOnce => forbidden(
+            "the tag is write-once: it cannot be moved or deleted; push another tag. With the role admin, override that by \
+             `roadstead … --yes`, or by overrideWriteOnce=true in /api/v1/",
+        ),
         // The same text as for a repository that does not exist.
         Denial::Absent => ApiError { hides: true, ..Refusal::RepositoryUnknown.into() },
     }

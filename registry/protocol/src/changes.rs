@@ -29,10 +29,16 @@ pub struct MoveTags {
     /// What caused the change, for the events. `None` means a request of the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overrides_write_once: bool,
 }
 
 /// The most moves in one entry.
 pub const MAX_TAG_MOVES: usize = 1000;
+
+/// The cause of the events of what comes with a promoted tag: its manifests, and the tags of their attachments. An undo leaves them.
+pub const PROMOTION_CAUSE: &str = "promotion";
 
 /// The cause of moves that give tags their previous images.
 pub const RESTORE_CAUSE: &str = "restore";
@@ -85,6 +91,16 @@ pub struct DeleteImages {
     /// Free the space as soon as possible, also that of images that were deleted before. This cannot be undone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overrides_write_once: bool,
+}
+
+/// Lists the tags of attachments, such as `sha256-<hex>.sig`, that the deletion of an image would delete. Includes those of its platforms.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListAttachedTags {
+    pub repository: RepositoryName,
+    pub digest: Digest,
 }
 
 /// Reverts the changes of one entry, as far as nothing has changed them since.
@@ -94,6 +110,9 @@ pub struct Undo {
     /// Revert only the changes in this repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repository: Option<RepositoryName>,
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overrides_write_once: bool,
 }
 
 /// Whether the caller may undo an entry. Sent before [`Undo`], so that others cannot fill the log.

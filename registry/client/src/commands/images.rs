@@ -126,7 +126,8 @@ pub(crate) enum ImageCommand {
     },
     /// Delete an image with its tags, platforms and attachments, or a whole repository.
     ///
-    /// Asks first if a cluster uses it. In a terminal, it also asks for a whole repository, for write-once tags, and with --now.
+    /// Asks first if a cluster uses it, for write-once tags, and with --now; a script needs --yes for those. In a terminal, it also asks for
+    /// a whole repository.
     ///
     /// `roadstead undo` restores it until reclaim.undo_seconds is over. Its space becomes free about a day later (reclaim.grace_seconds).
     Delete {
@@ -229,8 +230,15 @@ pub(crate) async fn delete_in_steps(
     result
 }
 
-async fn send_moves(client: &ApiClient, moves: Vec<TagMoveBody>, release: Option<String>) -> anyhow::Result<Changes> {
-    client.send(MoveTags {}, &TagMoves { moves, partial: false, release }).await
+/// Moves tags, after a question if some of them are write-once.
+async fn send_moves(
+    client: &ApiClient,
+    sure: Confirmation,
+    moves: Vec<TagMoveBody>,
+    release: Option<String>,
+) -> anyhow::Result<Changes> {
+    let write_once = sure.before_change(client, &PlannedChange::Moves(moves.clone())).await?;
+    client.send(MoveTags { write_once }, &TagMoves { moves, partial: false, release }).await
 }
 
 pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
@@ -239,8 +247,7 @@ pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             let (tag, to) = (tag.at(&client)?, client.without_host(&to).to_owned());
             let a_move = TagMoveBody { tag: tag.to_string(), to: Some(to), expect, unchanged_since, restore: false };
             let moves = vec![a_move];
-            sure.before_change(&client, &PlannedChange::Moves(moves.clone())).await?;
-            print_changes(api.json, &format!("moved {tag}"), &send_moves(&client, moves, None).await?)
+            print_changes(api.json, &format!("moved {tag}"), &send_moves(&client, sure, moves, None).await?)
         }),
         TagCommand::Delete { tag, keep_images, options, api } => api.run(|client| async move {
             let tag = match tag.at(&client)? {
@@ -254,15 +261,15 @@ pub(crate) fn run_tag(verb: TagCommand) -> Result<(), Failure> {
             if options.dry_run {
                 return questions::try_deletion(&client, &tag, api.json).await;
             }
-            options.sure.before_deletion(&client, &tag, Deletion::Tag).await?;
+            let write_once = options.sure.before_deletion(&client, &tag, Deletion::Tag).await?;
             let moves = vec![TagMoveBody { tag: tag.to_string(), ..TagMoveBody::default() }];
-            print_changes(api.json, &format!("deleted {tag}"), &send_moves(&client, moves, None).await?)
+            let changes = client.send(MoveTags { write_once }, &TagMoves { moves, ..TagMoves::default() }).await?;
+            print_changes(api.json, &format!("deleted {tag}"), &changes)
         }),
         TagCommand::Restore { tag, sure, api } => api.run(|client| async move {
             let tag = tag.at(&client)?;
             let moves = vec![TagMoveBody { tag: tag.to_string(), restore: true, ..TagMoveBody::default() }];
-            sure.before_change(&client, &PlannedChange::Moves(moves.clone())).await?;
-            print_changes(api.json, &format!("restored {tag}"), &send_moves(&client, moves, None).await?)
+            print_changes(api.json, &format!("restored {tag}"), &send_moves(&client, sure, moves, None).await?)
         }),
         TagCommand::History { tag, api } => api.run(|client| async move {
             let tag = tag.at(&client)?;
@@ -313,9 +320,10 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             if dry_run {
                 return questions::try_image_deletion(&client, &image, api.json).await;
             }
-            sure.before_deletion(&client, &image, if now { Deletion::Permanently } else { Deletion::Images }).await?;
+            let what = if now { Deletion::Permanently } else { Deletion::Images };
+            let write_once = sure.before_deletion(&client, &image, what).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
-            let request = DeleteImages { permanent: Permanent(now), image: image.clone() };
+            let request = DeleteImages { permanent: Permanent(now), write_once, image: image.clone() };
             let freed = if api.json { None } else { questions::freed(&client, &image).await };
             delete_in_steps(api.json, &image.to_string(), async || client.call(request.clone()).await).await?;
             if let Some(freed) = freed {
@@ -406,17 +414,17 @@ pub(crate) fn run_promote(arguments: PromoteArgs) -> Result<(), Failure> {
             ..TagMoveBody::default()
         };
         let moves: Vec<_> = names.chunks_exact(2).map(a_move).collect();
-        sure.before_change(&client, &PlannedChange::Moves(moves.clone())).await?;
         let targets = moves.iter().map(|tag_move| tag_move.tag.as_str()).collect::<Vec<_>>().join(", ");
-        print_changes(api.json, &format!("promoted to {targets}"), &send_moves(&client, moves, release).await?)
+        print_changes(api.json, &format!("promoted to {targets}"), &send_moves(&client, sure, moves, release).await?)
     })
 }
 
 pub(crate) fn run_release(ReleaseArgs { file, sure, api }: &ReleaseArgs) -> Result<(), Failure> {
     let release: ReleaseBody = read_document(file, None, "roadstead tag delete")?;
     api.run(|client| async move {
-        sure.before_change(&client, &PlannedChange::Moves(TagMoves::from(release.clone()).moves)).await?;
-        let changes = client.send(Release {}, &release).await?;
+        let change = PlannedChange::Moves(TagMoves::from(release.clone()).moves);
+        let write_once = sure.before_change(&client, &change).await?;
+        let changes = client.send(Release { write_once }, &release).await?;
         let name = escape_invisible(&release.name);
         if changes.positions.is_empty() && !api.json {
             print_line(&format!("release {name} is in place already"));

@@ -90,6 +90,7 @@ queries! {
         changes::CheckUndo,
         changes::GetEventRange,
         changes::GetLatestEvent,
+        changes::ListAttachedTags,
         changes::ListEvents,
         delegation::CheckDelegation,
         delegation::GetAuthors,

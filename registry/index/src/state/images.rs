@@ -7,11 +7,15 @@ use std::collections::BTreeSet;
 
 use super::gates::promotions;
 use super::manifests::{MAX_TAGS_PER_DELETION, ManifestRecord};
-use super::{CommandError, Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags};
+use super::query::Query;
+use super::{
+    CommandError, Entry, blobs, deleted, deleted_parts, links, manifests, mirrors, repositories, tags, write_once,
+};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix};
-use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
+use roadstead_protocol::changes::{Changed, DeleteImages, ListAttachedTags, MountManifest};
 use roadstead_protocol::command::{GcSettings, Outcome, Refusal};
+use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -73,6 +77,18 @@ pub fn deleted_tags(
         }
     }
     Ok(all)
+}
+
+impl Query for ListAttachedTags {
+    type Answer = Vec<Tag>;
+    const NAME: &'static str = "list_attached_tags";
+    const IS_SCAN: bool = true;
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let mut tags = deleted_tags(records, &self.repository, &self.digest, MAX_TAGS_PER_DELETION)?;
+        tags.retain(|tag| attached_to(tag).is_some());
+        Ok(tags)
+    }
 }
 
 /// The manifests whose subject is this one, in a table of referrers.
@@ -183,6 +199,7 @@ pub fn delete(
         let entry_for = |part: &Digest| if shared.contains(part) { *usual } else { entry };
         delete_image(transaction, entry_for, name, digest, &mut changed)?;
     } else {
+        write_once::check_repository(transaction, &entry, name)??;
         delete_repository(transaction, &entry, name, &mut changed)?;
     }
     if delete.now {

@@ -56,6 +56,7 @@ mod use_names;
 mod use_queries;
 mod uses;
 mod webhooks;
+mod write_once;
 
 use crate::db::records::{Records, RecordsError, Transaction};
 use command_error::{CommandError, catch_refusal};
@@ -83,12 +84,24 @@ pub struct Entry<'a> {
     cause: Option<&'a str>,
     /// For the guarded tags that the command sets.
     decisions: &'a [GateDecision],
+    /// Whether the entry is refused if it moves or deletes a write-once tag.
+    keeps_write_once: bool,
 }
 
 impl<'a> Entry<'a> {
     /// Without a caller, a cause or decisions.
     const fn new(position: u64, time: Time, gc: &'a GcSettings, level: u32) -> Self {
-        Self { position, time, who: None, caller: None, gc, level, cause: None, decisions: &[] }
+        Self {
+            position,
+            time,
+            who: None,
+            caller: None,
+            gc,
+            level,
+            cause: None,
+            decisions: &[],
+            keeps_write_once: false,
+        }
     }
 }
 
@@ -185,6 +198,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
     {
         return Err(refusal.into());
     }
+    let entry = &Entry { keeps_write_once: write_once::binds(entry.level, command), ..*entry };
     match command {
         Command::Bootstrap(bootstrap) => settings::bootstrap(transaction, entry, bootstrap),
         Command::SetGcSettings(gc) => settings::set_gc_settings(transaction, now, gc),

@@ -6,12 +6,9 @@ use super::access::guard;
 use super::query::Query;
 use super::{CommandError, Entry, catch_refusal, images, tag_moves};
 use crate::db::records::{Records, RecordsError, Transaction};
-use roadstead_protocol::changes::{CheckPromotion, Promote};
+use roadstead_protocol::changes::{CheckPromotion, PROMOTION_CAUSE, Promote};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_types::reference::Tag;
-
-/// The cause of the events of what comes with a promoted tag: its manifests, and the tags of their attachments. An undo leaves them.
-pub const CAUSE: &str = "promotion";
 
 pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Promote) -> Result<Outcome, CommandError> {
     let Promote { mounts, moves } = promote;
@@ -22,7 +19,7 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Pro
         }
     }
     // All images come first, so that a reader of events finds them there with the first tag.
-    let (mounting, mut manifests) = (Entry { cause: Some(CAUSE), ..*entry }, 0);
+    let (mounting, mut manifests) = (Entry { cause: Some(PROMOTION_CAUSE), ..*entry }, 0);
     let mut done = BTreeSet::new();
     for mount in mounts.iter().filter(|mount| wanted.contains(&(&mount.repository, Some(mount.digest)))) {
         // Many tags can move to one image, whose parts are walked once.

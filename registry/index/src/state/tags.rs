@@ -7,7 +7,8 @@ use super::access::quotas;
 use super::gates::admissions;
 use super::queue::{self, Item};
 use super::{
-    CommandError, Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history, undo,
+    CommandError, Entry, latest, manifests, queries, replications, repositories, retention, settings, tag_history,
+    undo, write_once,
 };
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, go_on_if, has_prefix, load, try_scan_prefix};
@@ -145,6 +146,7 @@ pub fn set_with_origin(
         retention::count_deletion(transaction, entry, name)?;
     }
     if let Some(left) = &left {
+        write_once::guard_tag(transaction, entry, name, tag)?;
         retention::usage::record_untagging(transaction, entry, name, tag, left)?;
     }
     let new = TagRecord {
@@ -184,6 +186,7 @@ pub fn remove(
     tag: &Tag,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
+    write_once::guard_tag(transaction, entry, name, tag)?;
     let before = get(transaction, name, tag)?;
     if let Some(before) = &before {
         latest::remove_tag(transaction, entry, name, tag, before);

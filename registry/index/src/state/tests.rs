@@ -27,6 +27,7 @@ mod scans;
 mod sessions;
 mod uploads;
 mod uses;
+mod write_once;
 
 use std::cell::{Cell, RefCell};
 

@@ -4,10 +4,10 @@
 use super::access::guard;
 use super::query::Query;
 use super::settings::{self, ClockRecord};
-use super::{CommandError, Entry, deleted, events, images, manifests, promotion, tag_history, tag_moves};
+use super::{CommandError, Entry, deleted, events, images, manifests, tag_history, tag_moves};
 use crate::db::records::{Records, RecordsError, Transaction};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
-use roadstead_protocol::changes::{Changed, CheckUndo, SkipReason, Skipped, Undo};
+use roadstead_protocol::changes::{Changed, CheckUndo, PROMOTION_CAUSE, SkipReason, Skipped, Undo};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::RESTORE_LEVEL;
 use roadstead_types::digest::Digest;
@@ -97,7 +97,7 @@ pub fn plan(records: &dyn Records, undo: &Undo) -> Result<Vec<Step>, RecordsErro
     for event in events::of_entry(records, &clock, position)? {
         let repository = event.repository;
         if undo.repository.as_ref().is_some_and(|only| *only != repository)
-            || event.cause.as_deref() == Some(promotion::CAUSE)
+            || event.cause.as_deref() == Some(PROMOTION_CAUSE)
         {
             continue;
         }

@@ -48,6 +48,7 @@ mod access;
 mod changes;
 mod damage;
 mod delegation;
+mod deletions;
 mod level_12;
 mod managed_by;
 mod mirrors;

@@ -269,7 +269,7 @@ pub struct Policy {
     /// Access is denied unless a rule allows it. A rule that denies takes precedence over all rules that allow.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<Rule>,
-    /// Tags that, once they exist, only callers with the role `admin` on the repository can move or delete.
+    /// Tags that cannot be moved or deleted once they exist. Only the role `admin` on the repository can override that, in each request.
     #[serde(default, rename = "writeOnce", skip_serializing_if = "Vec::is_empty")]
     pub write_once: Vec<WriteOnce>,
 }

@@ -120,17 +120,24 @@ impl Command {
             Self::PinBackup(_) => row("pin_backup", FIRST_LEVEL, Index),
             Self::ForgetBackup(_) => row("forget_backup", FIRST_LEVEL, Index),
             Self::RaiseLevel(_) => row("raise_level", FIRST_LEVEL, Index),
-            Self::MoveTags(moves) => row("move_tags", CHANGES_LEVEL, Registry).with_content(512 * moves.moves.len()),
+            Self::MoveTags(moves) => row("move_tags", CHANGES_LEVEL, Registry)
+                .with_content(512 * moves.moves.len())
+                .raised_if(moves.overrides_write_once, DRAFT_LEVEL),
             Self::MountManifest(_) => row("mount_manifest", CHANGES_LEVEL, Registry).large().adding_data(),
             Self::Promote(promote) => row("move_tags", RELEASE_0_3_LEVEL, Registry)
                 .large()
                 .with_content(1024 * promote.moves.moves.len())
+                .raised_if(promote.moves.overrides_write_once, DRAFT_LEVEL)
                 .adding_data(),
-            Self::DeleteImages(_) => row("delete_images", CHANGES_LEVEL, Registry).large(),
+            Self::DeleteImages(delete) => row("delete_images", CHANGES_LEVEL, Registry)
+                .large()
+                .raised_if(delete.overrides_write_once, DRAFT_LEVEL),
             Self::DeleteSelected(delete) => {
                 row("delete_selected", RELEASE_0_3_LEVEL, Registry).large().with_content(256 * delete.selected.len())
             }
-            Self::Undo(_) => row("undo", CHANGES_LEVEL, Registry).large(),
+            Self::Undo(undo) => {
+                row("undo", CHANGES_LEVEL, Registry).large().raised_if(undo.overrides_write_once, DRAFT_LEVEL)
+            }
             Self::RecordPulls(pulls) => row("record_pulls", CHANGES_LEVEL, Registry)
                 .raised_if(pulls.reader.is_some(), RELEASE_0_3_LEVEL)
                 .with_content(256 * pulls.manifests.len()),
@@ -149,11 +156,13 @@ impl Command {
                 GateCommand::AdmitPull { .. } => row("admit_pull", RELEASE_0_3_LEVEL, Registry),
                 GateCommand::RecordRefusal { .. } => row("record_refusal", RELEASE_0_3_LEVEL, Registry).adding_data(),
             },
-            Self::Evaluated(evaluated) => evaluated
-                .command
-                .traits()
-                .raised_if(true, RELEASE_0_3_LEVEL)
-                .with_content(512 * evaluated.decisions.len()),
+            Self::Evaluated(evaluated) => {
+                // Stored entries of the released levels name the level of this wrapper, whatever they contain.
+                let inner = evaluated.command.traits();
+                inner
+                    .raised_if(inner.level < DRAFT_LEVEL, RELEASE_0_3_LEVEL)
+                    .with_content(512 * evaluated.decisions.len())
+            }
             #[cfg(feature = "next-level")]
             Self::UpgradeProbe(note) => row("note", crate::feature_level::MAX_SUPPORTED_LEVEL, Index)
                 .with_content(note.text.len())

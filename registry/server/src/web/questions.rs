@@ -6,6 +6,7 @@ use super::documents::fingerprint;
 use super::frame::Frame;
 use super::texts::{Texts, fill};
 use super::{PageContext, PageError, PageResult, page};
+use roadstead_api::images::OverrideWriteOnce;
 use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview};
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::protections::{Protection, lifted};
@@ -60,6 +61,11 @@ impl Question {
             fill(&fill(text, name), &what)
         };
         Self::new(t, lifted.iter().take(MAX_NAMED_ITEMS).map(line).collect(), lifted.len())
+    }
+
+    /// The override for the change, once the reader has agreed to this question about it.
+    pub const fn agreed_override(&self) -> OverrideWriteOnce {
+        OverrideWriteOnce(!self.lines.is_empty())
     }
 
     /// The value of the field `confirmed` that agrees to this question, and to no other.

@@ -1,4 +1,5 @@
-//! Asks a person at a terminal before a command destroys something or overrides a protection. Scripts are not asked.
+//! Asks a person at a terminal before a command destroys something or overrides a protection. A script needs `--yes` to
+//! change a write-once tag, and to delete permanently or what is in use.
 
 use std::io::IsTerminal;
 
@@ -8,7 +9,7 @@ use clap::Args;
 use crate::api::{ApiClient, is_not_found, print_json};
 use crate::commands::uses;
 use crate::terminal::{confirm, escape_invisible, print_line};
-use roadstead_api::images::TagMoveBody;
+use roadstead_api::images::{OverrideWriteOnce, TagMoveBody};
 use roadstead_api::policies::Policies;
 use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview, PreviewChange, first_names};
 use roadstead_api::resource::Resource;
@@ -94,47 +95,69 @@ impl Confirmation {
         !self.yes && std::io::stdin().is_terminal()
     }
 
-    /// Asks before write-once tags are moved or deleted.
-    pub async fn before_change(self, client: &ApiClient, change: &PlannedChange) -> anyhow::Result<()> {
-        if !self.asks() {
-            return Ok(());
+    /// A script goes on if the preview fails, as for a damaged image or without `pull`. The registry still protects the tags.
+    async fn preview(self, client: &ApiClient, change: &PlannedChange) -> anyhow::Result<Preview> {
+        match preview(client, change).await {
+            Err(_) if !self.asks() => Ok(Preview::default()),
+            answer => Ok(answer?.unwrap_or_default()),
         }
-        let reasons = write_once_lines(&preview(client, change).await?.unwrap_or_default());
-        ask(&reasons, "Change them all the same?", "nothing was changed")
+    }
+
+    /// Asks before write-once tags are moved or deleted. Without a terminal, the answer is no.
+    pub async fn before_change(self, client: &ApiClient, change: &PlannedChange) -> anyhow::Result<OverrideWriteOnce> {
+        let reasons = write_once_lines(&self.preview(client, change).await?);
+        if self.asks() {
+            ask(&reasons, "Change them all the same?", "nothing was changed")?;
+        } else {
+            print_lines(&reasons);
+            ensure!(self.yes || reasons.is_empty(), "nothing was changed; to change them all the same, add --yes");
+        }
+        Ok(OverrideWriteOnce(!reasons.is_empty()))
     }
 
     /// Asks before a deletion that is permanent, of a whole repository, of write-once tags, or of what a cluster uses. Without a terminal,
-    /// it refuses the last and lets the others pass.
-    pub async fn before_deletion(self, client: &ApiClient, image: &ImageName, what: Deletion) -> anyhow::Result<()> {
-        if self.yes {
-            return Ok(());
-        }
-        let mut reasons = use_lines(client, image).await?;
-        if !self.asks() {
-            print_lines(&reasons);
-            if !reasons.is_empty() {
-                bail!("{image} is in use; to delete it all the same, add --yes");
-            }
-            return Ok(());
-        }
+    /// the answer is no, unless the only reason is a whole repository.
+    pub async fn before_deletion(
+        self,
+        client: &ApiClient,
+        image: &ImageName,
+        what: Deletion,
+    ) -> anyhow::Result<OverrideWriteOnce> {
         let change = match what {
             Deletion::Tag => {
                 PlannedChange::Moves(vec![TagMoveBody { tag: image.to_string(), ..TagMoveBody::default() }])
             }
             Deletion::Images | Deletion::Permanently => PlannedChange::Delete(image.to_string()),
         };
-        let preview = preview(client, &change).await?.unwrap_or_default();
-        if image.reference().is_none() {
-            reasons.insert(0, format!("{image} names no tag or digest, so the whole repository would be deleted"));
+        if self.yes {
+            return self.before_change(client, &change).await;
         }
+
+        let mut reasons = use_lines(client, image).await?;
+        if !self.asks() && !reasons.is_empty() {
+            print_lines(&reasons);
+            bail!("{image} is in use; to delete it all the same, add --yes");
+        }
+
+        let preview = self.preview(client, &change).await?;
         reasons.extend(write_once_lines(&preview));
         if what == Deletion::Permanently {
             reasons.push(format!("--now cannot be undone, and neither can earlier deletions in {}", image.repository));
         }
+        if !self.asks() {
+            print_lines(&reasons);
+            ensure!(reasons.is_empty(), "nothing was deleted; to delete {image} all the same, add --yes");
+            return Ok(OverrideWriteOnce(false));
+        }
+
+        if image.reference().is_none() {
+            reasons.insert(0, format!("{image} names no tag or digest, so the whole repository would be deleted"));
+        }
         if !reasons.is_empty() && what != Deletion::Tag && preview.tag_count > 0 {
             reasons.push(format!("these tags would be deleted: {}", first_names(&preview.tags, preview.tag_count)));
         }
-        ask(&reasons, &format!("Delete {image}?"), "nothing was deleted")
+        ask(&reasons, &format!("Delete {image}?"), "nothing was deleted")?;
+        Ok(OverrideWriteOnce(preview.write_once_count > 0))
     }
 
     /// Asks before a policy stops denying something, or protecting write-once tags. `None` deletes the policy.

@@ -62,9 +62,9 @@ async fn was_reverted(client: &ApiClient, undo: &UndoBody) -> anyhow::Result<boo
 }
 
 /// Reverts one position, and prints the result. Returns whether it is reverted now.
-async fn revert(client: &ApiClient, undo: &UndoBody, json: bool) -> anyhow::Result<bool> {
+async fn revert(client: &ApiClient, request: Undo, undo: &UndoBody, json: bool) -> anyhow::Result<bool> {
     let position = undo.position;
-    let answer = match client.send(Undo {}, undo).await {
+    let answer = match client.send(request, undo).await {
         Err(error) if !is_not_found(&error) => return Err(error),
         answer => answer,
     };
@@ -93,8 +93,8 @@ pub(crate) fn run(arguments: UndoArgs) -> Result<(), Failure> {
                 position,
                 repository: repository.as_deref().map(|name| client.without_host(name).to_owned()),
             };
-            sure.before_change(&client, &PlannedChange::Undo(undo.clone())).await?;
-            match revert(&client, &undo, api.json).await {
+            let write_once = sure.before_change(&client, &PlannedChange::Undo(undo.clone())).await?;
+            match revert(&client, Undo { write_once }, &undo, api.json).await {
                 Ok(true) => continue,
                 Ok(false) => {}
                 // The undo may still take effect, and the earlier positions depend on it.

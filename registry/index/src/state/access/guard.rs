@@ -208,7 +208,8 @@ impl ResolvedCaller {
         }
     }
 
-    /// Checks that existing tags are not write-once, or that the caller can move and delete them all the same.
+    /// Checks that existing tags are not write-once, or that the caller may override that. Whether the request does is checked
+    /// where a tag changes.
     fn may_change<'t>(
         &self,
         repository: &RepositoryName,
@@ -219,13 +220,9 @@ impl ResolvedCaller {
         if is_write_once && self.check(Verb::Admin, repository).is_err() { Err(Denial::WriteOnce) } else { Ok(()) }
     }
 
-    /// The patterns of write-once tags that the caller cannot move or delete in a repository.
+    /// The patterns of write-once tags in a repository.
     pub fn write_once_tags(&self, repository: &str) -> Vec<&str> {
-        if self.decide(Verb::Admin, repository).is_allowed {
-            Vec::new()
-        } else {
-            self.policies.rules.write_once_tags(repository)
-        }
+        self.policies.rules.write_once_tags(repository)
     }
 
     /// Whether lists of repositories show this one to the caller.

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use super::{Matches, is_untagged};
 use crate::db::records::{Records, RecordsError, Transaction};
 use crate::state::access::policies::{self, PoliciesInForce};
-use crate::state::manifests::MAX_TAGS_PER_DELETION;
 use crate::state::query::Query;
 use crate::state::replications::local_changes;
 use crate::state::retention::usage::{self, UsageReader};
 use crate::state::statistics::space;
-use crate::state::{CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, tags, trial};
+use crate::state::{
+    CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, tags, trial, write_once,
+};
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, MAX_SELECTED, PlanDeletion, Selected, SpareReason};
@@ -47,17 +48,6 @@ impl<'d> Deleter<'d> {
         })
     }
 
-    /// Whether a write-once tag, such as that of a signature, would go with an image.
-    fn has_write_once_tag(&self, records: &dyn Records, digest: &Digest) -> Result<bool, RecordsError> {
-        let rules = &self.policies.rules;
-        if !rules.has_write_once_tags() {
-            return Ok(false);
-        }
-        let tags = images::deleted_tags(records, self.name, digest, MAX_TAGS_PER_DELETION)?;
-        Ok(tags.len() >= MAX_TAGS_PER_DELETION
-            || tags.iter().any(|tag| rules.is_write_once(self.name.as_str(), tag.as_str())))
-    }
-
     /// For each selected tag of one image, or for the untagged image, why it must stay.
     fn spare_reasons(
         &self,
@@ -71,7 +61,7 @@ impl<'d> Deleter<'d> {
         let reason = |Selected { digest, tag }: &Selected| {
             let is_write_once = match tag {
                 Some((tag, _)) => self.policies.rules.is_write_once(self.name.as_str(), tag.as_str()),
-                None => self.has_write_once_tag(records, digest)?,
+                None => write_once::protects_image(records, self.name, digest)?,
             };
             Ok(is_write_once.then_some(SpareReason::WriteOnce).or(by_use))
         };
@@ -101,7 +91,7 @@ impl<'d> Deleter<'d> {
         if !tags.is_empty()
             && (self.keeps_images
                 || !is_untagged(transaction, name, digest)?
-                || self.has_write_once_tag(transaction, digest)?)
+                || write_once::protects_image(transaction, name, digest)?)
         {
             return Ok(manifests::schedule_untagged_expiry(transaction, entry, name, digest)?);
         }

@@ -58,7 +58,8 @@ pub fn apply(
     }
     let Application { moves, mut changed, .. } = application;
     for (by, moves) in moves {
-        let moves = MoveTags { moves, partial: true, cause: Some(format!("{CAUSE_PREFIX}{by}")) };
+        let moves =
+            MoveTags { moves, partial: true, cause: Some(format!("{CAUSE_PREFIX}{by}")), overrides_write_once: false };
         match tag_moves::apply(transaction, entry, &moves)? {
             Outcome::Changed(moved) => changed.tags += moved.tags,
             other => return Ok(other),

@@ -12,11 +12,11 @@ use super::super::replications::targets::{KeepingTarget, may_lack_attachments};
 use super::super::retention::{self, RepositoryState, Retentions};
 use super::super::tags::{self, TagRecord};
 use super::super::use_queries::MAX_RELATED_MANIFESTS;
-use super::super::{repositories, settings};
+use super::super::{repositories, settings, write_once};
 use super::usage::{self, UsageReader};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, try_scan_prefix};
-use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_protocol::retention::{
     Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
 };
@@ -210,7 +210,7 @@ impl<'j> Evaluator<'j> {
         self.can_undo && self.rules.retentions().any(|retention| retention.untagged_for.is_some())
     }
 
-    /// `None` for a manifest that has a tag or is a part of another image.
+    /// `None` for a manifest that has a tag or is a part of another image, and for one whose signature has a write-once tag.
     pub fn untagged(
         &self,
         records: &dyn Records,
@@ -218,6 +218,9 @@ impl<'j> Evaluator<'j> {
         record: &ManifestRecord,
     ) -> Result<Option<(RetentionDecision, Action)>, RecordsError> {
         if !self.evaluates_untagged() || manifests::is_in_use(records, self.name, digest, record)? {
+            return Ok(None);
+        }
+        if settings::level(records)? >= DRAFT_LEVEL && write_once::protects_image(records, self.name, digest)? {
             return Ok(None);
         }
         let since = retention::untagged_since(records, self.name, digest)?;

@@ -57,15 +57,20 @@ pub(super) fn tag_move(repository: &str, text: &str, to: Option<Digest>) -> TagM
 }
 
 pub(super) fn move_tags(moves: Vec<TagMove>) -> Command {
-    Command::MoveTags(MoveTags { moves, partial: false, cause: None })
+    Command::MoveTags(MoveTags { moves, partial: false, cause: None, overrides_write_once: false })
 }
 
 pub(super) fn undo(position: u64) -> Command {
-    Command::Undo(Undo { position, repository: None })
+    Command::Undo(Undo { position, repository: None, overrides_write_once: false })
 }
 
 pub(super) fn delete(repository: &str, digest: Option<Digest>) -> Command {
-    Command::DeleteImages(DeleteImages { repository: name(repository), digest, now: false })
+    Command::DeleteImages(DeleteImages {
+        repository: name(repository),
+        digest,
+        now: false,
+        overrides_write_once: false,
+    })
 }
 
 pub(super) fn changed(outcome: Outcome) -> Changed {
@@ -106,7 +111,12 @@ fn a_move_is_made_only_if_the_tag_has_not_been_pushed_since() {
     // The same image is pushed again: its tag does not move, and yet a client relies on it.
     world.push_image("a", b"1", &["t"]);
     assert!(matches!(world.refused(move_tags(vec![guarded(seen)])), Refusal::ChangeFailed { .. }));
-    let partial = MoveTags { moves: vec![guarded(seen), tag_move("a", "u", Some(old))], partial: true, cause: None };
+    let partial = MoveTags {
+        moves: vec![guarded(seen), tag_move("a", "u", Some(old))],
+        partial: true,
+        cause: None,
+        overrides_write_once: false,
+    };
     let result = changed(world.ok(Command::MoveTags(partial)));
     assert_eq!((result.tags, result.skipped, &result.skips[0].reason), (1, 1, &SkipReason::ChangedSince));
     world.ok(move_tags(vec![guarded(world.position)]));
@@ -293,7 +303,9 @@ fn what_is_deleted_at_once_is_reclaimed_after_the_reader_pause() {
     let image = manifest("a", b"", &[(layer, 6)], &[], &["t"]);
     let digest = image.digest;
     world.ok(put(image));
-    let now = |digest| Command::DeleteImages(DeleteImages { repository: name("a"), digest, now: true });
+    let now = |digest| {
+        Command::DeleteImages(DeleteImages { repository: name("a"), digest, now: true, overrides_write_once: false })
+    };
     // It was deleted before, and can be restored, until it is deleted permanently.
     let position = changed(world.ok(delete("a", Some(digest)))).position;
     world.ok(now(Some(digest)));
@@ -467,7 +479,7 @@ fn signatures_under_old_tags_are_mounted_with_their_tags_and_deleted_for_good_wi
     assert_eq!(changed(world.ok(Command::MountManifest(mount))).tags, 1);
     assert_eq!(target(&world, "prod/app", &signature), Some(signed));
     world.ok(delete("prod/app", Some(image)));
-    let now = DeleteImages { repository: name("prod/app"), digest: None, now: true };
+    let now = DeleteImages { repository: name("prod/app"), digest: None, now: true, overrides_write_once: false };
     world.ok(Command::DeleteImages(now));
     world.ok(delete("build/app", None));
     assert!(manifests::get(&world.records, &name("prod/app"), &signed).unwrap().is_none());

@@ -74,12 +74,17 @@ fn an_event_tells_where_the_tag_pointed_before_and_what_caused_the_change() {
     let (one, two) = (world.push_image("a", b"1", &["t"]), world.push_image("a", b"2", &[]));
     let move_to = |to, cause: Option<&str>| {
         let tag_move = TagMove { repository: name("a"), tag: tag("t"), to, condition: None, unchanged_since: None };
-        Command::MoveTags(MoveTags { moves: vec![tag_move], partial: false, cause: cause.map(str::to_owned) })
+        Command::MoveTags(MoveTags {
+            moves: vec![tag_move],
+            partial: false,
+            cause: cause.map(str::to_owned),
+            overrides_write_once: false,
+        })
     };
     let after = world.ask(GetLatestEvent);
     world.ok(move_to(Some(two), Some("release:2027.1")));
     let position = world.position;
-    world.ok(Command::Undo(Undo { position, repository: None }));
+    world.ok(Command::Undo(Undo { position, repository: None, overrides_write_once: false }));
     world.ok(move_to(None, None));
     let told: Vec<_> = follow(&world, after, 10).into_iter().map(|event| (event.change, event.cause)).collect();
     let set = |digest, before| EventChange::TagSet { tag: tag("t"), digest, before: Some(before) };

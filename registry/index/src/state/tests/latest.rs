@@ -55,7 +55,12 @@ fn the_latest_push_comes_first() {
     assert_eq!(repositories(&world, None, 1).items[0].pushed, Some(world.now));
     world.later(1000);
     let moved = TagMove { repository: name("a/b"), tag: tag("two"), to: None, condition: None, unchanged_since: None };
-    world.ok(Command::MoveTags(MoveTags { moves: vec![moved], partial: false, cause: None }));
+    world.ok(Command::MoveTags(MoveTags {
+        moves: vec![moved],
+        partial: false,
+        cause: None,
+        overrides_write_once: false,
+    }));
     assert_eq!(tag_names(&world), ["one"]);
     world.push_image("z", b"4", &["y"]);
     assert_eq!(repository_names(&world), ["z", "a/b"]);

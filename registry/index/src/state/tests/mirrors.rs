@@ -124,7 +124,12 @@ fn mirrors_need_their_feature_level() {
 fn every_way_to_push_into_a_mirror_is_refused_in_the_entry() {
     let mut world = World::mirroring(|mirror| mirror.from.clear());
     let earlier = world.push_image(APP, b"earlier", &["earlier"]);
-    let delete = roadstead_protocol::changes::DeleteImages { repository: name(APP), digest: None, now: false };
+    let delete = roadstead_protocol::changes::DeleteImages {
+        repository: name(APP),
+        digest: None,
+        now: false,
+        overrides_write_once: false,
+    };
     world.ok(Command::DeleteImages(delete));
     let deletion = world.position;
     world.ok(define(|_| {}));
@@ -138,7 +143,7 @@ fn every_way_to_push_into_a_mirror_is_refused_in_the_entry() {
             condition: None,
             unchanged_since: None,
         }];
-        Command::MoveTags(MoveTags { moves, partial: true, cause: None })
+        Command::MoveTags(MoveTags { moves, partial: true, cause: None, overrides_write_once: false })
     };
     for command in [
         record(APP, "u", 0, inline(b"own")),
@@ -148,7 +153,7 @@ fn every_way_to_push_into_a_mirror_is_refused_in_the_entry() {
         Command::MountManifest(MountManifest { repository: name(APP), from: name("own"), digest: own }),
         point(fetched),
         point(earlier),
-        Command::Undo(Undo { position: deletion, repository: None }),
+        Command::Undo(Undo { position: deletion, repository: None, overrides_write_once: false }),
     ] {
         assert_eq!(world.refused(command.clone()), Refusal::Mirrored { mirror: "a.io".into() }, "{command:?}");
     }

@@ -27,7 +27,10 @@ pub(super) fn promote(moves: Vec<(&str, TagMove)>, partial: bool) -> Command {
     };
     let mounts = moves.iter().filter_map(mount).collect();
     let moves = moves.into_iter().map(|(_, tag_move)| tag_move).collect();
-    Command::Promote(Promote { mounts, moves: MoveTags { moves, partial, cause: Some("release:1".into()) } })
+    Command::Promote(Promote {
+        mounts,
+        moves: MoveTags { moves, partial, cause: Some("release:1".into()), overrides_write_once: false },
+    })
 }
 
 fn signature_tag(image: Digest) -> String {

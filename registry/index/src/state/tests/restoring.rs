@@ -13,7 +13,12 @@ fn raised() -> World {
 }
 
 fn delete_now(digest: Digest) -> Command {
-    Command::DeleteImages(DeleteImages { repository: name("a"), digest: Some(digest), now: true })
+    Command::DeleteImages(DeleteImages {
+        repository: name("a"),
+        digest: Some(digest),
+        now: true,
+        overrides_write_once: false,
+    })
 }
 
 fn push_index(world: &mut World, text: &str, children: &[Digest]) -> Digest {

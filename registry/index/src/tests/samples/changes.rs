@@ -55,10 +55,20 @@ pub fn change_commands(first: u64) -> Vec<Command> {
     vec![
         Command::RaiseLevel(RaiseLevel { level: CHANGES_LEVEL }),
         Command::SetGcSettings(GcSettings { undo: 259_200_000, ..GcSettings::default() }),
-        Command::MoveTags(MoveTags { moves: vec![deletion], partial: true, cause: Some("release:2027.1".into()) }),
-        Command::Undo(Undo { position: first + 2, repository: Some(app.clone()) }),
+        Command::MoveTags(MoveTags {
+            moves: vec![deletion],
+            partial: true,
+            cause: Some("release:2027.1".into()),
+            overrides_write_once: false,
+        }),
+        Command::Undo(Undo { position: first + 2, repository: Some(app.clone()), overrides_write_once: false }),
         Command::MountManifest(MountManifest { repository: production.clone(), from: app.clone(), digest: latest() }),
-        Command::DeleteImages(DeleteImages { repository: production, digest: Some(latest()), now: false }),
+        Command::DeleteImages(DeleteImages {
+            repository: production,
+            digest: Some(latest()),
+            now: false,
+            overrides_write_once: false,
+        }),
         Command::RecordPulls(RecordPulls { manifests: vec![(app, latest())], reader: None }),
         Command::ReportImageUsage(ReportImageUsage {
             cluster: "main".into(),

@@ -20,7 +20,7 @@ fn promotions_of_all_released_versions_can_be_read() {
     let mount = MountManifest { repository, from: "team/app".parse().unwrap(), digest };
     let (repository, tag) = (mount.repository.clone(), "stable".parse().unwrap());
     let moves = vec![TagMove { repository, tag, to: Some(digest), condition: None, unchanged_since: None }];
-    let moves = MoveTags { moves, partial: false, cause: None };
+    let moves = MoveTags { moves, partial: false, cause: None, overrides_write_once: false };
     check("command-promote", &Command::Promote(Promote { mounts: vec![mount], moves }));
 }
 

@@ -214,7 +214,7 @@ async fn explain_names_the_rule_that_decides() {
 }
 
 #[tokio::test]
-async fn a_write_once_tag_can_be_moved_and_deleted_only_with_admin() {
+async fn a_write_once_tag_can_be_overridden_only_with_admin() {
     let team = Team::start().await;
     let policy = json!({ "writeOnce": [{ "repositories": ["**"], "tags": ["v*", "stable"] }],
         "rules": [{ "subjects": ["user:carol"], "repositories": ["team/**"], "role": "admin" }] });
@@ -231,14 +231,20 @@ async fn a_write_once_tag_can_be_moved_and_deleted_only_with_admin() {
     team.bob.delete("/v2/home/bob/x/manifests/v1").await.expect_error(403, "DENIED");
     team.bob.delete(&format!("/v2/home/bob/x/manifests/{first}")).await.expect_error(403, "DENIED");
     team.bob.delete("/v2/home/bob/x/manifests/latest").await.expect(202);
-    // Users with `admin` on the repository can, and so can administrators.
+    // Users with `admin` on the repository can override it, and so can administrators.
     team.bob.push_image("team/y", "stable", "first").await;
     team.bob
         .put_manifest("team/y", "stable", &team.bob.image("team/y", "second").await)
         .await
         .expect_error(403, "DENIED");
-    team.registry.as_user("carol", super::CAROL).push_image("team/y", "stable", "third").await;
-    team.root.delete("/v2/home/bob/x/manifests/v1").await.expect(202);
+    let carol = team.registry.as_user("carol", super::CAROL);
+    let third = carol.push_image("team/y", "next", "third").await;
+    let moves = json!({ "moves": [{ "tag": "team/y:stable", "to": third }] });
+    api(&team.bob, "POST", "moves?overrideWriteOnce=true", &moves).await.expect_error(403, "DENIED");
+    api(&carol, "POST", "moves?overrideWriteOnce=true", &moves).await.expect(200);
+    let deletion = "/api/v1/images?repository=home/bob/x&tag=v1&overrideWriteOnce=true";
+    team.bob.delete(deletion).await.expect_error(403, "DENIED");
+    team.root.delete(deletion).await.expect(200);
 }
 
 #[tokio::test]

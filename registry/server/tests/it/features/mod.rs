@@ -22,6 +22,7 @@ mod settings;
 mod states;
 mod statistics;
 mod uses;
+mod write_once;
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! In a terminal, commands ask before they destroy something or override a protection. Scripts are not asked.
+//! In a terminal, commands ask before they destroy something or override a protection. Scripts are never asked.
 
 use super::{assert_has, cli, json, push, start};
 use crate::support::cli::admin_in_terminal;
@@ -51,7 +51,7 @@ async fn there_is_no_question_for_a_script_with_yes_or_without_a_reason() {
         let (is_done, text) = typed(&server, command, "");
         assert!(is_done && !text.contains("[y/N]"), "{command}: {text}");
     }
-    for command in ["tag delete prod/app:v1", "image delete app --now", "policy delete releases"] {
+    for command in ["tag delete prod/app:v1 --yes", "image delete app", "policy delete releases"] {
         cli(&server, command, "").unwrap();
     }
 }

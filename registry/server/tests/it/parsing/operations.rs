@@ -11,7 +11,7 @@ use roadstead_api::call::encode;
 use roadstead_api::endpoint::{Endpoint, Route};
 use roadstead_api::events::{EventQuery, ListEvents};
 use roadstead_api::history::ListTagsAt;
-use roadstead_api::images::{DeleteImages, Permanent};
+use roadstead_api::images::{DeleteImages, OverrideWriteOnce, Permanent};
 use roadstead_api::parameters::Limit;
 use roadstead_api::policies::Explain;
 use roadstead_api::retention::{ConfirmRetention, OnlyRepository};
@@ -61,7 +61,9 @@ fn the_server_reads_the_request_that_a_client_wrote() {
             EventQuery { wait_seconds: 9, registry: last, ..EventQuery::new(EventOrder::After(CURSOR), patterns, 5) };
         arrives(ListEvents { query });
     }
-    arrives(DeleteImages { permanent: Permanent(true), image: "team/app:v1".parse().unwrap() });
+    for write_once in [false, true].map(OverrideWriteOnce) {
+        arrives(DeleteImages { permanent: Permanent(true), write_once, image: "team/app:v1".parse().unwrap() });
+    }
 }
 
 #[test]

@@ -106,7 +106,7 @@ async fn the_index_decides_about_cached_layers_and_a_permanent_deletion_purges_e
     // One process misses the deletion.
     cluster.kill("registry-2");
     cluster.administer(&["image", "delete", "app:restorable"]);
-    cluster.administer(&["image", "delete", "app:secret", "--now"]);
+    cluster.administer(&["image", "delete", "app:secret", "--now", "--yes"]);
     cluster.start("registry-2");
     join_all(directories.iter().map(|data| wait_for_mebibytes(data, 3))).await;
     get(&robots[0], &secret).await.expect(404);

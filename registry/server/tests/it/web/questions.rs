@@ -46,6 +46,8 @@ async fn a_form_changes_a_write_once_tag_only_after_it_has_named_the_tag_and_its
     .into_iter()
     .enumerate()
     {
+        // An earlier round may have left the tag.
+        team.root.delete("/api/v1/images?repository=prod/app&overrideWriteOnce=true").await;
         team.root.push_image("prod/app", "latest", &number.to_string()).await;
         let digest = team.root.push_image("prod/app", "v1", &number.to_string()).await.to_string();
         let is_there = async || {

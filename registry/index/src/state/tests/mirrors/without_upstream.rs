@@ -46,8 +46,13 @@ impl World {
     }
 
     fn delete_fetched(&mut self, digest: Digest) -> Command {
-        self.ok(Command::DeleteImages(DeleteImages { repository: name(APP), digest: Some(digest), now: false }));
-        Command::Undo(Undo { position: self.position, repository: None })
+        self.ok(Command::DeleteImages(DeleteImages {
+            repository: name(APP),
+            digest: Some(digest),
+            now: false,
+            overrides_write_once: false,
+        }));
+        Command::Undo(Undo { position: self.position, repository: None, overrides_write_once: false })
     }
 }
 

@@ -94,7 +94,10 @@ fn promote(digest: Digest, target: &str) -> Command {
     let (repository, from) = (repository_name(target), repository_name(REPOSITORY));
     let mounts = vec![MountManifest { repository: repository.clone(), from, digest }];
     let moves = vec![TagMove { repository, tag: tag("v1"), to: Some(digest), condition: None, unchanged_since: None }];
-    Command::Promote(Promote { mounts, moves: MoveTags { moves, partial: false, cause: None } })
+    Command::Promote(Promote {
+        mounts,
+        moves: MoveTags { moves, partial: false, cause: None, overrides_write_once: false },
+    })
 }
 
 pub fn at_level_12(script: &mut Script) {

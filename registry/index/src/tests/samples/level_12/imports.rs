@@ -82,7 +82,7 @@ fn revert_changes(script: &mut Script) {
         ["moved", "deleted", "unmoved", "replaced"].map(|name| InventoryItem { restored: true, ..item(name, one) });
     script.changed(import("primary", 8, items.into()), 4, 0);
     let position = script.changed(import("primary", 9, vec![item("moved", two)]), 1, 0);
-    script.changed(Command::Undo(Undo { position, repository: None }), 1, 0);
+    script.changed(Command::Undo(Undo { position, repository: None, overrides_write_once: false }), 1, 0);
     script.delete_and_undo(REPOSITORY, "deleted", one);
     let restore = |name| TagMove {
         repository: repository_name(REPOSITORY),
@@ -92,7 +92,16 @@ fn revert_changes(script: &mut Script) {
         unchanged_since: None,
     };
     let moves = vec![restore("unmoved"), restore("early")];
-    script.changed(Command::MoveTags(MoveTags { moves, partial: false, cause: Some(RESTORE_CAUSE.into()) }), 2, 0);
+    script.changed(
+        Command::MoveTags(MoveTags {
+            moves,
+            partial: false,
+            cause: Some(RESTORE_CAUSE.into()),
+            overrides_write_once: false,
+        }),
+        2,
+        0,
+    );
     let replace = PutManifest { tags: vec![tag("replaced")], ..image(REPOSITORY, "two") };
     script.add(Command::PutManifest(Box::new(replace)), Ok(Outcome::Manifest { existed: true }));
 }
@@ -124,7 +133,7 @@ fn revoke_and_move_the_list(script: &mut Script) {
     let referrer = InventoryItem::new(repository_name(RELISTED), None, revoked);
     script.changed(import("primary", 9, vec![referrer, point(list)]), 1, 0);
     let position = script.changed(import("primary", 10, vec![deleted_item(RELISTED, revoked), point(two)]), 1, 0);
-    script.changed(Command::Undo(Undo { position, repository: None }), 1, 0);
+    script.changed(Command::Undo(Undo { position, repository: None, overrides_write_once: false }), 1, 0);
 }
 
 #[test]

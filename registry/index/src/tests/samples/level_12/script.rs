@@ -88,7 +88,7 @@ impl Script {
     pub fn delete_and_undo(&mut self, repository: &str, name: &str, digest: Digest) {
         let delete = DeleteTag { repository: repository_name(repository), tag: tag(name), condition: None };
         let position = self.add(Command::DeleteTag(delete), Ok(Outcome::TagDeleted { digest }));
-        self.changed(Command::Undo(Undo { position, repository: None }), 1, 0);
+        self.changed(Command::Undo(Undo { position, repository: None, overrides_write_once: false }), 1, 0);
     }
 }
 

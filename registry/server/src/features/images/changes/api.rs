@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing, parse};
 use crate::features::images::browse::api::reference_of;
 use roadstead_api::events::{EventBody, EventQuery};
-use roadstead_api::images::{self as api, Changes, TagMoveBody, TagMoves, UndoBody};
+use roadstead_api::images::{self as api, Changes, OverrideWriteOnce, TagMoveBody, TagMoves, UndoBody};
 use roadstead_api::origin::Origin;
 use roadstead_core::api_error::{ApiError, Code, bad_request, forbidden};
 use roadstead_core::request_context::denied;
@@ -28,7 +28,7 @@ use roadstead_protocol::changes::{
     Promote, RESTORE_CAUSE, SkipReason, Skipped, TagMove, Undo,
 };
 use roadstead_protocol::command::{Command, Condition, Outcome, Refusal};
-use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_protocol::query::{GetManifest, GetStatus, Lookup, TagHistory};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -51,6 +51,11 @@ impl ApiContext<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether a command must carry the override. Below the feature level that knows it, the role `admin` is enough.
+    async fn overrides(&self, write_once: OverrideWriteOnce) -> Result<bool, IndexError> {
+        Ok(write_once.0 && self.level().await? >= DRAFT_LEVEL)
     }
 
     pub(crate) async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {
@@ -301,7 +306,9 @@ impl Handler for api::MoveTags {
         let deleted_in: BTreeSet<_> =
             moves.iter().filter(|one| one.to.is_none()).map(|one| one.repository.clone()).collect();
         let restore = bodies.iter().all(|body| body.restore).then(|| RESTORE_CAUSE.to_owned());
-        let moves = MoveTags { moves, partial, cause: release.map(|name| format!("release:{name}")).or(restore) };
+        let cause = release.map(|name| format!("release:{name}")).or(restore);
+        let overrides_write_once = context.overrides(self.write_once).await?;
+        let moves = MoveTags { moves, partial, cause, overrides_write_once };
         let mut changes = Changes::default();
         let entry = if mounts.is_empty() {
             context.submit_change(Command::MoveTags(moves)).await?
@@ -349,7 +356,9 @@ fn with_steps_done(mut error: ApiError, done: &str, changes: &Changes) -> ApiErr
 
 impl Handler for api::Undo {
     async fn handle(self, context: ApiContext<'_>, body: UndoBody) -> ApiResult<Changes> {
-        let undo = Undo { position: body.position, repository: body.repository.as_deref().map(parse).transpose()? };
+        let repository = body.repository.as_deref().map(parse).transpose()?;
+        let overrides_write_once = context.overrides(self.write_once).await?;
+        let undo = Undo { position: body.position, repository, overrides_write_once };
         if let RequestOrigin::Client(request) = context.by {
             let check = CheckUndo { caller: request.caller.clone(), undo: undo.clone() };
             if let Err(denial) = context.index.query(check).await? {
@@ -372,16 +381,17 @@ impl Handler for api::Undo {
 
 impl Handler for api::DeleteImages {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Changes> {
-        let Self { permanent: api::Permanent(now), image } = self;
+        let Self { permanent: api::Permanent(now), write_once, image } = self;
         context.check_deletion()?;
         context.precheck(Verb::Delete, &image.repository).await?;
         let digest = if image.reference().is_some() { Some(context.resolve(&image).await?) } else { None };
         // Undo may be turned on or off during the deletion, so both ends are checked.
         let is_undo_off = || async { context.index.query(GetStatus).await.map(|status| status.policy.undo == 0) };
         let is_final = now || context.has_only_copies(&image.repository).await? || is_undo_off().await?;
+        let overrides_write_once = context.overrides(write_once).await?;
         let (began, mut changes) = (Instant::now(), Changes::default());
         loop {
-            let delete = DeleteImages { repository: image.repository.clone(), digest, now };
+            let delete = DeleteImages { repository: image.repository.clone(), digest, now, overrides_write_once };
             let changed = context.submit_change(Command::DeleteImages(delete)).await;
             changes.add(changed.map_err(|error| with_steps_done(error, "deleted", &changes))?);
             if !changes.more || began.elapsed() > DELETION_TIMEOUT {

@@ -122,13 +122,18 @@ pub async fn delete(context: PageExtension, Form(form): Form<DeleteForm>) -> Pag
     let is_tag = form.what == "tag";
     let change = if is_tag { PlannedChange::Moves(moves.clone()) } else { PlannedChange::Delete(name.to_string()) };
     let fields = [("image", form.image.as_str()), ("what", &form.what)];
-    if let Some(page) = Question::of_change(&context, &change).await?.ask(&context, &form.confirmed, &fields) {
+    let question = Question::of_change(&context, &change).await?;
+    if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
+
+    let write_once = question.agreed_override();
     let result = if is_tag {
-        MoveTags {}.handle(context.api(), TagMoves { moves, ..TagMoves::default() }).await
+        MoveTags { write_once }.handle(context.api(), TagMoves { moves, ..TagMoves::default() }).await
     } else {
-        DeleteImages { permanent: Permanent(form.what == "now"), image: name.clone() }.handle(context.api(), ()).await
+        DeleteImages { permanent: Permanent(form.what == "now"), write_once, image: name.clone() }
+            .handle(context.api(), ())
+            .await
     };
     let undo = changes(result)?;
     let next = if name.reference().is_some() { repository_address(&name.repository) } else { "/".to_owned() };
@@ -156,7 +161,8 @@ pub async fn move_tag(context: PageExtension, Form(form): Form<MoveForm>) -> Pag
     if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
-    let result = MoveTags {}.handle(context.api(), TagMoves { moves, ..TagMoves::default() }).await;
+    let write_once = question.agreed_override();
+    let result = MoveTags { write_once }.handle(context.api(), TagMoves { moves, ..TagMoves::default() }).await;
     if let Err(error) = &result
         && let Some(page) = refusal::explain(&context, &form.to, name, error).await
     {
@@ -193,5 +199,6 @@ pub async fn undo(context: PageExtension, Form(form): Form<UndoForm>) -> PageRes
     if let Some(page) = question.ask(&context, &form.confirmed, &fields) {
         return page;
     }
-    go_to(&form.next, notice(Done::Undone, &form.image, Undo {}.handle(context.api(), body).await)?)
+    let result = Undo { write_once: question.agreed_override() }.handle(context.api(), body).await;
+    go_to(&form.next, notice(Done::Undone, &form.image, result)?)
 }

@@ -12,10 +12,11 @@ use roadstead_api::parameters::Limit;
 use roadstead_api::preview::{self as api, MAX_NAMED_ITEMS, PlannedChange, Preview, WriteOnceTag};
 use roadstead_api::statistics::GetSpace;
 use roadstead_core::api_error::ApiError;
+use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::ListPolicies;
 use roadstead_protocol::access::pattern::{Pattern, matches_glob};
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::changes::MAX_TAG_MOVES;
+use roadstead_protocol::changes::{ListAttachedTags, MAX_TAG_MOVES, PROMOTION_CAUSE};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::query::ListTags;
 use roadstead_protocol::statistics::{Freed, GetFreed};
@@ -92,19 +93,24 @@ impl ApiContext<'_> {
         }
     }
 
-    /// The tags of a repository that begin with a text.
-    async fn tags_with_prefix(&self, repository: &RepositoryName, prefix: &str) -> Result<Vec<String>, ApiError> {
-        // The list begins after `last`, and the prefix itself can be a tag.
-        let mut last = prefix.len().checked_sub(1).map(|end| prefix[..end].to_owned());
-        let mut found = Vec::new();
+    async fn all_tags(&self, repository: &RepositoryName) -> Result<Vec<String>, ApiError> {
+        let mut found: Vec<String> = Vec::new();
         loop {
-            let query = ListTags { repository: repository.clone(), last, limit: TAGS_PER_QUERY };
+            let query = ListTags { repository: repository.clone(), last: found.last().cloned(), limit: TAGS_PER_QUERY };
             let Some(page) = self.query(query).await? else { return Ok(found) };
-            last = page.items.last().map(ToString::to_string).filter(|last| page.more && last.starts_with(prefix));
-            found.extend(page.items.iter().map(ToString::to_string).filter(|tag| tag.starts_with(prefix)));
-            if last.is_none() {
+            found.extend(page.items.iter().map(ToString::to_string));
+            if !page.more {
                 return Ok(found);
             }
+        }
+    }
+
+    /// The tags of the signatures and other attachments that are deleted with an image.
+    async fn attached_tags(&self, repository: &RepositoryName, digest: Digest) -> Result<Vec<String>, ApiError> {
+        match self.index.query(ListAttachedTags { repository: repository.clone(), digest }).await {
+            // During an upgrade, an older index node cannot tell.
+            Err(IndexError::Unsupported { .. }) => Ok(Vec::new()),
+            tags => Ok(tags?.iter().map(ToString::to_string).collect()),
         }
     }
 
@@ -121,11 +127,12 @@ impl ApiContext<'_> {
                     self.tags(&name.repository, ListQuery { limit: Limit(usize::MAX), ..ListQuery::default() }).await?;
                 tags = all.items.into_iter().filter(|tag| tag.image.digest == digest).map(|tag| tag.tag).collect();
             }
-            // Signatures and other attachments go with their image.
-            tags.extend(self.tags_with_prefix(&name.repository, &digest.replace(':', "-")).await?);
+            let mut attached = self.attached_tags(&name.repository, parse(&digest)?).await?;
+            attached.retain(|tag| !tags.contains(tag));
+            tags.append(&mut attached);
             tags
         } else {
-            self.tags_with_prefix(&name.repository, "").await?
+            self.all_tags(&name.repository).await?
         };
         Ok([(name.repository, tags.into_iter().map(|tag| (tag, true)).collect())].into())
     }
@@ -151,7 +158,8 @@ impl ApiContext<'_> {
         };
         let mut affected = Affected::new();
         for event in events {
-            let is_undone = undo.repository.as_ref().is_none_or(|only| *only == event.repository);
+            let is_undone = undo.repository.as_ref().is_none_or(|only| *only == event.repository)
+                && event.cause.as_deref() != Some(PROMOTION_CAUSE);
             let (true, Some(name), Some(digest)) = (is_undone, &event.tag, &event.digest) else { continue };
             let tag = parse(&event.image())?;
             if self.current(&tag).await?.is_some_and(|current| current.to_string() == *digest) {

@@ -59,6 +59,6 @@ impl Handler for api::Release {
         if (1..=MAX_TAG_MOVES).contains(&moves.moves.len()) && is_in_place(&context, &moves).await? {
             return Ok(Changes::default());
         }
-        MoveTags {}.handle(context, moves).await
+        MoveTags { write_once: self.write_once }.handle(context, moves).await
     }
 }

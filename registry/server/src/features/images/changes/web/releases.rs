@@ -62,7 +62,8 @@ async fn promote(context: PageExtension, Form(form): Form<PromoteForm>) -> PageR
     }
     let release = Some(form.release.trim().to_owned()).filter(|name| !name.is_empty());
     let name = release.clone().or_else(|| moves.first().map(|first| first.tag.clone())).unwrap_or_default();
-    let result = MoveTags {}.handle(context.api(), TagMoves { moves, partial: false, release }).await;
+    let write_once = question.agreed_override();
+    let result = MoveTags { write_once }.handle(context.api(), TagMoves { moves, partial: false, release }).await;
     go_to("/-/changes", notice(Done::Moved, &name, result)?)
 }
 

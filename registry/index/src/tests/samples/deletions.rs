@@ -1,0 +1,18 @@
+//! Samples of what protects tags and images from unintended changes.
+
+use super::check;
+use roadstead_protocol::changes::{DeleteImages, MoveTags, Undo};
+use roadstead_protocol::command::Command;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
+
+#[test]
+fn overrides_of_write_once_tags_of_all_released_versions_can_be_read() {
+    let repository = "team/app".parse().unwrap();
+    let commands = vec![
+        Command::MoveTags(MoveTags { moves: Vec::new(), partial: false, cause: None, overrides_write_once: true }),
+        Command::DeleteImages(DeleteImages { repository, digest: None, now: false, overrides_write_once: true }),
+        Command::Undo(Undo { position: 7, repository: None, overrides_write_once: true }),
+    ];
+    check("commands-overriding", &commands);
+    assert!(commands.iter().all(|command| command.reader_level() == DRAFT_LEVEL));
+}
