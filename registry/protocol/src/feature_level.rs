@@ -103,6 +103,7 @@ const RISKS_BELOW: &[(u32, &str)] = &[
         "10,000 exceptions leave no room for the waiver of a gate, and VEX statements about packages are skipped",
     ),
     (DRAFT_LEVEL, "a client with the role admin can move and delete write-once tags without an explicit override"),
+    (DRAFT_LEVEL, "a HEAD request can keep a layer downloadable for hours after its permanent deletion"),
 ];
 
 /// The risks that end when the level is raised from `in_force`.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::deleted::{self, DeletedManifest};
+use super::manifests::ManifestRecord;
 use super::{images, manifests, settings, tag_history};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, try_scan_prefix};
@@ -31,6 +32,18 @@ pub fn deleted_tags(
     Ok(found)
 }
 
+/// A manifest that the repository has, or can restore.
+fn manifest_of(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<Option<ManifestRecord>, RecordsError> {
+    Ok(match manifests::get(records, name, digest)? {
+        None => deleted::get(records, name, digest)?.map(|deleted| deleted.manifest),
+        stored => stored,
+    })
+}
+
 /// These manifests with all that they list and all that is attached to them, whether it is deleted or not. Does not enter `except`.
 fn with_parts(
     records: &dyn Records,
@@ -43,11 +56,7 @@ fn with_parts(
         if except == Some(&next) || !all.insert(next) {
             continue;
         }
-        let manifest = match manifests::get(records, name, &next)? {
-            None => deleted::get(records, name, &next)?.map(|deleted| deleted.manifest),
-            stored => stored,
-        };
-        left.extend(manifest.into_iter().flat_map(|manifest| manifest.children));
+        left.extend(manifest_of(records, name, &next)?.into_iter().flat_map(|manifest| manifest.children));
         left.extend(images::attached(records, Table::Referrers, name, &next)?);
         left.extend(images::attached(records, Table::DeletedReferrers, name, &next)?);
         let tagged =
@@ -55,6 +64,19 @@ fn with_parts(
         left.extend(tagged.map(|(_, attached)| attached));
     }
     Ok(all)
+}
+
+/// The blobs of an image with its platforms and attachments, whether these are deleted or not.
+pub fn blobs_of(
+    records: &dyn Records,
+    name: &RepositoryName,
+    image: &Digest,
+) -> Result<BTreeSet<Digest>, RecordsError> {
+    let mut blobs = BTreeSet::new();
+    for part in with_parts(records, name, vec![*image], None)? {
+        blobs.extend(manifest_of(records, name, &part)?.into_iter().flat_map(|manifest| manifest.blobs));
+    }
+    Ok(blobs)
 }
 
 /// The parts of an image that other deleted image indexes list. Without them, those could not be restored.

@@ -15,6 +15,7 @@ use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, scan_prefix};
 use roadstead_protocol::changes::{Changed, DeleteImages, ListAttachedTags, MountManifest};
 use roadstead_protocol::command::{GcSettings, Outcome, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -194,6 +195,14 @@ pub fn delete(
         Some(digest) if delete.now => deleted_parts::shared_with_deleted(transaction, name, digest)?,
         _ => BTreeSet::new(),
     };
+
+    // A link that is left to expire would be renewed by any HEAD, and a leaked secret would stay downloadable.
+    let unlinks = delete.now && entry.level >= DRAFT_LEVEL;
+    let its_blobs = match &delete.digest {
+        Some(digest) if unlinks => deleted_parts::blobs_of(transaction, name, digest)?,
+        _ => BTreeSet::new(),
+    };
+
     let mut changed = Changed { position: entry.position, ..Changed::default() };
     if let Some(digest) = &delete.digest {
         let entry_for = |part: &Digest| if shared.contains(part) { *usual } else { entry };
@@ -205,6 +214,14 @@ pub fn delete(
     if delete.now {
         forget_deleted(transaction, &entry, delete, &shared, &mut changed)?;
     }
+
+    for blob in &its_blobs {
+        links::remove_if_unneeded(transaction, &entry, name, blob)?;
+    }
+    if unlinks && delete.digest.is_none() && !changed.more {
+        unlink_repository(transaction, &entry, name, &mut changed)?;
+    }
+
     if transaction.changes_since_savepoint() > 0 {
         return Ok(Outcome::Changed(changed));
     }
@@ -287,6 +304,23 @@ fn delete_repository(
         links::abandon(transaction, entry, name, &digest)?;
     }
     changed.more = repositories::exists(transaction, name)?;
+    Ok(())
+}
+
+/// Removes the links of a repository that has neither manifests nor deleted ones, as many as one entry can.
+fn unlink_repository(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    changed: &mut Changed,
+) -> Result<(), RecordsError> {
+    for blob in manifests::digests_in(transaction, Table::Links, &keys::repository(name), MAX_IMAGE_CHANGES)? {
+        if transaction.changes_since_savepoint() > MAX_IMAGE_CHANGES {
+            changed.more = true;
+            break;
+        }
+        links::remove_if_unneeded(transaction, entry, name, &blob)?;
+    }
     Ok(())
 }
 

@@ -339,6 +339,19 @@ pub fn remove(
     Ok(())
 }
 
+/// Removes a link without a grace period, unless a manifest references it or a deleted one holds it.
+pub fn remove_if_unneeded(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    if references(transaction, name, digest)? > 0 || is_held(transaction, name, digest)? {
+        return Ok(());
+    }
+    remove(transaction, entry, name, digest)
+}
+
 /// The manifests of the repository that reference a blob, whether it is linked or not.
 pub fn references(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<u64, RecordsError> {
     if let Some(link) = get(records, name, digest)? {

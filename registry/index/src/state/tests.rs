@@ -15,6 +15,7 @@ mod latest;
 mod levels;
 mod lists;
 mod mirrors;
+mod permanent;
 mod pushing;
 mod quotas;
 mod refusals;

@@ -42,7 +42,7 @@ pub(super) fn has_manifest(world: &World, repository: &str, digest: Digest) -> b
     manifests::get(&world.records, &name(repository), &digest).unwrap().is_some()
 }
 
-fn has_blob(world: &World, repository: &str, digest: Digest) -> bool {
+pub(super) fn has_blob(world: &World, repository: &str, digest: Digest) -> bool {
     let query = GetBlob { repository: name(repository), digest, linearizable: true, for_push: false };
     matches!(world.ask(query), Lookup::Here(_))
 }
