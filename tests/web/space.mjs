@@ -27,7 +27,7 @@ for (const [repository, bytes] of [["bulky/large", 9e6], ["bulky/small", 2e6]]) 
 
 /** Has the space measured, and waits until the first row of the ranking has these texts. */
 async function measureUntil(page, ...texts) {
-  const deadline = Date.now() + 30_000;
+  const deadline = Date.now() + 40_000;
   for (;;) {
     await page.goto(`${url}/-/space`);
     await mouse(page).press("main form[action='/-/space'] button");

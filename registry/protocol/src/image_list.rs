@@ -144,7 +144,8 @@ pub struct PlanDeletion {
     pub filter: ImageFilter,
     /// Only these images. `None` means all that match.
     pub digests: Option<BTreeSet<Digest>>,
-    /// Only tags that were last pushed or moved before this time, or untagged images that were pushed before it.
+    /// Only tags that were last pushed or moved before this time, or untagged images that were last pushed before it. Without it,
+    /// untagged images must be older than the grace period.
     pub before: Option<Time>,
     pub keeps_images: bool,
     /// The time of the state stands still while nothing is written.
@@ -166,6 +167,9 @@ pub struct DeletionPlan {
     /// The number of tags or untagged images that match and stay, and the first of them.
     pub spared_count: u64,
     pub spared: Vec<(Selected, SpareReason)>,
+    /// The number of untagged images that stay because they are younger than the grace period.
+    #[serde(default)]
+    pub recent: u64,
     pub can_undo: bool,
     /// Clusters that used the repository and have stopped reporting.
     pub silent_clusters: Vec<String>,

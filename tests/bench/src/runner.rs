@@ -120,6 +120,7 @@ pub async fn measure_case(
         s3: case.needs.s3.map(Duration::from_millis),
         is_pinned: case.needs.pinned,
         reclaims: case.needs.reclaims,
+        grace: case.needs.grace,
         needs_accounts: case.needs.accounts,
         ..ServerSettings::default()
     };

@@ -117,6 +117,8 @@ pub(crate) enum ImageCommand {
     #[command(flatten)]
     Artifact(artifacts::ArtifactCommand),
     /// Delete the untagged images of a repository, except those that run.
+    ///
+    /// Without --older-than, it keeps what was pushed within reclaim.grace_seconds, by default one day. A running push may need that.
     Prune {
         repository: Hosted<RepositoryName>,
         #[command(flatten)]

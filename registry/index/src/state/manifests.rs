@@ -43,6 +43,15 @@ pub struct ManifestRecord {
     /// For a referrer: the registry whose export had it. Later exports of that registry can revoke it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<String>,
+    /// When it was last pushed again by its digest, as the platforms of a running push are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pushed_again: Option<Time>,
+}
+
+impl ManifestRecord {
+    pub fn last_push(&self) -> Time {
+        self.time.max(self.pushed_again.unwrap_or_default())
+    }
 }
 
 pub fn get(
@@ -130,21 +139,28 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
         return Err(Refusal::MediaTypeMismatch { stored: stored.media_type.clone() }.into());
     }
 
-    if before.is_none() {
+    let existed = before.is_some();
+    if !existed {
         check_parts(transaction, put)?;
     }
     if entry.level >= DRAFT_LEVEL && !put.sparse {
         check_intact(transaction, put)?;
     }
 
-    if before.is_none() {
-        add(transaction, entry, put)?;
+    match before {
+        None => add(transaction, entry, put)?,
+        Some(stored) if put.tags.is_empty() && entry.level >= DRAFT_LEVEL => {
+            let record = ManifestRecord { pushed_again: Some(entry.time), ..stored };
+            transaction.save(Table::Manifests, &keys::in_repository(name, &put.digest), &record);
+        }
+        Some(_) => {}
     }
+
     for tag in &put.tags {
         tags::set(transaction, entry, name, tag, &put.digest)?;
     }
     schedule_untagged_expiry(transaction, entry, name, &put.digest)?;
-    Ok(Outcome::Manifest { existed: before.is_some() })
+    Ok(Outcome::Manifest { existed })
 }
 
 /// Adds a manifest that the repository lacks, whatever parts it has.
@@ -161,6 +177,7 @@ pub fn add(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
         children: put.children.iter().map(|part| part.digest).collect(),
         admission: admissions::arrive(transaction, entry, name, digest)?,
         export: None,
+        pushed_again: None,
     };
     if count_repositories(transaction, digest, 1)? == 1 {
         transaction.put(Table::ManifestBytes, &keys::digest(digest), put.bytes.clone());

@@ -17,6 +17,8 @@ use crate::server::{Product, Server};
 const REPOSITORIES: usize = 10_000;
 /// Too large for the index, so it is an object of the store.
 const LAYER_BYTES: usize = 33 << 10;
+/// Untagged images are suggested only after this time.
+const GRACE_SECONDS: u64 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 const ADMINISTRATOR: &str = "administrator p99, ms";
@@ -33,7 +35,7 @@ pub const FREE_SPACE: Case = Case {
     description: "each repository has a tagged image that all share, and an untagged one with a layer of its own. An administrator \
                   has the store measured. Then the administrator, and a user who can delete everywhere, open the page while \
                   it is measured again",
-    needs: Needs { pinned: true, accounts: true, ..Needs::NONE },
+    needs: Needs { pinned: true, accounts: true, grace: Some(GRACE_SECONDS), ..Needs::NONE },
     products: &[Product::Roadstead],
     figures: &[ADMINISTRATOR, USER, MEASUREMENT],
     targets: &[at_most_200_ms(ADMINISTRATOR), at_most_200_ms(USER)],
@@ -103,6 +105,7 @@ impl Workload for FreeSpace {
         let (count, note) = fill::repositories_with(server, plan, name, 0..plan.count(REPOSITORIES), authorize).await?;
         let mut clients = connect(server, 32, &self.administrator).await?;
         run(&mut clients, Until::Started(count), async |it, number| push_untagged(it, number).await).await?;
+        tokio::time::sleep(Duration::from_secs(GRACE_SECONDS)).await;
         self.repositories = count;
         Ok(note)
     }

@@ -64,6 +64,8 @@ pub struct Needs {
     pub s3: Option<u64>,
     /// The registry collects garbage continuously.
     pub reclaims: bool,
+    /// The grace period, after which untagged images can be pruned, in seconds. `None` is the default.
+    pub grace: Option<u64>,
     /// The case writes so much that each run must wait for the disk to recover.
     pub waits_for_disk: bool,
     /// Only accounts may do anything.
@@ -71,8 +73,15 @@ pub struct Needs {
 }
 
 impl Needs {
-    pub const NONE: Self =
-        Self { pinned: false, tls: false, s3: None, reclaims: false, waits_for_disk: false, accounts: false };
+    pub const NONE: Self = Self {
+        pinned: false,
+        tls: false,
+        s3: None,
+        reclaims: false,
+        grace: None,
+        waits_for_disk: false,
+        accounts: false,
+    };
 }
 
 pub struct Case {

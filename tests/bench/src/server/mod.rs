@@ -133,6 +133,8 @@ pub struct ServerSettings {
     pub is_pinned: bool,
     /// Collects garbage continuously, in products that support it.
     pub reclaims: bool,
+    /// The grace period of roadstead, in seconds.
+    pub grace: Option<u64>,
     /// Allows nothing without an account. Only roadstead supports it here.
     pub needs_accounts: bool,
     /// May copy from this machine.

@@ -57,6 +57,9 @@ pub fn command(start: &StartOptions) -> Result<Command> {
         set("mirrors.private", "127.0.0.1");
         set("mirrors.lease_seconds", "3");
     }
+    if let Some(seconds) = start.settings.grace {
+        set("reclaim.grace_seconds", &seconds.to_string());
+    }
     if start.settings.reclaims {
         set("reclaim.undo_seconds", "0");
         set("reclaim.grace_seconds", "1");

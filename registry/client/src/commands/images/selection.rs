@@ -37,6 +37,10 @@ fn print_preview(preview: &SelectionPreview, selection: &Selection, verb: &str) 
     let tags = if selection.untagged { String::new() } else { count(preview.deletes.len() as u64, "tag") + " and " };
     let (images, freed) = (count(preview.images, "image"), display_size(preview.freed_bytes));
     print_line(&format!("{verb} {tags}{images}, which frees {freed}; {} kept", preview.spared_count));
+    if preview.recent > 0 {
+        let recent = count(preview.recent, "recently pushed image");
+        print_line(&format!("also kept: {recent}, which a running push may need; --older-than sets another age"));
+    }
     if preview.remaining > 0 {
         print_line(&format!("{} more match; further steps delete them by the same rules", preview.remaining));
     }

@@ -10,13 +10,14 @@ use crate::state::replications::local_changes;
 use crate::state::retention::usage::{self, UsageReader};
 use crate::state::statistics::space;
 use crate::state::{
-    CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, tags, trial, write_once,
+    CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, settings, tags, trial, write_once,
 };
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, MAX_SELECTED, PlanDeletion, Selected, SpareReason};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
 
 /// After this many changed records, a plan takes nothing more. Its undo then stays well within the limit of an entry.
 const MAX_PLANNED_CHANGES: usize = 60_000;
@@ -137,13 +138,36 @@ pub fn apply(
     Ok(Outcome::Changed(deleter.changed))
 }
 
-/// The matches that are old enough, the tags of one image together.
-fn candidates(records: &dyn Records, query: &PlanDeletion, matches: Matches) -> Result<Vec<Selected>, RecordsError> {
+/// When an image or one of its platforms was last pushed. A running push can share a platform with an old image index.
+fn last_push(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Time>, RecordsError> {
+    let Some(record) = manifests::get(records, name, digest)? else { return Ok(None) };
+    let mut last = record.last_push();
+    for child in &record.children {
+        last = manifests::get(records, name, child)?.map_or(last, |platform| last.max(platform.last_push()));
+    }
+    Ok(Some(last))
+}
+
+/// The matches that are old enough, the tags of one image together. Counts in `recent` what only the default age keeps.
+fn candidates(
+    records: &dyn Records,
+    query: &PlanDeletion,
+    matches: Matches,
+    recent: &mut u64,
+) -> Result<Vec<Selected>, RecordsError> {
     let (name, mut found) = (&query.repository, Vec::new());
     let is_old = |time| query.before.is_none_or(|before| time < before);
+    // Platforms have no tag until their image index arrives. A push has as long for that as it has between a blob and its manifest.
+    let grace = settings::gc(records)?.grace;
+    let may_be_running = |time: Time| query.before.is_none() && grace > 0 && time.after(grace) > query.now;
+
     for (digest, names) in matches.images {
-        if names.is_empty() && manifests::get(records, name, &digest)?.is_some_and(|record| is_old(record.time)) {
-            found.push(Selected { digest, tag: None });
+        if names.is_empty() {
+            match last_push(records, name, &digest)? {
+                Some(time) if may_be_running(time) => *recent += 1,
+                Some(time) if is_old(time) => found.push(Selected { digest, tag: None }),
+                Some(_) | None => {}
+            }
         }
         for tag in names {
             let record = tags::get(records, name, &tag)?.filter(|record| is_old(record.pushed()));
@@ -167,7 +191,7 @@ impl Query for PlanDeletion {
         let mut plan = DeletionPlan { is_partial: matches.is_partial, ..DeletionPlan::default() };
         trial(records, |transaction, entry| {
             let mut deleter = Deleter::new(records, entry, name, self.keeps_images)?;
-            for image in by_image(&candidates(records, self, matches)?) {
+            for image in by_image(&candidates(records, self, matches, &mut plan.recent)?) {
                 let planned = plan.selected.len();
                 if planned == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
                     plan.remaining += image.len() as u64;

@@ -1,6 +1,11 @@
 //! What a deletion keeps by default, and what a permanent one does not.
 
-use super::{cli, json, push, start};
+use serde_json::json;
+
+use super::{assert_has, cli, json, push, start};
+use crate::access::api;
+use crate::support::{descriptor_of, digest_of};
+use crate::web::{Browser, text};
 use roadstead_types::digest::Digest;
 
 #[tokio::test]
@@ -23,4 +28,29 @@ async fn a_layer_is_gone_when_its_permanent_deletion_is_acknowledged() {
     cli(&server, "image delete app:leak --now --yes", "").unwrap();
     server.client().head(&layer).await.expect(404);
     server.client().get(&layer).await.expect(404);
+}
+
+#[tokio::test]
+async fn no_way_to_prune_takes_the_platform_of_a_running_push_by_default() {
+    let server = start(&[]).await;
+    let client = server.client();
+    let platform = client.image("app", &"layer".repeat(10_000)).await;
+    let digest = digest_of(&platform).to_string();
+    client.put_manifest("app", &digest, &platform).await.expect(201);
+
+    assert_has(&cli(&server, "image prune app --yes", "").unwrap(), &["1 recently pushed image", "--older-than"]);
+    for selection in [json!({ "untagged": true }), json!({ "untagged": true, "digests": [digest] })] {
+        api(client, "POST", "selection/delete?repository=app", &selection).await.expect(200);
+    }
+    let form = [("untagged", "true"), ("all", "true")];
+    let page = text(&Browser::new(client).post("/-/selection/app", &form).await.expect(200));
+    assert!(page.contains("a running push: 1") && !page.contains("name=\"expect\""), "{page}");
+    assert_eq!(json(&server, "du --free-space")["matching"], 0);
+
+    let index = json!({
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.index.v1+json",
+        "manifests": [descriptor_of(&platform)],
+    });
+    client.put_manifest("app", "1", &index).await.expect(201);
 }

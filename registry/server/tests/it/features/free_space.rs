@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{assert_has, cli, json, start};
 use crate::access::{BOB, ROOT, Team, api};
 use crate::gates::definitions::serve_data_of_0_3;
+use crate::support::server::{Options, Server};
 use crate::support::wait::eventually;
 use crate::support::{Client, digest_of, image};
 use crate::web::{Browser, text};
@@ -17,6 +18,15 @@ use roadstead_protocol::uses::RecordPulls;
 /// The content of a layer that is too large to be a part of the index.
 fn layer(name: &str, bytes: usize) -> String {
     name.chars().cycle().take(bytes).collect()
+}
+
+/// Its untagged images are suggested at once. Nothing expires in a registry of this kind.
+async fn team_without_grace() -> Team {
+    Team::with(|config| {
+        config.reclaim.undo_seconds = 3600;
+        config.reclaim.grace_seconds = 0;
+    })
+    .await
 }
 
 async fn read(client: &Client) -> Value {
@@ -49,7 +59,7 @@ fn ranking(space: &Value) -> Value {
 
 #[tokio::test]
 async fn the_ranking_counts_only_what_a_deletion_frees_and_leads_to_its_preview_and_undo() {
-    let team = Team::with(|config| config.reclaim.undo_seconds = 3600).await;
+    let team = team_without_grace().await;
     for (name, bytes) in [("team/small", 50_000), ("team/large", 70_000), ("team/shared", 90_000)] {
         team.root.push_image(name, "latest", &layer(name, bytes)).await;
         team.root.push_image(name, "latest", "its successor").await;
@@ -76,7 +86,7 @@ async fn the_ranking_counts_only_what_a_deletion_frees_and_leads_to_its_preview_
 
 #[tokio::test]
 async fn images_that_run_are_write_once_or_were_pulled_are_not_suggested() {
-    let team = Team::start().await;
+    let team = team_without_grace().await;
     for (tag, bytes) in [("idle", 40_000), ("v1", 50_000), ("runs", 60_000), ("pulled", 70_000)] {
         team.root.push_image("team/app", tag, &layer(tag, bytes)).await;
     }
@@ -103,7 +113,7 @@ async fn images_that_run_are_write_once_or_were_pulled_are_not_suggested() {
 
 #[tokio::test]
 async fn others_see_their_share_and_a_hidden_repository_changes_nothing_of_it() {
-    let team = Team::with(|config| config.reclaim.undo_seconds = 3600).await;
+    let team = team_without_grace().await;
     for (name, bytes) in [("team/app", 40_000), ("home/bob/app", 50_000)] {
         team.root.push_image(name, "latest", &layer(name, bytes)).await;
         team.root.push_image(name, "latest", "its successor").await;
@@ -140,9 +150,14 @@ async fn others_see_their_share_and_a_hidden_repository_changes_nothing_of_it() 
 #[tokio::test]
 async fn a_registry_at_level_11_has_the_figures_and_the_ranking_on_the_command_line() {
     let directory = tempfile::tempdir().unwrap();
-    let server = serve_data_of_0_3(directory.path()).await;
+    let mut server = serve_data_of_0_3(directory.path()).await;
     server.client().push_image("team/app", "latest", &layer("old", 50_000)).await;
     server.client().push_image("team/app", "latest", &layer("new", 60_000)).await;
+    server.terminate().await;
+    let without_grace =
+        Options::set(&["cluster.feature_level=manual", "mirrors.private=127.0.0.1", "reclaim.grace_seconds=0"]);
+    let server = Server::with(Options { data: Some(server.data().to_owned()), ..without_grace }).await;
+
     let space = json(&server, "du --free-space");
     // The archive grows meanwhile.
     let kinds = space["store"]["kinds"].as_array().unwrap();

@@ -6,6 +6,7 @@ use super::{assert_has, cli, json, push, start};
 use crate::access::{Team, api};
 use crate::support::cli::admin_in_terminal;
 use crate::support::server::Server;
+use crate::support::wait::eventually;
 use crate::support::{OCI_IMAGE, OCI_INDEX, descriptor, descriptor_of, digest_of};
 use crate::web::{Browser, text};
 
@@ -106,7 +107,8 @@ async fn a_pattern_deletes_only_after_a_yes_and_one_undo_restores_all() {
     cli(&server, &format!("undo {}", deleted["positions"][0]), "").unwrap();
     assert_eq!(tags(&server, "app"), "PR-3 pr-1 pr-2 v1");
     cli(&server, "tag delete app:v1", "").unwrap();
-    assert_eq!(json(&server, "image prune app")["manifests"], 1);
+    let prune = async || json(&server, "image prune app --older-than 1s")["manifests"] == 1;
+    eventually("the untagged image is old enough", prune).await;
 }
 
 #[tokio::test]

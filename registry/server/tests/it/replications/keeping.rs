@@ -66,7 +66,9 @@ async fn a_second_site_prunes_nothing() {
     let (primary, second) = pair().await;
     primary.client().delete("/v2/app/manifests/1").await.expect(202);
     arrives(&second, "app", "1", None).await;
-    assert_has(&cli(&second, "image prune app", "").unwrap_err(), &["at its source"]);
+    let prune = || cli(&second, "image prune app --older-than 1s", "");
+    eventually("the untagged image is old enough", async || prune().is_err()).await;
+    assert_has(&prune().unwrap_err(), &["at its source"]);
     assert_eq!(inventory(&second).await, inventory(&primary).await);
 }
 

@@ -4,6 +4,7 @@ use super::super::changes::{changed, has_manifest, target};
 use super::*;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::Changed;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, PlanDeletion, SpareReason};
 use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
 
@@ -35,8 +36,11 @@ fn run_images<const N: usize>(world: &mut World, used: [UsedImage; N]) {
 fn history(seed: u64) -> (World, DeletionPlan) {
     let (mut world, mut dice) = (world(RELEASE_0_3_LEVEL), Dice(seed));
     live(&mut world, &mut dice, 40);
-    let plan =
-        plan(&world, dice.pick(&[ImageFilter::typed("pr-*"), ImageFilter::typed("*"), ImageFilter::Untagged]), None);
+    let plan = plan(
+        &world,
+        dice.pick(&[ImageFilter::typed("pr-*"), ImageFilter::typed("*"), ImageFilter::Untagged]),
+        Some(world.now.after(1)),
+    );
     (world, plan)
 }
 
@@ -89,7 +93,8 @@ fn what_is_run_protected_or_pushed_after_the_preview_stays() {
         ["pr-run", "pr-named stable", "pr-kept", "pr-pushed", "pr-gone", "pr-shared v1", ""].map(|tags| {
             world.push_image("a", format!("{tags}.").as_bytes(), &tags.split_whitespace().collect::<Vec<_>>())
         });
-    let plans = [ImageFilter::typed("pr-*"), ImageFilter::Untagged].map(|filter| plan(&world, filter, None));
+    let plans = [ImageFilter::typed("pr-*"), ImageFilter::Untagged]
+        .map(|filter| plan(&world, filter, Some(world.now.after(1))));
     assert_eq!(plans.each_ref().map(|plan| (plan.selected.len(), plan.images)), [(6, 4), (1, 1)]);
 
     let used = [UsedImage::Digest(run), UsedImage::Tag { repository: name("a"), tag: tag("stable") }];
@@ -128,4 +133,26 @@ fn an_image_stays_while_an_image_runs_that_a_tag_attaches_to_it() {
     run_images(&mut world, [UsedImage::Digest(converted)]);
     let plan = plan(&world, ImageFilter::typed("pr-*"), None);
     assert_eq!((plan.selected.len(), plan.spared_count), (0, 1));
+}
+
+#[test]
+fn an_untagged_image_is_pruned_a_grace_period_after_the_last_push_of_it_or_its_platform() {
+    let mut world = world(DRAFT_LEVEL);
+    let platform = manifest("a", b"platform", &[], &[], &[]);
+    let index = manifest("a", b"index", &[], &[(platform.digest, platform.bytes.len())], &[]);
+    world.ok(put(platform.clone()));
+    world.ok(put(index));
+    let counts = |world: &World, before| {
+        let plan = plan(world, ImageFilter::Untagged, before);
+        (plan.selected.len(), plan.recent)
+    };
+
+    world.later(23 * HOUR);
+    assert_eq!(counts(&world, None), (0, 1));
+    assert_eq!(counts(&world, Some(world.now)), (1, 0));
+    world.later(HOUR);
+    assert_eq!(counts(&world, None), (1, 0));
+
+    world.ok(put(platform));
+    assert_eq!(counts(&world, None), (0, 1));
 }

@@ -59,6 +59,7 @@ impl Handler for PreviewSelection {
             freed_bytes: plan.freed_bytes,
             spared_count: plan.spared_count,
             spared,
+            recent: plan.recent,
             remaining: plan.remaining,
             partial: plan.is_partial,
             undoable: plan.can_undo,
