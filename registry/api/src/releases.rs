@@ -8,7 +8,7 @@ use crate::images::{Changes, OverrideWriteOnce, TagMoveBody, TagMoves};
 use roadstead_config::input::document::{Definition, InKubernetes, not_null};
 
 endpoints! {
-    /// Points tags at images, all at one position of the log or none. A release that is in place already succeeds without a change,
+    /// Points tags at images, all at one position of the log or none. A release that is in place already only brings new attachments,
     /// whatever its conditions are, so a client can repeat it.
     Release { write_once: OverrideWriteOnce } = POST "releases" (ReleaseBody) -> Changes,
         name "api_release", needs Index, 409 "A condition has failed, and no tag was moved";

@@ -179,6 +179,8 @@ impl From<Refusal> for ApiError {
             Refusal::ChangeFailed { skipped } => {
                 new(StatusCode::CONFLICT, Code::Denied, &refusal).detail(json!({ "image": skipped.name() }))
             }
+            Refusal::AttachmentsDiffer { repository, tag, .. } => new(StatusCode::CONFLICT, Code::Denied, &refusal)
+                .detail(json!({ "image": format!("{repository}:{tag}") })),
             Refusal::LevelNotInForce { .. } => new(StatusCode::NOT_IMPLEMENTED, Code::Unsupported, &refusal),
             Refusal::ConditionFailed { current } => {
                 let text = current.map_or_else(

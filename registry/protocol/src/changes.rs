@@ -81,6 +81,12 @@ pub struct CheckPromotion {
     pub promote: Promote,
 }
 
+/// Whether a promotion would still bring something, such as a new signature, to a repository that has its image already.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LacksAttachments {
+    pub mount: MountManifest,
+}
+
 /// Deletes an image with its tags, the manifests that only it lists, and its attachments, or everything in a repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteImages {

@@ -9,6 +9,7 @@ use crate::changes::Skipped;
 use crate::gate::{Candidate, GateRefusal};
 use crate::mirror::MirrorManagedBy;
 use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::{PRELOAD_SUFFIX, RepositoryName};
 
 /// Why the state machine refused a command. A refusal is replicated like any other reply, and the command changes nothing.
@@ -136,6 +137,12 @@ pub enum Refusal {
     Replicated { replication: String },
     #[error("names that end in {PRELOAD_SUFFIX} are reserved for preloads; use another name")]
     NameReserved,
+    /// A promotion would leave behind what the source has under the tag of an attachment.
+    #[error(
+        "{repository}:{tag} lacks signatures or attachments of {from}, and cannot simply follow it; to replace it, also promote \
+         {from}:{tag} to {repository}:{tag}"
+    )]
+    AttachmentsDiffer { repository: RepositoryName, from: RepositoryName, tag: Tag },
     /// Not all of them, if there are many. The sender evaluates them, and sends the command again as [`crate::gate::Evaluated`].
     #[error("a gate guards this tag, and has not evaluated the image yet; try again")]
     NeedsDecisions { candidates: Vec<Candidate> },

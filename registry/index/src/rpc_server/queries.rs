@@ -90,6 +90,7 @@ queries! {
         changes::CheckUndo,
         changes::GetEventRange,
         changes::GetLatestEvent,
+        changes::LacksAttachments,
         changes::ListAttachedTags,
         changes::ListEvents,
         delegation::CheckDelegation,

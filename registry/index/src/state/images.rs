@@ -170,9 +170,7 @@ pub fn mount_except(
     }
     for manifest in &seen {
         for (tag, attached) in attached_tags(transaction, from, manifest)? {
-            // A tag that exists there may have signatures of its own.
-            if !is_excepted(&tag) && tags::get(transaction, repository, &tag)?.is_none() {
-                tags::set(transaction, entry, repository, &tag, &attached)?;
+            if !is_excepted(&tag) && super::attached_tags::carry(transaction, entry, mount, &tag, &attached)? {
                 changed.tags += 1;
             }
         }

@@ -8,6 +8,7 @@
 
 mod access;
 pub mod any_query;
+mod attached_tags;
 pub mod backups;
 pub mod blobs;
 mod browse;

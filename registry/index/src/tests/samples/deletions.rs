@@ -2,7 +2,7 @@
 
 use super::check;
 use roadstead_protocol::changes::{DeleteImages, MoveTags, Undo};
-use roadstead_protocol::command::Command;
+use roadstead_protocol::command::{Command, Refusal, Reply};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
 #[test]
@@ -15,4 +15,14 @@ fn overrides_of_write_once_tags_of_all_released_versions_can_be_read() {
     ];
     check("commands-overriding", &commands);
     assert!(commands.iter().all(|command| command.reader_level() == DRAFT_LEVEL));
+}
+
+#[test]
+fn refusals_of_promotions_of_all_released_versions_can_be_read() {
+    let refusal = Refusal::AttachmentsDiffer {
+        repository: "prod/app".parse().unwrap(),
+        from: "build/app".parse().unwrap(),
+        tag: "sha256-e3a9.sig".parse().unwrap(),
+    };
+    check::<Reply>("reply-attachments-differ", &Err(refusal));
 }

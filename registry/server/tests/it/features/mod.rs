@@ -1,6 +1,7 @@
 //! Retention, webhooks, releases and notes, with the real program and its command line.
 
 mod artifacts;
+mod attached_tags;
 mod definitions;
 mod delegation;
 mod deletions;
