@@ -140,8 +140,8 @@ spec:
                 type: array
               writeOnce:
                 description: >-
-                  Tags that, once they exist, only callers with the role `admin` on the
-                  repository can move or delete.
+                  Tags that cannot be moved or deleted once they exist. Only the role `admin` on
+                  the repository can override that, in each request.
                 items:
                   description: "Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them."
                   properties:
