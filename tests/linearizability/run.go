@@ -129,6 +129,8 @@ func (r *Run) cluster(settings ...string) (*Cluster, error) {
 // begin creates and starts a new, empty cluster.
 func (r *Run) begin(settings ...string) (*Cluster, error) {
 	r.clusters++
+	// By default, each request would first ask the index for an administrator, and that read could hide a stale one.
+	settings = append([]string{"access.anonymous=delete"}, settings...)
 	directory := filepath.Join(r.scratch, fmt.Sprintf("cluster-%d", r.clusters))
 	if err := os.MkdirAll(directory, 0o755); err != nil {
 		return nil, err

@@ -169,22 +169,19 @@ fn requested_host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
     authority.or_else(|| headers.get(HOST).map(|host| host.to_str().unwrap_or("?"))).filter(|host| !host.is_empty())
 }
 
-/// Whether a request names only hosts that can only mean this registry: loopback names, and those in `server.public_url`.
+/// Whether a request names only loopback hosts, which can only mean this registry.
 ///
 /// A proxy on this machine may replace `Host` by a loopback name. Then its other headers tell that clients of other machines come here. They
 /// never make an unknown host known: a page in a browser can set them, but it cannot set `Host`.
-pub fn is_known_host(uri: &Uri, headers: &HeaderMap, public: &[String]) -> bool {
-    let is_public =
-        |host: &Host| public.iter().filter_map(|url| Origin::parse(url)).any(|url| url.host.name == host.name);
-    let is_known = |named: &str| Host::parse(named).is_some_and(|host| host.is_loopback() || is_public(&host));
+pub fn is_known_host(uri: &Uri, headers: &HeaderMap) -> bool {
+    let is_known = |named: &str| Host::parse(named).is_some_and(|host| host.is_loopback());
     let forwarded_host = first(headers, &FORWARDED_HOST).or_else(|| forwarded(headers, "host"));
     let client = first(headers, &FORWARDED_FOR).or_else(|| forwarded(headers, "for"));
     let is_here =
         |client: &str| client.parse::<IpAddr>().map_or_else(|_| is_known(client), |address| address.is_loopback());
     requested_host(uri, headers).is_none_or(is_known)
         && forwarded_host.as_deref().is_none_or(is_known)
-        // Without a host of the client, `server.public_url` says that others may come through a proxy.
-        && (forwarded_host.is_some() || !public.is_empty() || client.as_deref().is_none_or(is_here))
+        && client.as_deref().is_none_or(is_here)
 }
 
 /// The origin that the client used.

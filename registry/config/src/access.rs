@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 #[serde(default, deny_unknown_fields)]
 pub struct Access {
     /// What clients may do without logging in: `nothing`, `pull`, `push` or `delete`. Each includes those before it.
-    /// [Policies](../how-to/users-and-access.md) grant more to accounts. The default is `delete` on a loopback address; on any other
-    /// address the key is required.
+    /// [Policies](../how-to/users-and-access.md) grant more to accounts. Without this key, they may do everything until the
+    /// first administrator is created, and nothing from then on. The key is required on an address other than loopback, and with
+    /// `server.public_url`.
     pub anonymous: Option<AnonymousAccess>,
     /// The index stores the private keys that sign bearer tokens, and the secrets of webhooks. These keys encrypt them. Each is 32 random
     /// bytes in base64, as from `openssl rand -base64 32`. All processes need the same keys; index nodes only for webhooks. The first key
@@ -25,13 +26,6 @@ pub struct Access {
     /// there](../how-to/login-with-openid.md#let-people-log-in-to-the-web-ui). For the issuer `corp`, the file `corp.id` has the client ID,
     /// and `corp.secret` the client secret. Read at each login.
     pub login_clients: Option<PathBuf>,
-}
-
-impl Access {
-    /// What clients may do without logging in. The default is everything: `config::check` allows it on loopback only.
-    pub fn anonymous_access(&self) -> AnonymousAccess {
-        self.anonymous.unwrap_or(AnonymousAccess::Delete)
-    }
 }
 
 /// Keys of 32 random bytes, in base64.

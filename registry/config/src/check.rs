@@ -33,6 +33,11 @@ pub fn check(config: &Config) -> Vec<String> {
          \"delete\" (each includes those before it), or listen on 127.0.0.1",
     );
     rule(
+        !is_public && !server.public_url.is_empty() && config.access.anonymous.is_none(),
+        "server.public_url is set, so other machines may reach this registry, but access.anonymous is not set; set it to \"nothing\", \
+         \"pull\", \"push\" or \"delete\" (each includes those before it)",
+    );
+    rule(
         config.access.encryption_keys.decode().is_none(),
         "access.encryption_keys contains an invalid key; create one with `openssl rand -base64 32`",
     );

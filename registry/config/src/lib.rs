@@ -105,8 +105,8 @@ pub struct Server {
     #[serde(deserialize_with = "networks")]
     pub trusted_proxies: Vec<IpNet>,
     /// The URLs at which clients reach this registry, such as `https://registry.example.com`, without a path. The first is the main one.
-    /// Needed behind a proxy on the same machine if `access.anonymous` is not set, and if TLS ends at a load balancer that adds no headers;
-    /// see [behind a proxy](../how-to/behind-a-proxy.md). If set, `Location` headers are [absolute URLs](http-api.md#location).
+    /// Needed if TLS ends at a load balancer that adds no headers; see [behind a proxy](../how-to/behind-a-proxy.md). If set,
+    /// `access.anonymous` must be set too, and `Location` headers are [absolute URLs](http-api.md#location).
     #[serde(deserialize_with = "origins")]
     pub public_url: Vec<String>,
     /// Origins, such as `https://ui.example.com`, whose web pages may use this registry from a browser, with the permissions of their

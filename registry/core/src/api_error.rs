@@ -60,8 +60,8 @@ impl ApiError {
 
     /// The error for an anonymous request under an unknown host name that is allowed under a known one: `http::dns_rebinding`.
     pub fn unknown_host() -> Self {
-        let text = "this registry does not allow anonymous access under this host name; log in, or ask an administrator to add the \
-                    address that clients use to server.public_url";
+        let text = "this registry does not allow anonymous access under this host name; log in, or ask an administrator to set \
+                    access.anonymous, which server.public_url needs too";
         Self::new(StatusCode::MISDIRECTED_REQUEST, Code::Denied, text)
     }
 

@@ -64,7 +64,13 @@ impl RequestContext {
 
     /// Whether the caller has fewer permissions than anonymous callers usually have, because of the host name in the request.
     pub fn lacks_loopback_default(&self) -> bool {
-        self.caller.everyone != self.app.config.access.anonymous_access()
+        self.caller.everyone < self.app.auth.everyone.last_known()
+    }
+
+    /// The caller, for work that goes on long after the request began. The first administrator may have closed the registry since.
+    pub async fn current_caller(&self) -> Result<Caller, IndexError> {
+        let everyone = self.app.auth.everyone.current(&self.app.index).await?;
+        Ok(Caller { everyone: everyone.min(self.caller.everyone), ..self.caller.clone() })
     }
 
     /// The caller's subject, for the history of tags and the audit log. `None` means anonymous.
@@ -176,7 +182,7 @@ impl RequestContext {
         let command = if level < feature_level::ACCESS_LEVEL {
             command
         } else {
-            let mut caller = self.caller.clone();
+            let mut caller = self.current_caller().await?;
             // Members of an older version would ignore this field and decide differently from the others.
             if level < feature_level::ISSUERS_LEVEL {
                 caller.grants.clear();

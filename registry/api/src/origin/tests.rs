@@ -113,11 +113,10 @@ fn public_url_supplies_the_scheme_of_its_host_and_what_a_trusted_proxy_omits() {
 }
 
 #[test]
-fn only_loopback_names_and_public_ones_mean_this_registry() {
-    let public = ["https://registry.example.com:8443".to_owned(), "nonsense".to_owned()];
+fn only_loopback_names_mean_this_registry() {
     let is_ours = |text: &str| {
         let (uri, headers) = request(text);
-        is_known_host(&uri, &headers, &public)
+        is_known_host(&uri, &headers)
     };
     for host in [
         "localhost",
@@ -130,8 +129,6 @@ fn only_loopback_names_and_public_ones_mean_this_registry() {
         "[::1]",
         "[0:0:0:0:0:0:0:1]",
         "[::ffff:127.0.0.1]:5000",
-        "registry.example.com",
-        "Registry.example.com.:5000",
     ] {
         assert!(is_ours(&format!("host: {host}")) && is_ours(&format!(":authority: {host}")), "{host}");
     }
@@ -160,14 +157,14 @@ fn only_loopback_names_and_public_ones_mean_this_registry() {
     // A proxy that does not pass `Host` on.
     assert!(!is_ours("host: 127.0.0.1:5000\nx-forwarded-host: evil.example"));
     assert!(!is_ours("host: 127.0.0.1:5000\nforwarded: for=192.0.2.1;host=evil.example"));
-    assert!(is_ours("host: 127.0.0.1:5000\nx-forwarded-host: registry.example.com\nx-forwarded-for: 192.0.2.1"));
+    assert!(!is_ours("host: 127.0.0.1:5000\nx-forwarded-host: localhost\nx-forwarded-for: 192.0.2.1"));
 }
 
 #[test]
-fn without_a_public_address_clients_of_other_machines_have_no_loopback_default() {
+fn clients_of_other_machines_have_no_loopback_default() {
     let is_ours = |text: &str| {
         let (uri, headers) = request(text);
-        is_known_host(&uri, &headers, &[])
+        is_known_host(&uri, &headers)
     };
     for (client, is_here) in [("192.0.2.1", false), ("2001:db8::1", false), ("127.0.0.1", true), ("::1", true)] {
         assert_eq!(is_ours(&format!("host: localhost:5000\nx-forwarded-for: {client}")), is_here, "{client}");

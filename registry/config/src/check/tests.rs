@@ -21,6 +21,7 @@ fn each_rule_says_what_to_change() {
     for (set, named) in [
         (&["server.listen=0.0.0.0:5000"][..], "access.anonymous"),
         (&["server.listen=[::]:5000"], "access.anonymous"),
+        (&["server.public_url=https://registry.example.com"], "access.anonymous"),
         (&["server.listen=192.0.2.1:5000"], "access.anonymous"),
         (&["server.admin_listen=127.0.0.1:5000"], "server.admin_listen"),
         (&["server.data="], "server.data"),
@@ -129,7 +130,8 @@ fn all_violated_rules_are_reported_together() {
 #[test]
 fn public_urls_are_normalized() {
     let set = "server.public_url=https://Registry.Example.com:443/, http://localhost:5000";
-    let config = load(&Sources { set: vec![set.into()], ..Sources::default() }).unwrap();
+    let config =
+        load(&Sources { set: vec![set.into(), "access.anonymous=pull".into()], ..Sources::default() }).unwrap();
     assert_eq!(config.server.public_url, ["https://registry.example.com", "http://localhost:5000"]);
     assert_eq!(check(&config), Vec::<String>::new());
 }

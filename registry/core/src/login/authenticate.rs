@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use super::bearer_token::{self, Claims};
+use super::everyone::Everyone;
 use super::external_token::{ExternalError, IssuerTokenVerifier, VerifiedCaller, is_external};
 use super::kubernetes::{KubernetesError, KubernetesReviewer};
 use super::ldap::{LdapClient, LdapError};
@@ -128,6 +129,7 @@ impl Login<'_> {
 
 /// Checks credentials.
 pub struct Authenticator {
+    pub everyone: Everyone,
     /// The HMAC key of cache keys: a dump of the caches is useless without it.
     secret: [u8; 32],
     /// Accepted passwords, with the version of the account's password.
@@ -161,6 +163,7 @@ impl fmt::Debug for Authenticator {
 impl Authenticator {
     pub fn new(access: &roadstead_config::Access) -> anyhow::Result<Self> {
         Ok(Self {
+            everyone: Everyone::new(access),
             secret: roadstead_types::random::bytes().context("could not get random numbers")?,
             passwords: Cache::new(MAX_CACHED_CREDENTIALS),
             wrong: Cache::builder()

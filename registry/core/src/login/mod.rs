@@ -3,6 +3,7 @@
 
 pub mod authenticate;
 pub mod bearer_token;
+pub mod everyone;
 pub mod external_token;
 pub mod kubernetes;
 pub mod ldap;

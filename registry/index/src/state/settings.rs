@@ -172,6 +172,9 @@ pub fn raise_level(
         super::statistics::begin(transaction, entry.time);
         super::replications::record_restore(transaction)?;
     }
+    if entry.level < feature_level::DRAFT_LEVEL && raise.level >= feature_level::DRAFT_LEVEL {
+        super::access::accounts::record_temporary_administrator(transaction, entry)?;
+    }
     Ok(Outcome::Done)
 }
 

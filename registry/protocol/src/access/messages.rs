@@ -428,4 +428,14 @@ pub struct FirstAdministratorStatus {
     pub administrators: u64,
     /// When the token for the first administrator expires, if there is one.
     pub offered_until: Option<Time>,
+    /// Whether the only administrators so far were ones that expire or are disabled, even if they are gone.
+    #[serde(default)]
+    pub had_temporary: bool,
+}
+
+impl FirstAdministratorStatus {
+    /// Whether the registry has or had an administrator of any kind.
+    pub const fn was_created(&self) -> bool {
+        self.administrators > 0 || self.had_temporary
+    }
 }

@@ -12,8 +12,9 @@ use super::operation::Operation;
 use super::{ApiContext, ApiResult, RequestOrigin};
 use roadstead_api::call;
 use roadstead_api::status::GetStatus;
-use roadstead_config::AnonymousAccess;
+use roadstead_config::{AnonymousAccess, Role};
 use roadstead_core::api_error::{ApiError, bad_request, error_json};
+use roadstead_core::login::everyone::Everyone;
 use roadstead_index::Index;
 use roadstead_index::archive::admin_rpc::BackupRpcHandler;
 use roadstead_protocol::rpc::Caller;
@@ -27,7 +28,7 @@ use roadstead_store::Store;
 pub struct AdminRpcServer {
     pub index: Index,
     pub store: Arc<dyn Store>,
-    pub everyone: AnonymousAccess,
+    pub everyone: Everyone,
     pub config: roadstead_config::Config,
     pub backups: BackupRpcHandler,
 }
@@ -62,11 +63,16 @@ impl AdminRpcServer {
     async fn run(&self, call: &ApiCall) -> ApiResult<(StatusCode, Vec<u8>)> {
         let method = call.method.parse().map_err(|_| bad_request("the HTTP method is invalid"))?;
         let operation = Operation::parse(&method, &call.path, call.query.as_deref()).map_err(ApiError::from)?;
+        let everyone = match self.config.server.role {
+            // The configuration of an index node need not be that of the processes that serve clients.
+            Role::Index => self.config.access.anonymous.unwrap_or(AnonymousAccess::Nothing),
+            Role::All | Role::Registry => self.everyone.current(&self.index).await?,
+        };
         let context = ApiContext {
             index: &self.index,
             store: &self.store,
             by: RequestOrigin::HostAdministrator,
-            everyone: self.everyone,
+            everyone,
             config: &self.config,
             area: None,
             reach: None,

@@ -54,7 +54,7 @@ pub struct ApiContext<'a> {
     pub index: &'a Index,
     pub store: &'a Arc<dyn Store>,
     pub by: RequestOrigin<'a>,
-    /// The permissions that the configuration grants to everyone, for explanations and warnings.
+    /// The permissions of everyone when the request began, for explanations and warnings.
     pub everyone: AnonymousAccess,
     pub config: &'a roadstead_config::Config,
     /// The repositories that the caller administers, if it is no administrator of the registry. Answers have nothing about others.
@@ -72,7 +72,7 @@ impl<'d> ApiContext<'d> {
             index: &request.app.index,
             store: &request.app.store,
             by: RequestOrigin::Client(request),
-            everyone: request.app.config.access.anonymous_access(),
+            everyone: request.app.auth.everyone.last_known(),
             config: &request.app.config,
             area: None,
             reach: None,

@@ -1,9 +1,9 @@
-//! Notices a registry that looks private and is not: it has an administrator, but still the default of `access.anonymous`.
+//! Whether a registry has an administrator, and how to tell that this has closed it.
 
 use super::{AccountPages, ApiContext, RequestOrigin};
-use roadstead_config::Role;
+use roadstead_config::{AnonymousAccess, Role};
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::access::messages::{GetFirstAdministratorStatus, is_usable};
+use roadstead_protocol::access::messages::is_usable;
 
 pub const CLOSING_SETTING: &str = "--set access.anonymous=nothing";
 
@@ -13,25 +13,11 @@ impl ApiContext<'_> {
         matches!(self.by, RequestOrigin::Client(_)) || self.config.server.role == Role::All
     }
 
-    /// Whether there is an administrator, although anonymous clients may do everything and nobody has configured that.
-    pub async fn looks_private(&self) -> bool {
-        if self.config.access.anonymous.is_some() || !self.serves_clients() {
-            return false;
-        }
-        // The counter is cheap, but lacks administrators whose accounts expire.
-        match self.index.query(GetFirstAdministratorStatus).await {
-            Ok(status) => status.administrators > 0 || has_administrator(self.index).await.unwrap_or(false),
-            Err(_) => false,
-        }
-    }
-
-    /// The warning for the answer about an account.
-    pub(crate) async fn open_warning(&self) -> Option<String> {
-        self.looks_private().await.then(|| {
-            format!(
-                "clients without a login can still pull, push and delete everything; to close the registry, start it with `{CLOSING_SETTING}`"
-            )
-        })
+    /// The warning for the answer that has created the first administrator, if the registry was open by default before.
+    pub(crate) fn closed_warning(&self) -> Option<String> {
+        let text = "from now on, clients must log in; to let them pull without a login, start the registry with \
+                    `--set access.anonymous=pull`";
+        (self.config.access.anonymous.is_none() && self.everyone != AnonymousAccess::Nothing).then(|| text.to_owned())
     }
 }
 

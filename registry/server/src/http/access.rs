@@ -5,15 +5,15 @@
 
 use std::sync::atomic::Ordering;
 
-use http::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
-use http::{HeaderMap, StatusCode};
+use http::header::{AUTHORIZATION, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
+use http::{HeaderMap, StatusCode, Uri};
 
 use super::RequestSource;
 use super::action::Action;
 use super::dns_rebinding;
 use super::permission::{RequiredPermission, required_permission};
 use crate::web::{FETCH_SITE, session_cookie};
-use roadstead_api::origin::Origin;
+use roadstead_api::origin::{Host, Origin};
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, forbidden};
 use roadstead_core::app::App;
@@ -49,7 +49,7 @@ pub async fn identify(
     source: &RequestSource,
 ) -> Result<Authentication, AuthError> {
     let connection = &source.connection;
-    let everyone = app.config.access.anonymous_access();
+    let everyone = app.auth.everyone.current(&app.index).await?;
     let mut identified = app.auth.authenticate(&app.index, credentials, everyone, connection.peer.ip()).await?;
     // Credentials in the request take precedence over the client certificate.
     let certificate = connection.certificate.as_ref().filter(|_| matches!(credentials, Credentials::None));
@@ -134,13 +134,23 @@ const fn is_entry(action: &Action) -> bool {
 }
 
 /// Rejects requests that change something and that a browser sends for a page of another site, because browsers add
-/// stored credentials (W3C Fetch Metadata). Pages from `server.cors_origins` do not come here.
-pub fn reject_cross_site(action: &Action, headers: &HeaderMap) -> Result<(), ApiError> {
-    let is_cross_site = headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site" || site == "same-site");
+/// stored credentials (W3C Fetch Metadata). Old browsers, and all over plain HTTP, send only `Origin`. Pages from
+/// `server.cors_origins` do not come here.
+pub(super) fn reject_cross_site(action: &Action, headers: &HeaderMap, source: &RequestSource) -> Result<(), ApiError> {
+    let is_cross_site =
+        headers.get(FETCH_SITE).map_or(source.has_foreign_origin, |site| site == "cross-site" || site == "same-site");
     if !is_cross_site || action.is_read() {
         return Ok(());
     }
     Err(forbidden("pages of other sites may not change anything in this registry"))
+}
+
+/// Whether the `Origin` header names neither the host of the request nor that of `own`, the origin that the client used in front of
+/// a proxy. The scheme does not count: a proxy that ends TLS may not tell it.
+pub(super) fn has_foreign_origin(uri: &Uri, headers: &HeaderMap, own: impl FnOnce() -> Origin) -> bool {
+    let Some(named) = headers.get(ORIGIN) else { return false };
+    let Some(named) = named.to_str().ok().and_then(Origin::parse) else { return true };
+    Host::of_request(uri, headers).as_ref() != Some(named.host()) && named.host() != own().host()
 }
 
 /// Logs why a caller with a valid token of an issuer is rejected: the account does not exist, is disabled or has

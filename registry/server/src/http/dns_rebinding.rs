@@ -1,8 +1,8 @@
 //! Protects a registry on loopback against DNS rebinding. Pure.
 //!
-//! Without `access.anonymous`, a registry on loopback lets everyone do everything, because only this host can reach it.
-//! But so can a page in a browser on this host: its site points its own DNS name to 127.0.0.1, and the page then sends
-//! requests as if the registry were that site. Only the `Host` header shows the difference.
+//! Without `access.anonymous`, a registry on loopback lets everyone do everything until it has an administrator, because
+//! only this host can reach it. But so can a page in a browser on this host: its site points its own DNS name to 127.0.0.1,
+//! and the page then sends requests as if the registry were that site. Only the `Host` header shows the difference.
 
 /// Whether the loopback default does not apply to a request. What only that default allows then gets status 421.
 ///
@@ -18,7 +18,7 @@ mod tests {
 
     #[test]
     fn another_host_name_disables_only_the_loopback_default() {
-        // The caller is identified, `access.anonymous` is set, `Host` is a loopback name or one of `server.public_url`.
+        // The caller is identified, `access.anonymous` is set, `Host` is a loopback name.
         for (is_identified, is_set, is_ours, expected) in [
             (false, false, false, true),
             (false, false, true, false),

@@ -81,6 +81,8 @@ struct RequestSource {
     /// Whether the request names a host that can only mean this registry, or whether that does not matter: see
     /// [`dns_rebinding`].
     is_host_ours: bool,
+    /// The `Origin` header names another site.
+    has_foreign_origin: bool,
     /// The host in the target of the request, as HTTP/2 sends it.
     authority: Option<http::uri::Authority>,
     /// The method never changes anything.
@@ -149,14 +151,14 @@ where
         frame
     });
     let (body, unread) = UnreadBody::split(RequestBody::new(body.map_err(Into::into)), &headers);
-    let is_host_ours = app.config.access.anonymous.is_some()
-        || target.has_mirror_host
-        || origin::is_known_host(&parts.uri, &headers, &server.public_url);
+    let is_host_ours =
+        app.config.access.anonymous.is_some() || target.has_mirror_host || origin::is_known_host(&parts.uri, &headers);
     let is_https = headers.contains_key(COOKIE) && client_origin().is_https();
     let disconnected = parts.extensions.get().cloned();
     let source = RequestSource {
         connection,
         is_host_ours,
+        has_foreign_origin: access::has_foreign_origin(&parts.uri, &headers, client_origin),
         authority: parts.uri.authority().cloned(),
         is_safe: parts.method.is_safe(),
         is_https,
@@ -281,7 +283,7 @@ async fn answer(
 ) -> HandlerResult {
     let app = &services.app;
     if !is_page_allowed {
-        access::reject_cross_site(action, headers)?;
+        access::reject_cross_site(action, headers, source)?;
     }
     let mut credentials = parse_credentials(headers)?;
     if let (Credentials::None, Some(session)) = (&credentials, access::session_of(action, headers, source)) {

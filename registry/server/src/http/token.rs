@@ -165,7 +165,7 @@ pub async fn issue(
         return Err(forbidden("the token of a scan cannot be renewed"));
     }
     let is_nothing = !request.scopes.is_empty() && access.iter().all(TokenScope::is_catalog);
-    if is_nothing && authentication.caller.everyone != app.config.access.anonymous_access() {
+    if is_nothing && authentication.caller.everyone < app.auth.everyone.last_known() {
         return Err(ApiError::unknown_host());
     }
     let key = match app.auth.signing_key(&app.index).await {

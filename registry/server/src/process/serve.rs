@@ -21,11 +21,12 @@ use super::readiness::endpoints::AdminHandler;
 use crate::api::calls::AdminRpcServer;
 use roadstead_client::{ConfigArgs, Failure};
 use roadstead_config::warnings::warnings;
-use roadstead_config::{AnonymousAccess, Config, Role, telemetry};
+use roadstead_config::{Config, Role, telemetry};
 use roadstead_core::listener::ConnectionLimits;
 use roadstead_core::listener::accept::{self, ListenerService};
 use roadstead_core::listener::drain::{Drain, Signals};
 use roadstead_core::listener::metrics::ServerMetrics;
+use roadstead_core::login::everyone::Everyone;
 use roadstead_index::Index;
 use roadstead_index::archive::admin_rpc::BackupRpcHandler;
 use roadstead_index::archive::backups::Backups;
@@ -138,8 +139,9 @@ impl Process {
 }
 
 /// The handler of the calls of administrators on the host or in the cluster.
-fn admin_rpc(index: Index, store: Arc<dyn Store>, config: &Config, everyone: AnonymousAccess) -> Arc<AdminRpcServer> {
+fn admin_rpc(index: Index, store: Arc<dyn Store>, config: &Config) -> Arc<AdminRpcServer> {
     let backups = BackupRpcHandler(Backups::new(index.clone(), Arc::clone(&store)));
+    let everyone = Everyone::new(&config.access);
     Arc::new(AdminRpcServer { index, store, everyone, config: config.clone(), backups })
 }
 

@@ -10,7 +10,6 @@ use super::cookies::{NOTICE_COOKIE, THEME_COOKIE, cookie, set_cookie};
 use super::forms::own_path;
 use super::texts::{Language, fill};
 use super::{PageContext, PageError, assets};
-use crate::api::open_registry::CLOSING_SETTING;
 use roadstead_api::origin::Origin;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
@@ -34,8 +33,6 @@ pub struct Frame {
     /// Whether the reader administers some repositories, or all and the registry.
     pub is_repository_admin: bool,
     pub is_administrator: bool,
-    /// The setting that closes a registry that only looks private.
-    pub closing_setting: Option<&'static str>,
     pub version: &'static str,
     /// The text in the search field.
     pub search: String,
@@ -162,7 +159,6 @@ impl Frame {
                 .map(|subject| subject.strip_prefix("user:").unwrap_or(subject).to_owned()),
             is_repository_admin: context.repository_admin.is_any(),
             is_administrator: context.repository_admin.is_administrator,
-            closing_setting: context.looks_private.then_some(CLOSING_SETTING),
             version: &VERSION,
             search: String::new(),
             notice: cookie(headers, NOTICE_COOKIE).and_then(|value| Notice::parse(value, language)),

@@ -112,7 +112,7 @@ async fn log_in(context: PageExtension, Form(form): Form<LoginForm>) -> PageResu
 pub async fn check_password(context: &PageContext, name: &str, password: String) -> Result<Caller, AuthError> {
     let app = &context.request.app;
     let credentials = Credentials::Basic { name: name.to_owned(), secret: password };
-    let everyone = app.config.access.anonymous_access();
+    let everyone = app.auth.everyone.last_known();
     let authenticate = || app.auth.authenticate(&app.index, &credentials, everyone, context.request.client_address());
     let mut found = authenticate().await?;
     // A cached result can be from before the password was changed, also to the same one.

@@ -101,8 +101,6 @@ pub(crate) struct PageContext {
     pub(crate) page: OpenedPage,
     /// What the reader administers.
     pub(crate) repository_admin: RepositoryAdmin,
-    /// See [`ApiContext::looks_private`].
-    looks_private: bool,
 }
 
 impl PageContext {
@@ -238,14 +236,11 @@ pub async fn respond(
     body: RequestBody,
 ) -> Result<Response<Bytes>, ApiError> {
     let repository_admin = repository_admin(context).await?;
-    let looks_private =
-        !request.is_asset() && !context.lacks_loopback_default() && ApiContext::of(context).looks_private().await;
     let page_context = Arc::new(PageContext {
         request: context.fork(),
         headers: Arc::clone(headers),
         page: request.clone(),
         repository_admin,
-        looks_private,
     });
     let checked = if !request.method.is_safe() {
         check_same_origin(request.uri.authority(), headers)

@@ -58,6 +58,7 @@ impl<'a> Cluster<'a> {
         let mut up = Command::new(self.script);
         up.args(["up", "--nodes", &NODES.to_string(), "--registries", &registries.to_string(), "--dir"])
             .arg(&self.directory);
+        up.args(["--set", "access.anonymous=delete"]);
         up.args(settings.iter().flat_map(|setting| ["--set", setting]));
         up.args(["--set", "log.filter=error"]).env("BINARY", &self.roadstead).stdin(Stdio::null());
         // The processes of the cluster inherit its output, so a pipe would never close.

@@ -42,7 +42,7 @@ pub fn roadstead_settings(certificate: Option<&Certificate>, bucket: Option<&S3>
 pub fn command(start: &StartOptions) -> Result<Command> {
     let mut command = Command::new(&start.program);
     command.arg("serve").arg("--data").arg(&start.data).args(["--listen", &format!("127.0.0.1:{}", start.port)]);
-    command.args(["--admin-listen", "127.0.0.1:0", "--set", "log.filter=error"]);
+    command.args(["--admin-listen", "127.0.0.1:0", "--set", "log.filter=error", "--set", "access.anonymous=delete"]);
     for setting in roadstead_settings(start.settings.certificate.as_ref(), start.s3.as_ref()) {
         command.args(["--set", &setting]);
     }

@@ -5,15 +5,16 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::super::{CommandError, Entry};
+use super::super::{CommandError, Entry, settings};
 use super::record_cache::RecordCache;
-use super::{invalid, is_account_name, limits, load_counters, save_counters, tokens};
-use crate::db::records::{Records, RecordsError, Table, Transaction, load};
+use super::{AccessCounters, invalid, is_account_name, limits, load_counters, save_counters, tokens};
+use crate::db::records::{Records, RecordsError, Table, Transaction, decode, go_on_if, load, try_scan_prefix};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccountExpiry, AccountKind, PutAccount, is_usable};
 use roadstead_protocol::access::policy::{Grant, MAX_DESCRIPTION_BYTES};
 use roadstead_protocol::access::secret::PasswordHash;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::time::Time;
 
 /// The most accounts, and the most grants of each.
@@ -75,6 +76,34 @@ pub fn get_cached(records: &dyn Records, name: &str) -> Result<Option<Arc<Accoun
     ACCOUNTS.load(records, name)
 }
 
+/// Whether the only administrators so far were ones that expire or are disabled. At a feature level that does not record this, the
+/// accounts that exist tell it.
+pub fn had_temporary_administrator(records: &dyn Records, level: u32) -> Result<bool, RecordsError> {
+    let access = load_counters(records)?;
+    if access.administrators > 0 || access.accounts == 0 || level >= DRAFT_LEVEL {
+        return Ok(access.had_temporary_administrator);
+    }
+
+    let mut is_found = false;
+    try_scan_prefix(records, Table::Accounts, &[], false, |_, value| {
+        is_found = decode::<Account>(Table::Accounts, value)?.is_administrator;
+        Ok(go_on_if(!is_found))
+    })?;
+    Ok(is_found)
+}
+
+/// Records the temporary administrators that exist when `entry` raises the feature level.
+pub fn record_temporary_administrator(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+) -> Result<(), RecordsError> {
+    if had_temporary_administrator(transaction, entry.level)? {
+        let access = AccessCounters { had_temporary_administrator: true, ..load_counters(transaction)? };
+        save_counters(transaction, &access);
+    }
+    Ok(())
+}
+
 /// Creates, replaces or deletes an account and updates the counters. Refused if it would remove the last administrator.
 fn replace(
     transaction: &mut Transaction<'_>,
@@ -95,6 +124,9 @@ fn replace(
     }
     if administrators > 0 {
         access.first = None;
+    }
+    if administrators == 0 && after.is_some_and(|account| account.is_administrator) {
+        access.had_temporary_administrator |= settings::level(transaction)? >= DRAFT_LEVEL;
     }
     access.administrators = administrators;
     save_counters(transaction, &access);

@@ -60,6 +60,10 @@ pub struct AccessCounters {
     /// The hash of the token that creates the first administrator, and when it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<(Bytes, Time)>,
+    /// An administrator that expires or is disabled has existed while `administrators` was 0. Unlike the last of those, it can be
+    /// deleted, and that must not open the registry again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_temporary_administrator: bool,
 }
 
 pub fn load_counters(records: &dyn Records) -> Result<AccessCounters, RecordsError> {

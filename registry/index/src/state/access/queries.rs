@@ -205,7 +205,21 @@ impl Query for GetFirstAdministratorStatus {
         Ok(FirstAdministratorStatus {
             administrators: access.administrators,
             offered_until: access.first.map(|(_, until)| until),
+            had_temporary: accounts::had_temporary_administrator(records, settings::level(records)?)?,
         })
+    }
+
+    /// Without a quorum, the last known answer is given, so that pulls by digest go on in a registry that is open by default.
+    fn can_be_final(&self) -> bool {
+        true
+    }
+
+    fn prefers_fresh(&self) -> bool {
+        true
+    }
+
+    fn is_final(&self, _answer: &Self::Answer) -> bool {
+        true
     }
 }
 

@@ -171,7 +171,7 @@ async fn shown_account(context: ApiContext<'_>, kind: AccountKind, name: &str) -
     let mut account = Account::from(find_account(context, kind, name).await?);
     add_authors(context, std::slice::from_mut(&mut account)).await?;
     if account.administrator {
-        account.warnings.extend(context.open_warning().await);
+        account.warnings.extend(context.closed_warning());
     }
     Ok(account)
 }

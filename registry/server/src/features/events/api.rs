@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin};
 use roadstead_api::events::{self as api, EventBody, EventQuery};
 use roadstead_core::api_error::{ApiError, Code};
 use roadstead_protocol::changes::{EventCursor, EventOrder, EventPage, GetEventRange, GetLatestEvent, ListEvents};
@@ -26,7 +26,11 @@ impl ApiContext<'_> {
     /// Lists the events that the caller can see.
     pub async fn events(&self, query: &EventQuery) -> Result<Events, ApiError> {
         let EventQuery { order, repositories, limit, with_security, .. } = query.clone();
-        let query = ListEvents { caller: self.caller(), order, repositories, limit, with_security };
+        let caller = match self.by {
+            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::Client(request) => Some(request.current_caller().await?),
+        };
+        let query = ListEvents { caller, order, repositories, limit, with_security };
         let page = self.index.query_allow_stale(query).await?;
         match page.answer.map_err(roadstead_core::request_context::denied)? {
             EventPage::Events { items, next, more } => {

@@ -38,7 +38,8 @@ const MIRRORS_STARTUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the startup message says about logins. An index that does not answer soon does not delay the start.
 async fn before_push(app: &App) -> BeforePush<'_> {
-    if app.config.access.anonymous_access() >= AnonymousAccess::Push {
+    let everyone = tokio::time::timeout(Duration::from_secs(1), app.auth.everyone.current(&app.index)).await;
+    if matches!(everyone, Ok(Ok(AnonymousAccess::Push | AnonymousAccess::Delete))) {
         return BeforePush::Nothing;
     }
     let lookup = tokio::time::timeout(Duration::from_secs(1), has_administrator(&app.index));
@@ -197,7 +198,7 @@ fn serve_administrators(
 ) -> anyhow::Result<Vec<JoinHandle<()>>> {
     let Some(local) = app.index.local() else { return Ok(Vec::new()) };
     let config = &app.config;
-    let handler = admin_rpc(app.index.clone(), Arc::clone(&app.store), config, config.access.anonymous_access());
+    let handler = admin_rpc(app.index.clone(), Arc::clone(&app.store), config);
     let mut tasks = Vec::new();
     if let Some(socket) = socket {
         socket.answers.set_admin_handler(handler.clone());

@@ -219,7 +219,6 @@ texts! {
     and_more: "And {} more.", "另有 {} 項。";
     lift_rule: "Lift", "解除";
     done_lifted: "The rule no longer denies this to {}.", "這項規則不再拒絕 {}。";
-    open_to_all: "This registry has an administrator, but clients without a login can still pull, push and delete everything. To close it, start it with this setting:", "這個登錄伺服器已有管理員，但未登入的用戶端仍可拉取、推送和刪除所有內容。若要禁止，請以這項設定啟動：";
     deleted_images: "Deleted tags and images", "已刪除的標籤和映像檔";
     nothing_deleted: "Nothing was deleted lately.", "最近沒有刪除任何項目。";
     until: "Until", "還原期限";

@@ -273,6 +273,26 @@ async fn a_page_of_another_site_changes_nothing() {
     request("POST", "/v2/team/app/blobs/uploads/", "same-origin").await.expect(202);
 }
 
+/// Old browsers, and all over plain HTTP, send no `Sec-Fetch-Site`.
+#[tokio::test]
+async fn a_foreign_origin_alone_changes_nothing() {
+    let team = Team::start().await;
+    let request = |method: &str, path: &str, origin: &str| {
+        team.bob.request(method, path).header("host", "registry.example:5000").header("origin", origin)
+    };
+    let upload = "/v2/team/app/blobs/uploads/";
+
+    for origin in ["http://evil.example", "http://registry.example:8080", "null"] {
+        request("POST", upload, origin).send().await.expect_error(403, "DENIED");
+        request("POST", "/api/v1/users/bob/tokens", origin).send().await.expect_error(403, "DENIED");
+        request("GET", "/v2/", origin).send().await.expect(200);
+    }
+
+    request("POST", upload, "http://registry.example:5000").send().await.expect(202);
+    let proxied = request("POST", upload, "https://front.example").header("x-forwarded-host", "front.example");
+    proxied.send().await.expect(202);
+}
+
 /// A page in a browser on the host of a registry that allows everything to local clients. The site's DNS name now
 /// resolves to 127.0.0.1, so its requests reach the registry.
 #[tokio::test]

@@ -7,6 +7,7 @@ mod client_urls;
 mod cluster;
 mod cors;
 mod credentials;
+mod first_administrator;
 mod hidden_repositories;
 mod input_files;
 mod known_vulnerabilities;

@@ -66,7 +66,7 @@ async fn the_api_and_the_pages_name_the_setting_instead_of_showing_nothing() {
     push(&registry).await;
     for path in ["/api/v1/repositories", "/api/v1/tags?repository=team%2Fapp", "/api/v1/events"] {
         let refused = get_with_host(&registry, "evil.example", path).await.expect_error(421, "DENIED");
-        assert!(String::from_utf8_lossy(&refused.body).contains("server.public_url"), "{path}");
+        assert!(String::from_utf8_lossy(&refused.body).contains("set access.anonymous"), "{path}");
         get_with_host(&registry, "localhost", path).await.expect(200);
     }
     let open = async |path: &str| {
@@ -90,14 +90,4 @@ async fn policies_and_access_anonymous_apply_under_every_host_name() {
     let set = registry(|config| config.access.anonymous = Some(AnonymousAccess::Push)).await;
     push(&set).await;
     get_with_host(&set, "other.example", "/v2/team/app/manifests/v1").await.expect(200);
-}
-
-#[tokio::test]
-async fn the_host_of_a_public_url_is_a_known_name() {
-    let url = "https://registry.example.com:8443".to_owned();
-    let registry = registry(|config| config.server.public_url = vec![url]).await;
-    for host in ["registry.example.com", "Registry.Example.COM.:1", "localhost:9", "[::1]"] {
-        get_with_host(&registry, host, "/v2/team/app/manifests/v1").await.expect_error(404, "NAME_UNKNOWN");
-    }
-    get_with_host(&registry, "example.com", "/v2/team/app/manifests/v1").await.expect_error(421, "DENIED");
 }

@@ -55,12 +55,3 @@ async fn there_is_no_question_for_a_script_with_yes_or_without_a_reason() {
         cli(&server, command, "").unwrap();
     }
 }
-
-#[tokio::test]
-async fn the_command_that_creates_an_administrator_says_if_the_registry_is_still_open() {
-    for (settings, is_open) in [(&[][..], true), (&["access.anonymous=pull"], false)] {
-        let server = start(settings).await;
-        let text = cli(&server, "user create root --administrator", "the password of root\n").unwrap();
-        assert_eq!(text.contains("--set access.anonymous=nothing"), is_open, "{text}");
-    }
-}

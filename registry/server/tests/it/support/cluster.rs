@@ -35,7 +35,8 @@ impl Cluster {
         let mut command = script("up", directory.path());
         command.env("BINARY", binary);
         command.args(["--nodes", &nodes.to_string(), "--registries", &registries.to_string()]);
-        for setting in settings {
+        // An administrator would close a registry that is open only by default. A later setting takes precedence.
+        for setting in ["access.anonymous=delete"].iter().chain(settings) {
             command.args(["--set", setting]);
         }
         let mut cluster = Self { directory, index: Vec::new(), registries: Vec::new(), urls: Vec::new() };

@@ -86,6 +86,7 @@ impl Registry {
         let directory = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         config.reclaim.undo_seconds = 0;
+        config.access.anonymous = Some(roadstead_config::AnonymousAccess::Delete);
         change(&mut config);
         let metrics = prometheus::Registry::new();
         let options = IndexOptions { directory: directory.path().join("index"), min_free_bytes: 0 };

@@ -27,6 +27,8 @@ pub struct Options {
     pub data: Option<PathBuf>,
     /// The binary. `None` means the one of this build.
     pub binary: Option<String>,
+    /// Leaves `access.anonymous` unset. Otherwise everyone may do everything, unless a setting or a variable says otherwise.
+    pub has_default_access: bool,
 }
 
 impl Options {
@@ -281,6 +283,9 @@ fn command(data: &Path, options: &Options) -> Command {
         (Some(mib), _) => on_a_volume(binary, data, mib),
     };
     command.arg("serve").args(["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"]).arg("--data").arg(data);
+    if !options.has_default_access {
+        command.env("ROADSTEAD_ACCESS_ANONYMOUS", "delete");
+    }
     for setting in &options.set {
         command.args(["--set", setting]);
     }

@@ -149,7 +149,7 @@ pub async fn access_rows(context: &PageContext, pattern: &Pattern) -> Result<Vec
         .filter(|account| account.disabled)
         .map(|account| format!("{}:{}", account.kind, account.name))
         .collect();
-    let everyone = match context.request.app.config.access.anonymous_access() {
+    let everyone = match context.api().everyone {
         AnonymousAccess::Nothing => None,
         AnonymousAccess::Pull => Some(Role::Pull),
         AnonymousAccess::Push => Some(Role::Push),
