@@ -144,7 +144,8 @@ pub struct SecurityBody {
     pub message: String,
     pub advisory: Option<String>,
     pub severity: Option<Severity>,
-    /// Some of the workloads that run the image, such as `main/shop/Deployment/cart`. Empty for anonymous callers.
+    /// Some of the workloads that run the image, such as `main/shop/Deployment/cart`. Empty unless the caller, or the author
+    /// of the webhook, can push to the repository.
     pub workloads: Vec<String>,
 }
 

@@ -97,6 +97,7 @@ pub struct ImageUseBody {
     pub reported: Option<String>,
     /// The image as the workloads name it or run it.
     pub image: String,
+    /// Empty unless the caller has logged in and can push to the repository.
     pub workloads: Vec<String>,
     /// The number of further workloads.
     #[serde(default)]
@@ -130,7 +131,7 @@ impl From<uses::FoundUse> for ImageUseBody {
 }
 
 impl ImageUseBody {
-    /// Only counts its workloads, for anonymous callers.
+    /// Only counts its workloads, for callers who cannot push to the repository.
     pub fn hide_workloads(&mut self) {
         self.more += std::mem::take(&mut self.workloads).len() as u64;
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::access::caller::Caller;
 use crate::access::pattern::matches_glob;
 use crate::browse::ImageSummary;
 use roadstead_types::digest::Digest;
@@ -148,6 +149,9 @@ pub struct PlanDeletion {
     /// untagged images must be older than the grace period.
     pub before: Option<Time>,
     pub keeps_images: bool,
+    /// Repositories that it cannot pull do not count for the freed bytes. `None` is an administrator on the host.
+    #[serde(default)]
+    pub caller: Option<Caller>,
     /// The time of the state stands still while nothing is written.
     pub now: Time,
 }

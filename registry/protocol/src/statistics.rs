@@ -121,9 +121,9 @@ pub struct SpacePage {
 /// The bytes of the layers and configurations of one or more repositories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Space {
-    /// What their deletion would free.
+    /// What no other repository needs that the caller can pull.
     pub own: u64,
-    /// What other repositories need too.
+    /// What other repositories need too that the caller can pull.
     pub shared: u64,
 }
 
@@ -137,9 +137,12 @@ impl Space {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetFreed {
     pub images: Vec<(RepositoryName, Reference)>,
+    /// Repositories that it cannot pull do not count. `None` is an administrator on the host.
+    #[serde(default)]
+    pub caller: Option<Caller>,
 }
 
-/// The size of the blobs that no manifest of any repository would need after a deletion.
+/// The size of the blobs that no manifest would need after a deletion, in the repositories that the caller can pull.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Freed {
     pub bytes: u64,

@@ -94,22 +94,29 @@ impl EventFilter<'_> {
     fn hides_names(&self) -> bool {
         self.query.caller.as_ref().is_some_and(|caller| caller.subject.is_none())
     }
-}
 
-fn view(cursor: EventCursor, event: events::Event, hides_names: bool) -> Event {
-    let before = event.before;
-    let change = match event.change {
-        Change::ManifestPushed { digest } => EventChange::ManifestPushed { digest },
-        Change::ManifestDeleted { digest } => EventChange::ManifestDeleted { digest },
-        Change::TagSet { tag, digest } => EventChange::TagSet { tag, digest, before },
-        Change::TagDeleted { tag } => EventChange::TagDeleted { tag, before },
-        Change::Security(mut event) => {
-            event.workloads.retain(|_| !hides_names);
-            EventChange::Security(event)
-        }
-    };
-    let who = event.who.filter(|_| !hides_names);
-    Event { cursor, time: event.time, who, repository: event.repository, change, cause: event.cause }
+    /// Of those, only callers who can push to a repository see the names of its workloads.
+    fn hides_workloads(&self, repository: &RepositoryName) -> bool {
+        self.hides_names() || self.caller.as_ref().is_some_and(|caller| caller.check(Verb::Push, repository).is_err())
+    }
+
+    fn view(&self, cursor: EventCursor, event: events::Event) -> Event {
+        let before = event.before;
+        let change = match event.change {
+            Change::ManifestPushed { digest } => EventChange::ManifestPushed { digest },
+            Change::ManifestDeleted { digest } => EventChange::ManifestDeleted { digest },
+            Change::TagSet { tag, digest } => EventChange::TagSet { tag, digest, before },
+            Change::TagDeleted { tag } => EventChange::TagDeleted { tag, before },
+            Change::Security(mut security) => {
+                if self.hides_workloads(&event.repository) {
+                    security.workloads.clear();
+                }
+                EventChange::Security(security)
+            }
+        };
+        let who = event.who.filter(|_| !self.hides_names());
+        Event { cursor, time: event.time, who, repository: event.repository, change, cause: event.cause }
+    }
 }
 
 /// Lists events in ascending order, after `after`.
@@ -140,7 +147,7 @@ fn list_after(
         if !filter.excludes(key) {
             let event = decode(Table::Events, value)?;
             if filter.is_wanted(&event) {
-                items.push(view(cursor, event, filter.hides_names()));
+                items.push(filter.view(cursor, event));
             }
         }
         seen = cursor;
@@ -173,7 +180,7 @@ fn list_before(
             scanned += 1;
             seen = Some(cursor);
             if filter.is_wanted(&event) {
-                items.push(view(cursor, event, filter.hides_names()));
+                items.push(filter.view(cursor, event));
             }
         }
         end = Some(position);

@@ -125,4 +125,7 @@ pub struct CheckDelegation {
 pub struct WebhookReaches {
     pub name: String,
     pub repository: RepositoryName,
+    /// Whether it may also name workloads, for which its author must be able to push there.
+    #[serde(default)]
+    pub with_workloads: bool,
 }

@@ -10,6 +10,7 @@ pub(crate) mod handler;
 pub(crate) mod open_registry;
 pub mod operation;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -29,10 +30,10 @@ use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialK
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::managed_area::{ManagedArea, RepositoryAdmin};
 use roadstead_protocol::access::messages::{
-    AccessChange, AccountKind, AccountView, GetRepositoryAdmin, ListAccounts, RequestedPermission,
+    AccessChange, AccountKind, AccountView, Allowed, GetRepositoryAdmin, ListAccounts, RequestedPermission,
 };
 use roadstead_protocol::access::pattern::Pattern;
-use roadstead_protocol::access::policy::Verb;
+use roadstead_protocol::access::policy::{Verb, Verbs};
 use roadstead_protocol::command::{Command, Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::query::GetStatus;
@@ -168,6 +169,21 @@ impl<'d> ApiContext<'d> {
     /// Only authenticated callers see the names of accounts.
     pub(crate) fn hides_names(&self) -> bool {
         matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())
+    }
+
+    /// The repositories among `names` whose workloads the caller can see by name: those to which its account can push.
+    pub(crate) async fn with_named_workloads(
+        &self,
+        names: BTreeSet<RepositoryName>,
+    ) -> Result<BTreeSet<RepositoryName>, IndexError> {
+        let RequestOrigin::Client(request) = self.by else { return Ok(names) };
+        if self.hides_names() || names.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+
+        let wanted = names.into_iter().map(|name| (name, Verbs::of([Verb::Push]))).collect();
+        let allowed = request.query_authorized(Allowed { caller: request.caller.clone(), wanted }).await?;
+        Ok(allowed.into_iter().filter(|(_, verbs)| verbs.has(Verb::Push)).map(|(name, _)| name).collect())
     }
 
     pub(crate) fn shown_name(&self, who: Option<String>) -> Option<String> {

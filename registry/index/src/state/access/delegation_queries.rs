@@ -15,7 +15,7 @@ use roadstead_protocol::access::delegation::{
 };
 use roadstead_protocol::access::messages::{AccountKind, AuthorizedAnswer};
 use roadstead_protocol::access::pattern::matches_any;
-use roadstead_protocol::access::policy::{Grant, Rule, Verbs};
+use roadstead_protocol::access::policy::{Grant, Rule, Verb, Verbs};
 use roadstead_protocol::resource::is_stored_name;
 use roadstead_protocol::webhook::ListWebhooks;
 
@@ -136,6 +136,7 @@ impl Query for WebhookReaches {
         let mut grants = delegation::stored_grants(records, &ObjectName { kind, name })?.unwrap_or_default();
         grants.retain(|grant| matches_any(std::slice::from_ref(&grant.repositories), repository));
         let verbs = grants.iter().map(|grant| grant.verbs).fold(Verbs::NONE, Verbs::union);
-        Ok(!verbs.is_empty() && guard::bounds::have(records, kind, &self.name, verbs, repository)?)
+        let needed = if self.with_workloads { verbs.union(Verbs::of([Verb::Push])) } else { verbs };
+        Ok(!verbs.is_empty() && guard::bounds::have(records, kind, &self.name, needed, repository)?)
     }
 }

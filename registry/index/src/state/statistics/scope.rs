@@ -38,8 +38,12 @@ impl ResolvedScope {
     }
 
     pub fn has(&self, name: &RepositoryName) -> bool {
-        (self.patterns.is_empty() || matches_any(&self.patterns, name.as_str()))
-            && self.caller.as_ref().is_none_or(|caller| caller.check(Verb::Pull, name).is_ok())
+        (self.patterns.is_empty() || matches_any(&self.patterns, name.as_str())) && self.is_visible(name)
+    }
+
+    /// Whether the caller can pull a repository, in the scope or outside of it.
+    pub fn is_visible(&self, name: &RepositoryName) -> bool {
+        self.caller.as_ref().is_none_or(|caller| caller.check(Verb::Pull, name).is_ok())
     }
 
     /// The next records after `last` that may be in the scope. Their keys are `kind` and the name of a repository.

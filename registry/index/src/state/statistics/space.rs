@@ -1,4 +1,6 @@
 //! Which blobs only some repositories need, and so what a deletion frees. A blob that only deleted manifests hold counts as free already.
+//!
+//! Repositories that the caller cannot pull never count, or a figure would tell that one of them has a blob.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +16,10 @@ use crate::state::links::{self, Link};
 use crate::state::queries::{MAX_SCANNED_RECORDS, no_digest, parse_key_text};
 use crate::state::query::Query;
 use crate::state::{catch_refusal, images, tags, trial};
+use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::changes::Changed;
-use roadstead_protocol::statistics::{Freed, GetFreed, GetSpace, Space, SpacePage};
+use roadstead_protocol::statistics::{Freed, GetFreed, GetSpace, Scope, Space, SpacePage};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
@@ -58,12 +61,20 @@ fn has_user(
 }
 
 /// The size of the blobs that have lost their last reference in a transaction, which has deleted manifests of `before`.
-pub fn freed(before: &dyn Records, transaction: &Transaction<'_>) -> Result<u64, RecordsError> {
+pub fn freed(
+    before: &dyn Records,
+    transaction: &Transaction<'_>,
+    caller: Option<&Caller>,
+) -> Result<u64, RecordsError> {
+    let Ok(scope) = ResolvedScope::of(before, &Scope { caller: caller.cloned(), patterns: BTreeSet::new() })? else {
+        return Ok(0);
+    };
+
     let (mut bytes, mut seen) = (0, BTreeSet::new());
     for (table, key) in transaction.changed_keys(&[Table::Links]) {
         let blob =
             keys::after_repository(&key).and_then(|(_, rest)| keys::digest_at(rest)).ok_or_else(|| no_digest(table))?;
-        if seen.insert(blob) && !has_user(transaction, &blob, &|_| true)? {
+        if seen.insert(blob) && !has_user(transaction, &blob, &|name| scope.is_visible(name))? {
             bytes += links::size_of(before, &blob)?;
         }
     }
@@ -87,9 +98,9 @@ fn shares(
         [own, own]
     } else if first < this && has_user_in(records, blob, (&first, &this), &|other| scope.has(other))? {
         [shared, Space::default()]
-    } else if !has_user(records, blob, &|other| other != name)? {
+    } else if !has_user(records, blob, &|other| other != name && scope.is_visible(other))? {
         [own, own]
-    } else if !has_user(records, blob, &|other| !scope.has(other))? {
+    } else if !has_user(records, blob, &|other| !scope.has(other) && scope.is_visible(other))? {
         [shared, own]
     } else {
         [shared, shared]
@@ -157,7 +168,7 @@ impl Query for GetFreed {
         trial(records, |transaction, entry| {
             for ((name, digest), going) in &named {
                 if transaction.changes_since_savepoint() > MAX_TRIAL_CHANGES {
-                    return Ok(Freed { bytes: freed(records, transaction)?, partial: true });
+                    return Ok(Freed { bytes: freed(records, transaction, self.caller.as_ref())?, partial: true });
                 }
                 for tag in going {
                     // The tag of an attachment may have gone with its image.
@@ -171,7 +182,7 @@ impl Query for GetFreed {
                     drop(catch_refusal(deleted)?);
                 }
             }
-            Ok(Freed { bytes: freed(records, transaction)?, partial: false })
+            Ok(Freed { bytes: freed(records, transaction, self.caller.as_ref())?, partial: false })
         })
     }
 }

@@ -104,7 +104,8 @@ fn suggest(
         (SuggestionKind::Untagged, ImageFilter::Untagged)
     };
     let repository = name.clone();
-    let deletion = PlanDeletion { repository, filter, digests, before: None, keeps_images: false, now: query.now };
+    let deletion =
+        PlanDeletion { repository, filter, digests, before: None, keeps_images: false, caller: None, now: query.now };
     let Some(plan) = deletion.answer(records)?.ok().filter(|plan| plan.freed_bytes > 0) else { return Ok(None) };
     let (reader, mut pulled) = (UsageReader::new(records, query.now, RELEASE_0_3_LEVEL)?, None);
     for selected in &plan.selected {

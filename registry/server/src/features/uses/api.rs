@@ -37,7 +37,7 @@ impl ApiContext<'_> {
             return Err(missing(format!("there is no {what} {image}")));
         }
         let mut found = ImageUsage::from(found);
-        if self.hides_names() {
+        if !found.uses.is_empty() && self.with_named_workloads([image.repository.clone()].into()).await?.is_empty() {
             found.uses.iter_mut().for_each(api::ImageUseBody::hide_workloads);
         }
         Ok(found)

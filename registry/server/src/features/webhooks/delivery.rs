@@ -15,7 +15,7 @@ use roadstead_config::telemetry::LogDedup;
 use roadstead_core::workers::{WORKER_POLL_INTERVAL, log_failure};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::delegation::WebhookReaches;
-use roadstead_protocol::changes::{Event, EventCursor, EventOrder, EventPage, ListEvents};
+use roadstead_protocol::changes::{Event, EventChange, EventCursor, EventOrder, EventPage, ListEvents};
 use roadstead_protocol::command::Command;
 use roadstead_protocol::delivery::{
     Attempt, DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, MAX_STORED_ATTEMPTS, Progress,
@@ -103,10 +103,24 @@ impl Delivery {
         tokio::time::sleep(Duration::from_millis(RECORD_INTERVAL_MS)).await;
     }
 
-    /// Whether the webhook may get an event now. Its definition and the permissions of its author may have changed since the event.
-    async fn may_send(&self, event: &Event) -> Result<bool, IndexError> {
-        let query = WebhookReaches { name: self.name.clone(), repository: event.repository.clone() };
-        Ok(self.receiver.webhook().wants(event) && self.index.query_allow_stale(query).await?.answer)
+    /// An event as the webhook may get it now, if at all. Its definition and the permissions of its author may have changed since.
+    async fn sendable(&self, event: &Event) -> Result<Option<Event>, IndexError> {
+        let reaches = async |with_workloads| {
+            let query =
+                WebhookReaches { name: self.name.clone(), repository: event.repository.clone(), with_workloads };
+            self.index.query_allow_stale(query).await.map(|reaches| reaches.answer)
+        };
+        if !self.receiver.webhook().wants(event) || !reaches(false).await? {
+            return Ok(None);
+        }
+
+        let mut event = event.clone();
+        if let EventChange::Security(security) = &mut event.change
+            && !reaches(true).await?
+        {
+            security.workloads.clear();
+        }
+        Ok(Some(event))
     }
 
     /// Delivers events until the webhook is disabled.
@@ -120,16 +134,16 @@ impl Delivery {
                 && self.not_before <= now
                 && let Some(event) = self.outbox.start(now)
             {
-                let may_send = loop {
-                    match self.may_send(&event).await {
-                        Ok(may_send) => break may_send,
+                let sendable = loop {
+                    match self.sendable(&event).await {
+                        Ok(sendable) => break sendable,
                         Err(error) => self.pause_after(error).await,
                     }
                 };
-                if !may_send {
+                let Some(event) = sendable else {
                     self.outbox.finish(&event.repository);
                     continue;
-                }
+                };
                 let receiver = Arc::clone(&self.receiver);
                 attempts.push(AbortOnDropHandle::new(tokio::spawn(async move {
                     (receiver.send(&event).await, event, now)
@@ -264,11 +278,11 @@ impl Delivery {
                 if !is_wanted || failing.contains(&event.repository) || failing.len() == MAX_RESEND_FAILURES {
                     continue;
                 }
-                if !self.may_send(&event).await? {
+                let Some(event) = self.sendable(&event).await? else {
                     // This removes it from the failures.
                     self.resent.push(event.cursor);
                     continue;
-                }
+                };
                 let (began, result) = (self.index.time(), self.receiver.send(&event).await);
                 self.note_attempt(&event, began, &result);
                 match result {

@@ -36,7 +36,7 @@ texts! {
     shared_outside: "Needed elsewhere", "其他儲存庫也需要";
     shared_outside_hint: "Repositories outside this list need this part too", "這份清單以外的儲存庫也需要的部分";
     exclusive: "Exclusive", "獨有";
-    exclusive_hint: "No other repository needs this, so a deletion would free it", "其他儲存庫不需要，刪除後即可釋放";
+    exclusive_hint: "No other repository that you can see needs this", "您看得到的其他儲存庫都不需要的部分";
     columns_hint: "Exclusive is what deleting the repository would free. Shared layers are in other repositories too, and in the store once.", "「獨有」是刪除儲存庫後可釋放的空間。「共用」的映像層也屬於其他儲存庫，但在儲存區中只有一份。";
 
     level_hint: "The feature level decides which features are on. After you upgrade all nodes, raise it with the command “roadstead index raise”. Then you cannot go back to the previous version.", "功能等級決定啟用哪些功能。所有節點升級後，可用 roadstead index raise 提高等級，之後就無法退回舊版。";

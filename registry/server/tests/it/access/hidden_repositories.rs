@@ -131,3 +131,25 @@ async fn an_upload_is_visible_only_to_the_user_who_started_it() {
     let upload = team.registry.authorized(&format!("Bearer {token}")).append(&upload, b"one").await;
     team.bob.finish(&upload, &Digest::of(b"one two"), b" two").await.expect(201);
 }
+
+#[tokio::test]
+async fn figures_of_space_do_not_tell_that_a_hidden_repository_has_a_layer() {
+    let team = Team::start().await;
+    team.bob.push_image("home/bob/app", "v1", "the layer").await;
+    let figures = async |client: &crate::support::Client| {
+        let space = client.get("/api/v1/space?repository=home/bob/**").await.expect(200).json();
+        let selection = serde_json::json!({ "tags": "*" });
+        let path = "selection/preview?repository=home/bob/app";
+        let preview = super::api(client, "POST", path, &selection).await.expect(200).json();
+        (space, preview["freedBytes"].as_u64().unwrap())
+    };
+    let alone = figures(&team.bob).await;
+
+    team.root.push_image("hidden/app", "v1", "the layer").await;
+    assert_eq!(figures(&team.bob).await, alone);
+    assert_eq!(figures(&team.root).await.1, 0);
+
+    team.root.push_image("read/app", "v1", "the layer").await;
+    let (space, freed) = figures(&team.bob).await;
+    assert_eq!((&space["total"]["shared"], freed), (&alone.0["total"]["own"], 0));
+}

@@ -304,3 +304,33 @@ fn serve_with_scans_and_without_trivy_says_how_to_get_it() {
     assert_ne!(output.code, Some(0));
     assert_has(&output.text, &["trivy", "https://trivy.dev"]);
 }
+
+#[tokio::test]
+async fn only_callers_who_may_push_to_a_repository_see_the_names_of_its_workloads() {
+    let (team, scanner) = team().await;
+    let (mut used, mut found) = (Vec::new(), Vec::new());
+    for (repository, workload) in [("team/app", "own/Deployment/cart"), ("read/app", "merger/Deployment/room")] {
+        let digest = team.root.push_image(repository, "1", repository).await;
+        scanner.scan(&[digest]).await;
+        used.push(json!({ "image": format!("{repository}:1"), "workloads": [workload] }));
+        found.push(
+            json!({ "advisory": CVE, "severity": "high", "package": "a", "repository": repository, "digests": [digest] }),
+        );
+    }
+    api(&team.root, "PUT", "clusters/main/uses", &json!({ "images": used })).await.expect(204);
+    scanner.scan_and_announce(&[], json!(found)).await;
+
+    let advisory = format!("affected?advisory={CVE}");
+    for paths in
+        [&["uses?repository=team/app", "uses?repository=read/app"][..], &[&advisory], &["events?security=true"]]
+    {
+        for (client, sees_all) in [(&team.root, true), (&team.bob, false)] {
+            let mut text = String::new();
+            for path in paths {
+                text += &client.get(&format!("/api/v1/{path}")).await.expect(200).json().to_string();
+            }
+            assert!(text.contains("own/Deployment") && text.contains("read/app"), "{text}");
+            assert_eq!(text.contains("merger"), sees_all, "{text}");
+        }
+    }
+}

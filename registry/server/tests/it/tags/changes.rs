@@ -232,7 +232,7 @@ async fn a_cluster_s_list_belongs_to_its_reporter() {
     api(&team.registry, "PUT", path, &report).await.expect(401);
     api(&team.bob, "PUT", path, &report).await.expect(204);
     api(&team.carol, "PUT", path, &json!({ "images": [] })).await.expect(403);
-    let uses = api(&team.bob, "GET", "uses?repository=read%2Fapp&tag=v1", &NONE).await.expect(200).json();
+    let uses = api(&team.root, "GET", "uses?repository=read%2Fapp&tag=v1", &NONE).await.expect(200).json();
     assert_eq!(uses["uses"][0]["workloads"], json!(["shop/Deployment/cart"]));
     api(&team.carol, "GET", "uses?repository=read%2Fapp&tag=v1", &NONE).await.expect(404);
     api(&team.root, "PUT", path, &json!({ "images": [] })).await.expect(204);

@@ -10,7 +10,15 @@ use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
 
 fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPlan {
     world
-        .ask(PlanDeletion { repository: name("a"), filter, digests: None, before, keeps_images: false, now: world.now })
+        .ask(PlanDeletion {
+            repository: name("a"),
+            filter,
+            digests: None,
+            before,
+            keeps_images: false,
+            caller: None,
+            now: world.now,
+        })
         .unwrap()
 }
 

@@ -200,7 +200,7 @@ fn garbage_collection_frees_what_was_said_of_single_images_and_of_expiring_tags(
                 images.extend(references.map(|reference| (name(repository), reference)));
             }
         }
-        let freed = world.ask(GetFreed { images }).bytes;
+        let freed = world.ask(GetFreed { images, caller: None }).bytes;
         for command in going {
             drop(world.run(command));
         }

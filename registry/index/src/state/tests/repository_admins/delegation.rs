@@ -96,7 +96,7 @@ impl World {
     }
 
     pub(super) fn sends(&self, webhook: &str, repository: &str) -> bool {
-        self.ask(WebhookReaches { name: webhook.into(), repository: name(repository) })
+        self.ask(WebhookReaches { name: webhook.into(), repository: name(repository), with_workloads: false })
     }
 
     /// Creates a robot with a token of the same name.

@@ -23,6 +23,7 @@ use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult, page, parse_
 use roadstead_api::browse::{ListQuery, SearchHitBody, SummaryBody};
 use roadstead_api::image_kind::{ImageKind, is_container_image};
 use roadstead_api::parameters::Limit;
+use roadstead_api::preview::first_names;
 use roadstead_api::uses::{ImageUsage, ImageUseBody};
 use roadstead_core::api_error::ApiError;
 use roadstead_protocol::access::policy::Verb;
@@ -123,8 +124,8 @@ pub async fn may_delete(context: &PageContext, image: &ImageName) -> Result<bool
 /// What uses an image, one line for each cluster.
 pub fn use_lines(t: &Texts, uses: &ImageUsage) -> Vec<String> {
     let line = |used: &ImageUseBody| {
-        let more = if used.more > 0 { format!(" +{}", used.more) } else { String::new() };
-        format!("{}: {}{more}", used.cluster, used.workloads.join(", "))
+        let names = first_names(&used.workloads, used.workloads.len() + used.more as usize);
+        format!("{}: {}", used.cluster, names.trim_start())
     };
     let mut lines: Vec<_> = uses.uses.iter().map(line).collect();
     lines.dedup();

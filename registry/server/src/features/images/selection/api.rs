@@ -32,7 +32,10 @@ async fn plan(context: ApiContext<'_>, repository: RepositoryName, selection: Se
     let digests = digests.map(|digests| digests.iter().map(|digest| parse(digest)).collect()).transpose()?;
     let before = before.as_deref().map(time).transpose().map_err(bad_request)?;
     let now = context.index.time();
-    Ok(context.query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, now }).await??)
+    let caller = context.caller();
+    Ok(context
+        .query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, caller, now })
+        .await??)
 }
 
 fn name(selected: &Selected) -> String {

@@ -123,7 +123,7 @@ impl<'r> Reporter<'r> {
         let measure = |until: Time| {
             let images = self.going.iter().filter(|(at, _)| *at <= until).map(|(_, image)| image.clone()).collect();
             index
-                .query(GetFreed { images })
+                .query(GetFreed { images, caller: self.context.caller() })
                 .map_ok(move |freed| Freed { partial: freed.partial || is_unfinished, ..freed })
         };
         let announced_until = index.time().after(self.proposed.1.warn_for);

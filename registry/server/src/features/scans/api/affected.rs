@@ -22,6 +22,7 @@ use roadstead_scanner::PackageQuery;
 use roadstead_scanner::inventory::PackageName;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::Finding;
+use roadstead_types::repository_name::RepositoryName;
 
 /// A query gets a whole page, since the index finds many digests at a lower cost each. For a small page it gets more, which may be hidden.
 const MIN_DIGESTS_PER_QUERY: usize = 1000;
@@ -103,15 +104,24 @@ impl Handler for api::ListAffected {
             Match::Package(_) => None,
         });
         let exceptions = rules.exceptions.needs(context.index.time(), found).read(context.admission()).await?;
+        let used = places.iter().filter(|place| !place.uses.is_empty()).map(|place| place.repository.clone());
+        let with_names = context.with_named_workloads(used.collect()).await?;
         let images = places
             .into_iter()
-            .filter_map(|place| Some(body(context, &exceptions, matches.get(&place.digest)?, place)))
+            .filter_map(|place| Some(body(context, &exceptions, &with_names, matches.get(&place.digest)?, place)))
             .collect();
         Ok(Affected { images, next, coverage, similar })
     }
 }
 
-fn body(context: ApiContext<'_>, exceptions: &Exceptions, found: &Match, place: ImagePlace) -> AffectedImage {
+/// `with_names` are the repositories whose workloads are named.
+fn body(
+    context: ApiContext<'_>,
+    exceptions: &Exceptions,
+    with_names: &BTreeSet<RepositoryName>,
+    found: &Match,
+    place: ImagePlace,
+) -> AffectedImage {
     let ImagePlace { digest, repository, indexes, tags, uses, is_partial } = place;
     let digests = [indexes.as_slice(), &[digest]].concat();
     let scope = ExceptionScope { repository: &repository, digests: &digests, now: context.index.time() };
@@ -129,7 +139,7 @@ fn body(context: ApiContext<'_>, exceptions: &Exceptions, found: &Match, place: 
         ..package(&finding.package, &finding.version)
     };
     let mut uses: Vec<ImageUseBody> = uses.into_iter().map(Into::into).collect();
-    uses.iter_mut().filter(|_| context.hides_names()).for_each(ImageUseBody::hide_workloads);
+    uses.iter_mut().filter(|_| !with_names.contains(&repository)).for_each(ImageUseBody::hide_workloads);
     AffectedImage {
         packages: match found {
             Match::Advisory(findings) => findings.iter().map(of_finding).collect(),

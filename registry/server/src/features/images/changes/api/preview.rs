@@ -82,7 +82,8 @@ impl ApiContext<'_> {
             Err(error) if error.status == StatusCode::NOT_FOUND => return Ok(None),
             found => found?.summary.digest,
         };
-        Ok(Some(self.index.query(GetFreed { images: vec![(name.repository, Reference::Digest(digest))] }).await?))
+        let images = vec![(name.repository, Reference::Digest(digest))];
+        Ok(Some(self.index.query(GetFreed { images, caller: self.caller() }).await?))
     }
 
     /// Where a tag points. `None` if it does not exist.
