@@ -253,6 +253,7 @@ impl From<AuthError> for ApiError {
                 Code::Unauthorized,
                 "the user name, password or token is wrong, expired or revoked; log in again",
             ),
+            AuthError::Unconfirmed => Self::new(StatusCode::UNAUTHORIZED, Code::Unauthorized, error.to_string()),
             // Not 429: Docker does not retry after that, and a correct password must work from an address that is
             // slowed down.
             AuthError::TooMany | AuthError::Busy => {

@@ -7,6 +7,7 @@ mod credentials;
 mod keys;
 mod ldap;
 mod password;
+mod person;
 mod renewal;
 pub mod session;
 
@@ -56,6 +57,8 @@ pub enum AuthError {
     /// The message must not reveal which part was wrong.
     #[error("the credentials are wrong or no longer valid")]
     Wrong,
+    #[error("your provider has not confirmed your login for a day; log in to the web UI, and this token works again")]
+    Unconfirmed,
     #[error("too many login attempts from this address; try again in a few seconds")]
     TooMany,
     #[error("too many passwords are waiting to be checked; try again in a few seconds")]
@@ -152,6 +155,8 @@ pub struct Authenticator {
     page_clients: Arc<PageClients>,
     /// A lock for each session that is being renewed at its provider.
     renewals: Cache<String, Arc<tokio::sync::Mutex<()>>>,
+    /// Until when the tokens of each person from an issuer need no look at the login.
+    confirmed_people: Cache<String, Time>,
 }
 
 impl fmt::Debug for Authenticator {
@@ -183,6 +188,7 @@ impl Authenticator {
             ldap: LdapClient::new(&access.ldap)?,
             page_clients: Arc::new(PageClients::new(access.login_clients.clone())),
             renewals: Cache::builder().time_to_idle(renewal::RENEWAL_LOCK_TTL).build(),
+            confirmed_people: Cache::new(MAX_CACHED_CREDENTIALS),
         })
     }
 
@@ -313,6 +319,9 @@ impl Authenticator {
         let is_named = name.is_none_or(|name| name == credentials.account || name == "token");
         if !token.matches(&credentials.hash) || !is_usable(&credentials) || !is_named {
             return Err(AuthError::Wrong);
+        }
+        if messages::has_own_record(&credentials.account) {
+            Box::pin(self.confirm_person(index, &credentials.account)).await?;
         }
         self.note_use(index, &token.id, &credentials);
         let limits = credentials.limits.clone().map(|grants| TokenLimits { grants, ..TokenLimits::default() });

@@ -12,6 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::authenticate::session::NewSession;
 use super::external_token::{ExternalError, IssuerTokenVerifier, VerifiedToken, unverified_claims};
+use super::secret_encryption::SecretCipher;
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{IssuerView, ListIssuers};
@@ -19,6 +20,10 @@ use roadstead_types::time::Time;
 use roadstead_upstream::issuer_client::issuer_client;
 use roadstead_upstream::oauth::{BrowserLogin, OAuthError, Provider, Tokens};
 use roadstead_upstream::provider_refusal::ProviderRefusal;
+
+/// Google has no scope `offline_access`. It sends a refresh token with `access_type=offline`, and only after the person has given
+/// consent (cloud.google.com/nodejs/docs/reference/google-auth-library/7.4.1/google-auth-library/generateauthurlopts).
+const GOOGLE: &str = "https://accounts.google.com";
 
 /// Why somebody could not log in with a provider.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +69,12 @@ struct Client {
 impl PageClients {
     pub const fn new(directory: Option<PathBuf>) -> Self {
         Self(directory)
+    }
+
+    /// A cipher whose key follows from the client secret for an issuer. It has no key if there is no secret.
+    pub(super) async fn cipher(&self, name: &str) -> Result<SecretCipher, PageLoginError> {
+        let secret = self.read(name).await?.and_then(|client| client.secret);
+        Ok(SecretCipher::derived_from(secret.as_deref()))
     }
 
     /// The client for an issuer. Read each time, since secrets are replaced while the process runs.
@@ -158,6 +169,9 @@ impl PageLogin<'_> {
         let pending = PendingLogin { issuer: name.to_owned(), login: BrowserLogin::begin(), next };
         let mut address = provider.login_address(&pending.login, redirect, &view.issuer.scopes)?;
         address.query_pairs_mut().append_pair("nonce", &pending.nonce());
+        if view.issuer.issuer == GOOGLE {
+            address.query_pairs_mut().append_pair("access_type", "offline").append_pair("prompt", "consent");
+        }
         Ok((address.into(), pending))
     }
 

@@ -3,6 +3,7 @@
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
 
 use roadstead_config::EncryptionKeys;
 use roadstead_types::digest::sha256_hex;
@@ -30,12 +31,21 @@ pub struct EncryptedSecret {
 impl SecretCipher {
     /// The configuration was checked, so all keys are valid.
     pub fn new(keys: &EncryptionKeys) -> Self {
+        Self::of_keys(keys.decode().unwrap_or_default())
+    }
+
+    /// A cipher with one key that follows from another secret, if there is one.
+    pub fn derived_from(secret: Option<&str>) -> Self {
+        Self::of_keys(secret.map(|secret| Sha256::digest(format!("roadstead derived key\0{secret}")).into()))
+    }
+
+    fn of_keys(keys: impl IntoIterator<Item = [u8; 32]>) -> Self {
         let named = |key: [u8; 32]| {
             // The ID tells which key is needed, and nothing about its value.
             let id = sha256_hex(&[b"roadstead key id ".as_slice(), &key].concat()).chars().take(16).collect();
             Some((id, cipher(&key)?))
         };
-        Self(keys.decode().unwrap_or_default().into_iter().filter_map(named).collect())
+        Self(keys.into_iter().filter_map(named).collect())
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -78,7 +88,7 @@ fn open(key: &LessSafeKey, context: &str, bytes: &[u8]) -> Option<Bytes> {
     Some(secret.into())
 }
 
-/// Encrypts a token of an issuer with the key of a session, which only the browser has.
+/// Encrypts a token of an issuer with the key of a session, which the index does not have in plain text.
 pub fn encrypt_for_session(key: &[u8; 32], token: &str) -> Result<Option<Bytes>, RandomError> {
     cipher(key).map_or(Ok(None), |key| seal(&key, SESSION_CONTEXT, token.as_bytes()))
 }

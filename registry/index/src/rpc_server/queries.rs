@@ -111,6 +111,7 @@ queries! {
         messages::GetAccount,
         messages::GetCredentials,
         messages::GetFirstAdministratorStatus,
+        messages::GetLogin,
         messages::GetRepositoryAdmin,
         messages::GetSession,
         messages::GetToken,

@@ -47,7 +47,7 @@ pub fn expire(transaction: &mut Transaction<'_>, entry: &Entry<'_>, expire: &Exp
             }
             Item::CountQuota { name, id } => quotas::count_step(transaction, entry, name, *id)?,
             Item::ForgetQuota { id } => quotas::delete_usage_step(transaction, entry, *id)?,
-            Item::Session { id } => sessions::expire(transaction, id),
+            Item::Session { id } => sessions::expire(transaction, id)?,
             Item::ExternalUser { subject } => people::expire(transaction, entry.time, subject)?,
             Item::SortTags { after } => latest::sort_step(transaction, entry.time, after)?,
             Item::RankImages { has_tags, from } => image_list::ranks::step(transaction, entry.time, *has_tags, from)?,

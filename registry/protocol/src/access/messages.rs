@@ -31,9 +31,9 @@ pub use authorization::{
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 pub use session::{
-    EXTERNAL_USER_RETENTION_MS, ExternalUserView, GetSession, ListExternalUsers, ListSessions, PutSession,
-    RENEWAL_LEASE_MS, Renewal, RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SessionIdentity, SessionView,
-    has_own_record,
+    EXTERNAL_USER_RETENTION_MS, ExternalUserView, GetLogin, GetSession, ListExternalUsers, ListSessions, LoginView,
+    PutSession, RENEWAL_LEASE_MS, Renewal, RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SealedSession,
+    SessionIdentity, SessionView, has_own_record,
 };
 
 /// A command with its caller. It is applied only if the caller has the permission at that point of the log.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use self::Sender::{Caller, Index, Registry};
 use super::{Bootstrap, Command, PutManifest};
-use crate::access::messages::{AccessChange, OnBehalf};
+use crate::access::messages::{AccessChange, OnBehalf, RenewalStep};
 use crate::access::policy::Policy;
 use crate::feature_level::{
     ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL,
@@ -232,8 +232,10 @@ fn of_access(change: &AccessChange) -> Traits {
             row("take_first", ACCESS_LEVEL, Registry).raised_if(from.is_some(), AUDIT_LEVEL)
         }
         AccessChange::PutSession(put) => row("put_session", SESSIONS_LEVEL, Registry)
+            .raised_if(put.sealed.is_some() || put.is_for_token, crate::feature_level::DRAFT_LEVEL)
             .with_content(OVERHEAD_BYTES + put.refresh.as_ref().map_or(0, Bytes::len) + 64 * put.identity.groups.len()),
-        AccessChange::RenewSession { .. } => row("renew_session", RELEASE_0_3_LEVEL, Registry),
+        AccessChange::RenewSession { step, .. } => row("renew_session", RELEASE_0_3_LEVEL, Registry)
+            .raised_if(*step == RenewalStep::GiveUp, crate::feature_level::DRAFT_LEVEL),
         AccessChange::DeleteSession { .. } => row("delete_session", SESSIONS_LEVEL, Registry),
         AccessChange::SuspendExternalUser { .. } => row("suspend_person", RESTORE_LEVEL, Registry),
         AccessChange::DeleteExternalUser { .. } => row("delete_person", RESTORE_LEVEL, Caller),

@@ -16,11 +16,11 @@ use crate::login::page_login::{PageClients, PageLogin, PageLoginError};
 use crate::login::secret_encryption::decrypt_for_session;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{
-    AccessChange, ListSessions, RENEWAL_LEASE_MS, RenewalStep, SessionIdentity, SessionView,
+    AccessChange, GetLogin, ListSessions, RENEWAL_LEASE_MS, RenewalStep, SessionIdentity, SessionView,
 };
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_protocol::query::GetStatus;
 use roadstead_types::time::Time;
 use roadstead_upstream::provider_refusal::Meaning;
@@ -34,12 +34,23 @@ const RENEWAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Without leases: how long a refused request waits for another process that may have used the token first.
 const RACE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What has caused a renewal.
+#[derive(Clone, Debug)]
+pub(super) enum RenewedFor {
+    Browser,
+    /// A token of this person. The session is the login of the person, and may have ended for its browser.
+    Token {
+        subject: String,
+    },
+}
+
 /// The renewal of one session.
 struct SessionRenewal {
     index: Index,
     verifier: Arc<IssuerTokenVerifier>,
     clients: Arc<PageClients>,
     secret: SessionSecret,
+    purpose: RenewedFor,
 }
 
 impl Authenticator {
@@ -48,10 +59,11 @@ impl Authenticator {
         &self,
         index: &Index,
         secret: &SessionSecret,
+        purpose: RenewedFor,
     ) -> Result<SessionIdentity, AuthError> {
         let lock = self.renewals.get_with(secret.id.clone(), Arc::default).lock_owned().await;
         let (verifier, clients) = (Arc::clone(&self.external), Arc::clone(&self.page_clients));
-        let renewal = SessionRenewal { index: index.clone(), verifier, clients, secret: secret.clone() };
+        let renewal = SessionRenewal { index: index.clone(), verifier, clients, secret: secret.clone(), purpose };
         // The new refresh token must be stored even if the browser leaves.
         let task = tokio::spawn(async move {
             let result = Box::pin(renewal.run()).await;
@@ -71,8 +83,24 @@ impl SessionRenewal {
         }
     }
 
-    async fn end(&self) -> Result<SessionIdentity, AuthError> {
+    async fn find(&self) -> Result<SessionView, AuthError> {
+        let RenewedFor::Token { subject } = &self.purpose else { return find(&self.index, &self.secret).await };
+        let login = self.index.query(GetLogin { subject: subject.clone(), at: self.index.time() }).await?;
+        login.and_then(|login| login.session).filter(|session| session.id == self.secret.id).ok_or(AuthError::Wrong)
+    }
+
+    /// Logs the browser out. Tokens can still renew the session.
+    async fn log_out(&self) -> Result<SessionIdentity, AuthError> {
         submit(&self.index, AccessChange::DeleteSession { id: self.secret.id.clone() }).await?;
+        Err(AuthError::Wrong)
+    }
+
+    /// Ends a session whose refresh token is of no more use.
+    async fn end(&self) -> Result<SessionIdentity, AuthError> {
+        if self.index.level().await? < DRAFT_LEVEL {
+            return self.log_out().await;
+        }
+        self.step(RenewalStep::GiveUp).await?;
         Err(AuthError::Wrong)
     }
 
@@ -81,7 +109,7 @@ impl SessionRenewal {
         let has_leases = self.index.query(GetStatus).await?.level >= RELEASE_0_3_LEVEL;
         let deadline = Instant::now() + Duration::from_millis(2 * RENEWAL_LEASE_MS);
         while Instant::now() < deadline {
-            let (session, now) = (find(&self.index, &self.secret).await?, self.index.time());
+            let (session, now) = (self.find().await?, self.index.time());
             if now < session.confirmed.after(GROUPS_TTL_MS) {
                 return Ok(session.identity);
             }
@@ -108,7 +136,11 @@ impl SessionRenewal {
             Ok(person) => {
                 let renewed = person.into_session(session.from.unwrap_or(Ipv4Addr::UNSPECIFIED.into()));
                 let is_same = renewed.identity.subject == session.identity.subject;
-                return if is_same { extend(&self.index, &self.secret, renewed).await } else { self.end().await };
+                return if is_same {
+                    extend(&self.index, &self.secret, renewed, &self.purpose).await
+                } else {
+                    self.end().await
+                };
             }
             Err(error) => error,
         };
@@ -151,7 +183,11 @@ impl SessionRenewal {
 
     /// Lets a session go on while its provider has failed for less than [`PROVIDER_OUTAGE_MS`].
     async fn outlast(&self, identity: SessionIdentity, since: Time) -> Result<SessionIdentity, AuthError> {
-        if self.index.time() < since.after(PROVIDER_OUTAGE_MS) { Ok(identity) } else { self.end().await }
+        match self.purpose {
+            _ if self.index.time() < since.after(PROVIDER_OUTAGE_MS) => Ok(identity),
+            RenewedFor::Browser => self.log_out().await,
+            RenewedFor::Token { .. } => Err(AuthError::Wrong),
+        }
     }
 
     /// The result of a renewal that has won a race against this one.
@@ -162,7 +198,7 @@ impl SessionRenewal {
     ) -> Result<Option<SessionIdentity>, AuthError> {
         let deadline = Instant::now() + patience;
         loop {
-            let session = match find(&self.index, &self.secret).await {
+            let session = match self.find().await {
                 // A logout does not make a revocation void.
                 Err(AuthError::Wrong) => return Ok(None),
                 session => session?,

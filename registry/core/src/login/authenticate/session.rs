@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use super::renewal::RenewedFor;
 use super::{AuthError, Authentication, Authenticator, Login, submit};
 use crate::login::secret_encryption::encrypt_for_session;
 use roadstead_index::{Index, IndexError};
@@ -34,7 +35,8 @@ impl Authenticator {
     /// Starts a session. Returns the secret for the cookie.
     pub async fn start_session(&self, index: &Index, new: NewSession) -> Result<SessionSecret, AuthError> {
         let secret = SessionSecret::new(&new.identity.subject)?;
-        put(index, &secret, true, new).await?;
+        let sealed = self.seal(index, &secret, &new.identity).await?;
+        put(index, PutSession { is_new: true, sealed, ..extension(&secret, new)? }).await?;
         Ok(secret)
     }
 
@@ -74,14 +76,14 @@ impl Authenticator {
                 .await?
                 .map(|found| plain(SessionIdentity { name: found.name, groups: found.groups, ..identity.clone() })),
             (None, None) if is_from_ldap => None,
-            (_, Some(_)) => return self.renew_at_provider(index, secret).await,
+            (_, Some(_)) => return self.renew_at_provider(index, secret, RenewedFor::Browser).await,
             (_, None) => Some(plain(identity.clone())),
         };
         let Some(renewed) = renewed.filter(|renewed| renewed.identity.subject == identity.subject) else {
             self.end_session(index, &secret.id).await?;
             return Err(AuthError::Wrong);
         };
-        extend(index, secret, renewed).await
+        extend(index, secret, renewed, &RenewedFor::Browser).await
     }
 }
 
@@ -100,22 +102,38 @@ pub(super) async fn extend(
     index: &Index,
     secret: &SessionSecret,
     renewed: NewSession,
+    purpose: &RenewedFor,
 ) -> Result<SessionIdentity, AuthError> {
     let identity = renewed.identity.clone();
-    match put(index, secret, false, renewed).await {
+    let is_for_token = matches!(purpose, RenewedFor::Token { .. });
+    match put(index, PutSession { is_for_token, ..extension(secret, renewed)? }).await {
         // It was ended in the meantime.
         Err(AuthError::Index(IndexError::Refused { refusal: Refusal::TokenUnknown, .. })) => Err(AuthError::Wrong),
         result => result.map(|()| identity),
     }
 }
 
-async fn put(index: &Index, secret: &SessionSecret, is_new: bool, session: NewSession) -> Result<(), AuthError> {
+/// The change that extends a session for its browser.
+fn extension(secret: &SessionSecret, session: NewSession) -> Result<PutSession, AuthError> {
     let NewSession { identity, ends, refresh_token, from } = session;
     let refresh = refresh_token.map(|token| encrypt_for_session(&secret.key(), &token)).transpose()?.flatten();
     let (id, hash) = (secret.id.clone(), secret.hash());
     // A refresh token lets the session outlive the ID token.
     let ends = ends.filter(|_| refresh.is_none());
-    let put = PutSession { id, hash, is_new, identity, ends, refresh, from: Some(from) };
+    Ok(PutSession {
+        id,
+        hash,
+        is_new: false,
+        identity,
+        ends,
+        refresh,
+        from: Some(from),
+        sealed: None,
+        is_for_token: false,
+    })
+}
+
+async fn put(index: &Index, put: PutSession) -> Result<(), AuthError> {
     let who = put.identity.subject.clone();
     index.submit(Some(&who), Command::Access(Box::new(AccessChange::PutSession(Box::new(put))))).await?;
     Ok(())

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::super::queue::{self, Item};
 use super::super::{CommandError, Entry, catch_refusal};
 use super::record_cache::RecordCache;
-use super::{issuers, tokens};
+use super::{issuers, sessions, tokens};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
-use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, SessionIdentity};
+use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, PutSession, SealedSession};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
@@ -36,6 +36,15 @@ pub struct ExternalUser {
     /// The issuer has refused to confirm the person. That may also mean that its own login has expired, so the tokens are kept.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_suspended: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<Login>,
+}
+
+/// The latest session of a person, which the tokens renew at the provider. Its record stays after the browser has left.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Login {
+    pub session: String,
+    pub sealed: SealedSession,
 }
 
 impl ExternalUser {
@@ -62,14 +71,20 @@ pub fn get_cached(records: &dyn Records, subject: &str) -> Result<Option<Arc<Ext
     PEOPLE.load(records, subject)
 }
 
-/// Records what an issuer has said of a person just now.
+/// Records what an issuer has said of a person just now. Returns the login that the session replaces.
 pub fn record_login(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
-    identity: &SessionIdentity,
-) -> Result<(), RecordsError> {
-    let Some(issuer_version) = identity.issuer_version.clone() else { return Ok(()) };
+    put: &PutSession,
+) -> Result<Option<Login>, RecordsError> {
+    let identity = &put.identity;
+    let Some(issuer_version) = identity.issuer_version.clone() else { return Ok(None) };
     let before = get(transaction, &identity.subject)?;
+
+    let mut login = before.as_ref().and_then(|before| before.login.clone());
+    let new_login = put.sealed.clone().filter(|_| put.is_new).map(|sealed| Login { session: put.id.clone(), sealed });
+    let replaced = new_login.and_then(|new| login.replace(new));
+
     let due = before.as_ref().map_or_else(|| entry.time.after(EXTERNAL_USER_RETENTION_MS), |before| before.due);
     if before.is_none() {
         queue::push(transaction, due, &Item::ExternalUser { subject: identity.subject.clone() });
@@ -82,9 +97,10 @@ pub fn record_login(
         due,
         tokens: before.map_or_else(Vec::new, |before| before.tokens),
         is_suspended: false,
+        login,
     };
     transaction.save(Table::People, identity.subject.as_bytes(), &person);
-    Ok(())
+    Ok(replaced)
 }
 
 /// Changes the list of tokens of a person.
@@ -124,6 +140,9 @@ pub fn delete(transaction: &mut Transaction<'_>, subject: &str) -> Result<Outcom
     let person = get(transaction, subject)?.ok_or_else(|| Refusal::AccountUnknown { name: subject.to_owned() })?;
     for id in &person.tokens {
         tokens::remove(transaction, id);
+    }
+    if let Some(login) = &person.login {
+        sessions::remove(transaction, &login.session)?;
     }
     transaction.remove(Table::People, subject.as_bytes());
     Ok(Outcome::Done)

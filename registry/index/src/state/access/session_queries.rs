@@ -2,7 +2,7 @@
 
 use super::super::{queries, settings};
 use super::people::ExternalUser;
-use super::{authors, guard, sessions};
+use super::{authors, guard, people, sessions};
 use crate::db::records::{Records, RecordsError, Table, decode};
 use crate::state::query::Query;
 use roadstead_config::AnonymousAccess;
@@ -10,7 +10,8 @@ use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::delegation::Reach;
 use roadstead_protocol::access::managed_area::RepositoryAdmin;
 use roadstead_protocol::access::messages::{
-    AuthorizedAnswer, ExternalUserView, GetRepositoryAdmin, GetSession, ListExternalUsers, ListSessions, SessionView,
+    AuthorizedAnswer, ExternalUserView, GetLogin, GetRepositoryAdmin, GetSession, ListExternalUsers, ListSessions,
+    LoginView, SessionView,
 };
 use roadstead_protocol::feature_level::SESSIONS_LEVEL;
 use roadstead_protocol::query::Page;
@@ -27,6 +28,22 @@ impl Query for GetSession {
             return Ok(None);
         }
         sessions::view(records, &self.id, settings::clock(records)?.time.max(self.at))
+    }
+}
+
+impl Query for GetLogin {
+    type Answer = Option<LoginView>;
+    const NAME: &'static str = "get_login";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let now = settings::clock(records)?.time.max(self.at);
+        let Some(person) = people::get(records, &self.subject)? else { return Ok(None) };
+        // A renewal would lift a suspension, and accept the person under the changed settings of an issuer.
+        let is_usable = person.is_usable(records, now)?;
+        let Some(login) = person.login.filter(|_| is_usable) else { return Ok(None) };
+
+        let session = sessions::renewable(records, &login.session, now)?.map(|found| found.into_view(login.session));
+        Ok(Some(LoginView { seen: person.seen, sealed: login.sealed, session }))
     }
 }
 

@@ -36,19 +36,33 @@ pub struct Session {
     pub from: Option<IpAddr>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewal: Option<Renewal>,
+    /// When the browser is logged out, if `confirmed` does not tell it: after a logout, and after a renewal for a token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub browser_ends: Option<Time>,
 }
 
 impl Session {
     fn is_usable(&self, now: Time) -> bool {
-        now < self.last_end() && now < self.confirmed.after(SESSION_IDLE_MS) && self.ends.is_none_or(|ends| now < ends)
+        now < self.last_end() && now < self.idle_end() && self.ends.is_none_or(|ends| now < ends)
     }
 
-    /// When the record is removed at the latest.
+    /// When the session ends unless its browser uses it.
+    fn idle_end(&self) -> Time {
+        self.browser_ends.unwrap_or_else(|| self.confirmed.after(SESSION_IDLE_MS))
+    }
+
+    /// Whether it is the [`people::Login`] of its person.
+    fn is_login(&self, records: &dyn Records, id: &str) -> Result<bool, RecordsError> {
+        let login = people::get(records, &self.identity.subject)?.and_then(|person| person.login);
+        Ok(login.is_some_and(|login| login.session == id))
+    }
+
+    /// When the record is removed at the latest, unless it is the login of its person.
     fn last_end(&self) -> Time {
         self.created.after(SESSION_LIFETIME_MS)
     }
 
-    fn into_view(self, id: String) -> SessionView {
+    pub fn into_view(self, id: String) -> SessionView {
         let Self { hash, identity, created, confirmed, refresh, from, renewal, .. } = self;
         SessionView { id, hash, identity, created, confirmed, refresh, from, renewal }
     }
@@ -58,6 +72,12 @@ impl Session {
 pub fn get(records: &dyn Records, id: &str, now: Time) -> Result<Option<Session>, RecordsError> {
     let session: Option<Session> = load(records, Table::Sessions, id.as_bytes())?;
     Ok(session.filter(|session| session.is_usable(now)))
+}
+
+/// A session that has not ended, or that is the login of its person.
+pub fn renewable(records: &dyn Records, id: &str, now: Time) -> Result<Option<Session>, RecordsError> {
+    let Some(session) = load::<Session>(records, Table::Sessions, id.as_bytes())? else { return Ok(None) };
+    Ok((session.is_usable(now) || session.is_login(records, id)?).then_some(session))
 }
 
 pub fn view(records: &dyn Records, id: &str, now: Time) -> Result<Option<SessionView>, RecordsError> {
@@ -80,7 +100,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
     if put.hash.len() != 32 || !put.id.starts_with(&SessionSecret::group(&put.identity.subject)) {
         return Err(invalid("this is not the hash of a session"));
     }
-    let before = get(transaction, &put.id, entry.time)?;
+    let before = renewable(transaction, &put.id, entry.time)?;
     let created = match &before {
         Some(_) if put.is_new => return Err(invalid("there is a session of this id already")),
         None if !put.is_new => return Err(Refusal::TokenUnknown.into()),
@@ -95,9 +115,15 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
             end(transaction, &old.id)?;
         }
     }
-    if put.identity.issuer_version.is_some() && put.identity.proof.is_none() {
-        people::record_login(transaction, entry, &put.identity)?;
+    if put.identity.issuer_version.is_some()
+        && put.identity.proof.is_none()
+        && let Some(replaced) = people::record_login(transaction, entry, put)?
+        && get(transaction, &replaced.session, entry.time)?.is_none()
+    {
+        remove(transaction, &replaced.session)?;
     }
+
+    let without_browser = before.filter(|before| put.is_for_token || !before.is_usable(entry.time));
     let session = Session {
         hash: put.hash.clone(),
         identity: put.identity.clone(),
@@ -107,6 +133,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
         refresh: put.refresh.clone().filter(|_| refresh_bytes <= MAX_REFRESH_BYTES),
         from: put.from,
         renewal: None,
+        browser_ends: without_browser.map(|before| before.idle_end()),
     };
     transaction.save(Table::Sessions, put.id.as_bytes(), &session);
     if put.is_new {
@@ -122,7 +149,7 @@ pub fn renew(
     id: &str,
     step: RenewalStep,
 ) -> Result<Outcome, CommandError> {
-    let session = get(transaction, id, entry.time)?.ok_or(Refusal::TokenUnknown)?;
+    let session = renewable(transaction, id, entry.time)?.ok_or(Refusal::TokenUnknown)?;
     let until = entry.time.after(RENEWAL_LEASE_MS);
     let failing_since = session.renewal.and_then(|renewal| renewal.failing_since);
     let is_free = session.renewal.is_none_or(|renewal| renewal.until <= entry.time);
@@ -133,6 +160,7 @@ pub fn renew(
         RenewalStep::Postpone if session.renewal.is_some() => {
             Renewal { until, is_postponed: true, failing_since: failing_since.or(Some(entry.time)) }
         }
+        RenewalStep::GiveUp => return Ok(remove(transaction, id).map(|()| Outcome::Done)?),
         RenewalStep::Claim { .. } | RenewalStep::Postpone => return Err(Refusal::Outdated.into()),
     };
     transaction.save(Table::Sessions, id.as_bytes(), &Session { renewal: Some(renewal), ..session });
@@ -144,8 +172,18 @@ pub fn end_all(transaction: &mut Transaction<'_>, subject: &str, now: Time) -> R
     of_person(transaction, subject, now)?.iter().try_for_each(|session| end(transaction, &session.id))
 }
 
-/// Ends a session. Ending it twice is no error.
+/// Ends a session for its browser. Ending it twice is no error.
 pub fn end(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsError> {
+    let Some(session) = load::<Session>(transaction, Table::Sessions, id.as_bytes())? else { return Ok(()) };
+    if !session.is_login(transaction, id)? {
+        return remove(transaction, id);
+    }
+    transaction.save(Table::Sessions, id.as_bytes(), &Session { browser_ends: Some(Time(0)), ..session });
+    Ok(())
+}
+
+/// Removes the record of a session, even if it is the login of its person.
+pub fn remove(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsError> {
     if let Some(session) = load::<Session>(transaction, Table::Sessions, id.as_bytes())? {
         queue::remove(transaction, session.last_end(), &Item::Session { id: id.to_owned() });
         transaction.remove(Table::Sessions, id.as_bytes());
@@ -153,7 +191,11 @@ pub fn end(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsErr
     Ok(())
 }
 
-/// Removes the record of a session at its end.
-pub fn expire(transaction: &mut Transaction<'_>, id: &str) {
-    transaction.remove(Table::Sessions, id.as_bytes());
+/// Removes the record of a session at its end, unless it is the login of its person.
+pub fn expire(transaction: &mut Transaction<'_>, id: &str) -> Result<(), RecordsError> {
+    let session: Option<Session> = load(transaction, Table::Sessions, id.as_bytes())?;
+    if !session.map_or(Ok(false), |session| session.is_login(transaction, id))? {
+        transaction.remove(Table::Sessions, id.as_bytes());
+    }
+    Ok(())
 }

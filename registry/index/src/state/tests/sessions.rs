@@ -56,6 +56,8 @@ fn session(secret: &SessionSecret, identity: SessionIdentity, is_new: bool) -> C
         ends: None,
         refresh: None,
         from: None,
+        sealed: None,
+        is_for_token: false,
     };
     access(AccessChange::PutSession(Box::new(put)))
 }

@@ -46,6 +46,8 @@ pub fn session_commands(first: u64) -> Vec<Command> {
         ends: Some(TIME.after(3_600_000)),
         refresh: Some(Bytes::from_static(b"encrypted")),
         from: Some([192, 0, 2, 1].into()),
+        sealed: None,
+        is_for_token: false,
     };
     let alice = SessionIdentity {
         subject: "user:alice".into(),
@@ -153,4 +155,55 @@ fn the_steps_of_a_renewal_have_samples() {
         super::check(&format!("command-{kind}-renewal"), &Command::Access(Box::new(change)));
     }
     super::check("renewal", &Renewal { until: TIME, is_postponed: true, failing_since: Some(TIME) });
+}
+
+#[test]
+fn the_login_of_a_person_has_samples() {
+    use crate::state::access::{people, sessions};
+    use roadstead_protocol::access::messages::{RenewalStep, SealedSession};
+    let issuer_version = IssuerVersion { issuer: "google".into(), version: 7 };
+    let identity = SessionIdentity {
+        subject: BOB.into(),
+        name: None,
+        groups: [].into(),
+        proof: None,
+        issuer_version: Some(issuer_version),
+    };
+    let sealed = SealedSession { key_id: "0123456789abcdef".into(), bytes: Bytes::from_static(b"encrypted") };
+    let (id, hash) = (session_id(BOB), Bytes::from_static(&[4; 32]));
+
+    let put = PutSession {
+        id: id.clone(),
+        hash: hash.clone(),
+        is_new: true,
+        identity: identity.clone(),
+        ends: None,
+        refresh: None,
+        from: None,
+        sealed: Some(sealed.clone()),
+        is_for_token: true,
+    };
+    super::check("command-put-login", &Command::Access(Box::new(AccessChange::PutSession(Box::new(put)))));
+    let give_up = AccessChange::RenewSession { id: id.clone(), step: RenewalStep::GiveUp };
+    super::check("command-give-up-renewal", &Command::Access(Box::new(give_up)));
+
+    super::check("login-of-person", &people::Login { session: id, sealed });
+    let session = sessions::Session {
+        hash,
+        identity,
+        created: TIME,
+        confirmed: TIME,
+        ends: None,
+        refresh: None,
+        from: None,
+        renewal: None,
+        browser_ends: Some(TIME),
+    };
+    super::check("session-without-browser", &session);
+}
+
+#[test]
+fn a_temporary_administrator_has_a_sample() {
+    use crate::state::access::AccessCounters;
+    super::check("access-counters", &AccessCounters { had_temporary_administrator: true, ..AccessCounters::default() });
 }

@@ -115,6 +115,7 @@ impl AccessChange {
             Self::PutSession(put) => {
                 put.hash.clear();
                 put.refresh = None;
+                put.sealed = None;
             }
             Self::Resource(change) => {
                 if let ResourceChange::PutWebhook { webhook, .. } = &mut **change {

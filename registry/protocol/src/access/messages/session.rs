@@ -32,12 +32,42 @@ pub struct PutSession {
     /// When the ID token of the issuer expires, and the session with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends: Option<Time>,
-    /// The refresh token of the issuer (OpenID Connect), encrypted with a key that only the browser has.
+    /// The refresh token of the issuer (OpenID Connect), encrypted with a key from the secret of the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Bytes>,
     /// The address of the browser.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<IpAddr>,
+    /// Makes a new session the [login](GetLogin) of its person. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed: Option<SealedSession>,
+    /// The use of a token has caused the renewal, so it does not keep the browser logged in. Needs the same feature level.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_for_token: bool,
+}
+
+/// The secret of a session, encrypted with a key that only the processes have. Empty if they have none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealedSession {
+    pub key_id: String,
+    pub bytes: Bytes,
+}
+
+/// Returns the login of a person from an issuer: the latest session, which the tokens of the person renew at the provider. It outlasts
+/// its use by the browser. `None` if the person has none, or cannot use tokens anyway. Linearizable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetLogin {
+    pub subject: String,
+    pub at: Time,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginView {
+    /// When the provider last confirmed the person, through any session.
+    pub seen: Time,
+    pub sealed: SealedSession,
+    /// `None` after [`RenewalStep::GiveUp`].
+    pub session: Option<SessionView>,
 }
 
 /// How long other processes wait for the one that has claimed a renewal, and how long a provider that has failed is not asked again.
@@ -51,6 +81,9 @@ pub enum RenewalStep {
     Claim { confirmed: Time },
     /// The provider has failed.
     Postpone,
+    /// The provider will not accept the refresh token again. Removes the session, even if it is the [login](GetLogin) of its person.
+    /// Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    GiveUp,
 }
 
 /// A renewal that has begun and is not complete.

@@ -119,3 +119,76 @@ async fn an_id_token_fits_a_thousand_groups_and_a_larger_one_is_refused_with_the
     let refusal = text(&company.try_to_log_in(&groups).await.1.expect(403));
     assert!(refusal.contains("the limit is 384 KiB"), "{refusal}");
 }
+
+/// A person with a token, who has logged out of the web UI.
+async fn without_a_browser() -> (Company, crate::support::Client) {
+    let company = Company::start().await;
+    let browser = company.log_in(&["dev"]).await;
+    let client = company.client(&browser).await;
+    browser.post("/-/logout", &[]).await.expect(303);
+    (company, client)
+}
+
+#[tokio::test]
+async fn a_person_who_is_disabled_at_the_provider_loses_tokens_without_using_a_browser() {
+    let (company, client) = without_a_browser().await;
+    for (round, minutes) in [(1, 5), (2, 8 * 24 * 60)] {
+        company.let_minutes_pass(minutes);
+        company.claims.lock().unwrap()["exp"] = json!(company.team.registry.index.time().0 / 1000 + 86_400);
+        join_all((0..4).map(async |_| client.get(TAGS).await.expect(200))).await;
+        assert_eq!(company.presented.lock().unwrap().len(), round);
+    }
+
+    *company.claims.lock().unwrap() = json!({ "status": 400, "error": "invalid_grant" });
+    company.let_five_minutes_pass();
+    client.get(TAGS).await.expect(401);
+    client.get("/token?scope=repository:lib/app:pull").await.expect(401);
+
+    company.log_in(&["dev"]).await;
+    client.get(TAGS).await.expect(200);
+}
+
+#[tokio::test]
+async fn a_token_loses_the_groups_that_its_person_has_left() {
+    let (company, client) = without_a_browser().await;
+    company.claims.lock().unwrap()["groups"] = json!([]);
+    company.let_five_minutes_pass();
+    client.get(TAGS).await.expect(404);
+}
+
+#[tokio::test]
+async fn tokens_work_for_a_day_if_the_login_cannot_be_renewed() {
+    let expired = json!({ "status": 400, "error": "invalid_grant", "error_description": "Token is not active" });
+    for answer in [expired, json!({ "status": 503, "error": "temporarily_unavailable" })] {
+        let (company, client) = without_a_browser().await;
+        *company.claims.lock().unwrap() = answer;
+        company.let_minutes_pass(22 * 60);
+        client.get(TAGS).await.expect(200);
+
+        company.let_minutes_pass(2 * 60);
+        assert!(text(&client.get(TAGS).await.expect(401)).contains("log in to the web UI"));
+        company.log_in(&["dev"]).await;
+        client.get(TAGS).await.expect(200);
+    }
+}
+
+#[tokio::test]
+async fn a_token_keeps_no_browser_logged_in() {
+    let company = Company::start().await;
+    let idle = company.log_in(&["dev"]).await;
+    let client = company.client(&idle).await;
+    for _ in 0..2 {
+        company.let_minutes_pass(7 * 60);
+        client.get(TAGS).await.expect(200);
+    }
+    idle.get("/-/account").await.expect(403);
+
+    // A copy of the cookie stays useless after a logout.
+    let browser = company.log_in(&["dev"]).await;
+    let cookie = browser.cookie();
+    browser.post("/-/logout", &[]).await.expect(303);
+    company.let_five_minutes_pass();
+    client.get(TAGS).await.expect(200);
+    let request = company.team.registry.request("GET", "/-/account").header("accept", "text/html");
+    request.header("cookie", cookie).send().await.expect(403);
+}
