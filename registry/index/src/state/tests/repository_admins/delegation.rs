@@ -324,3 +324,15 @@ fn an_author_no_longer_manages_an_object_whose_repositories_are_all_denied_to_it
         }
     }
 }
+
+#[test]
+fn a_webhook_names_workloads_only_where_its_author_may_push() {
+    let mut world = team(RELEASE_0_3_LEVEL);
+    world.by("olga", webhook("hook", "team/**")).unwrap();
+    world.ok(deny("user:olga", "push"));
+    let names_workloads = |repository| {
+        world.ask(WebhookReaches { name: "hook".into(), repository: name(repository), with_workloads: true })
+    };
+    assert!(world.sends("hook", "team/secret/db"));
+    assert_eq!(["team/app", "team/secret/db"].map(names_workloads), [true, false]);
+}
