@@ -4,6 +4,7 @@
 //! The restored cluster keeps the id of the original and gets a new epoch, under which it writes and deletes objects. It only reads the
 //! objects of the original, unless `take_over` confirms that the original no longer exists.
 
+mod later_states;
 mod lost;
 mod trial;
 
@@ -23,6 +24,8 @@ use crate::metrics::IndexMetrics;
 use crate::raft::restore::{VolumeError, VolumeRestore, index_files, remove_interrupted_restore};
 use crate::state::query::Query;
 use crate::{fail_points, state};
+use later_states::LaterStates;
+pub use later_states::{KeptRevocations, RevocationOptions};
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_store::Store;
 use roadstead_types::object_key::ObjectKey;
@@ -54,6 +57,7 @@ pub struct Restore {
     pub take_over: bool,
     /// The name under which peers will connect to the node.
     pub member: String,
+    pub revocations: RevocationOptions,
     pub metrics: IndexMetrics,
 }
 
@@ -70,6 +74,7 @@ pub struct RestoreSummary {
     pub node: u64,
     /// The number of blobs whose objects are gone.
     pub damaged: usize,
+    pub revocations: KeptRevocations,
 }
 
 /// Why a restore failed.
@@ -162,6 +167,7 @@ impl Restore {
         };
         let keys = object_io::list(self.store.as_ref(), &layout::cluster_prefix(&cluster)).await?;
         let source = self.source(cluster, owner.as_ref(), &keys)?;
+        let later = LaterStates::find(self, &source, owner.as_ref(), &keys).await?;
         let (volume, plan, entries, bytes) = self.state(&source).await?;
         fail_points::pass("index::restore::after_state");
 
@@ -190,7 +196,9 @@ impl Restore {
         }
         let adopted: Vec<_> = found_backups.into_iter().map(FoundBackup::into_adopted).collect();
         let lost = lost::find(self.store.as_ref(), &old.id, &volume).await?;
+        let mut revocations = KeptRevocations::default();
         let change = |transaction: &mut Transaction<'_>| {
+            revocations = later.carry_over(transaction, &self.revocations)?;
             state::blobs::mark_lost(transaction, &lost.pushed)?;
             state::mirrors::restore::remove_lost(transaction, &lost.mirrored)?;
             state::begin_restored_epoch(transaction, &new, &adopted)
@@ -219,6 +227,7 @@ impl Restore {
             bytes,
             node,
             damaged: lost.pushed.len(),
+            revocations,
         })
     }
 

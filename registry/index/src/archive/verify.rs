@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::layout::{backup_prefix, log_prefix, snapshots_prefix};
 use super::listing::Listing;
-use super::restore::{FoundBackup, Restore, RestoreError, RestoreTarget, read_segment};
+use super::restore::{FoundBackup, Restore, RestoreError, RestoreTarget, RevocationOptions, read_segment};
 use super::{ArchiveError, object_io, snapshots};
 use crate::metrics::IndexMetrics;
 use roadstead_protocol::rpc::client::causes;
@@ -85,6 +85,7 @@ impl Verifier {
             epoch: Some(epoch),
             take_over: false,
             member: String::new(),
+            revocations: RevocationOptions::default(),
             metrics,
         };
         let needed = trial.needed_objects(&self.cluster).await?;

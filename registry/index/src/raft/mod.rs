@@ -14,6 +14,7 @@ mod log_writer;
 pub mod membership;
 pub mod messages;
 pub mod node;
+pub mod offline;
 pub mod quarantine;
 mod quorum_loss;
 mod read_index;

@@ -14,6 +14,7 @@ async fn restore(directory: &std::path::Path, wanted: RestoreTarget, epoch: Opti
         epoch,
         take_over: false,
         member: "self".into(),
+        revocations: RevocationOptions::default(),
         metrics: IndexMetrics::register(&prometheus::Registry::new()).unwrap(),
     }
 }

@@ -56,7 +56,7 @@ impl Account {
     }
 
     /// Whether this account is enough to administer the registry permanently.
-    fn is_permanent_administrator(&self) -> bool {
+    pub fn is_permanent_administrator(&self) -> bool {
         self.is_administrator && !self.is_disabled && self.expires.is_none()
     }
 
@@ -105,7 +105,7 @@ pub fn record_temporary_administrator(
 }
 
 /// Creates, replaces or deletes an account and updates the counters. Refused if it would remove the last administrator.
-fn replace(
+pub(super) fn replace(
     transaction: &mut Transaction<'_>,
     name: &str,
     before: Option<&Account>,

@@ -12,7 +12,7 @@ use super::delegation::{self, Action};
 use super::guard::{self, ResolvedCaller};
 use super::record_cache::RecordCache;
 use super::{accounts, invalid};
-use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix_decoded};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named, scan_prefix_decoded};
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccessChange, PutToken, SessionIdentity};
@@ -117,7 +117,13 @@ pub fn objects(records: &dyn Records, id: u64, kind: Option<ObjectKind>) -> Resu
     Ok(found.into_iter().map(|(_, object)| object).collect())
 }
 
-fn save(transaction: &mut Transaction<'_>, id: u64, author: &Author) {
+/// All authors, with their IDs.
+pub(super) fn all(records: &dyn Records) -> Result<Vec<(u64, Author)>, RecordsError> {
+    let found = scan_named(records, Table::Settings, b"authors/id/", usize::MAX)?;
+    Ok(found.into_iter().filter_map(|(id, author)| Some((id.parse().ok()?, author))).collect())
+}
+
+pub(super) fn save(transaction: &mut Transaction<'_>, id: u64, author: &Author) {
     transaction.save(Table::Settings, author_key(id).as_bytes(), author);
 }
 

@@ -16,7 +16,7 @@ pub fn all(records: &dyn Records) -> Result<Vec<SigningKey>, RecordsError> {
 }
 
 /// The key of the record. It sorts by creation time.
-fn record_key(key: &SigningKey) -> Vec<u8> {
+pub(super) fn record_key(key: &SigningKey) -> Vec<u8> {
     [key.created.0.to_be_bytes().as_slice(), key.id.as_bytes()].concat()
 }
 

@@ -18,6 +18,7 @@ pub mod policies;
 pub mod queries;
 pub mod quotas;
 pub(super) mod record_cache;
+pub mod revocations;
 mod session_queries;
 pub mod sessions;
 pub mod tokens;

@@ -42,7 +42,7 @@ pub struct Session {
 }
 
 impl Session {
-    fn is_usable(&self, now: Time) -> bool {
+    pub fn is_usable(&self, now: Time) -> bool {
         now < self.last_end() && now < self.idle_end() && self.ends.is_none_or(|ends| now < ends)
     }
 

@@ -2,6 +2,7 @@
 
 mod last_restore;
 pub(crate) mod recommended_command;
+mod revocations;
 
 use std::path::{Path, PathBuf};
 
@@ -18,6 +19,9 @@ use roadstead_index::archive::restore::{Restore, RestoreSummary, RestoreTarget};
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::raft::restore::{cluster_of, has_complete_index, index_files, remove_interrupted_restore};
 use roadstead_store::Store;
+
+/// The name of the directory of an index that was set aside begins with this.
+const ASIDE_PREFIX: &str = "index-before-";
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
@@ -49,6 +53,10 @@ pub(crate) struct RestoreArgs {
     /// Do nothing if this is the last backup that this option has restored into the data directory. For scripts that replace an index at a start.
     #[arg(long, requires = "backup", requires = "force")]
     once: bool,
+    /// Bring back the access of this account, person, policy, issuer or webhook, although it was revoked or deleted later. May be repeated.
+    /// Without a name: all revoked access works again.
+    #[arg(long, value_name = "NAME", num_args = 0..)]
+    revive: Option<Vec<String>>,
     #[command(flatten)]
     config: ConfigArgs,
 }
@@ -114,6 +122,7 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         epoch: arguments.from_epoch,
         take_over: arguments.take_over,
         member,
+        revocations: revocations::options(&config.server.data, arguments.revive),
         metrics,
     };
     let restored = match (restore.run().await, &aside) {
@@ -170,10 +179,7 @@ fn print_result(restored: &RestoreSummary, take_over: bool, seconds: f64) {
             "blobs that were deleted since that position: {damaged}. Their images cannot be pulled until they are pushed again"
         );
     }
-    println!(
-        "users, robots, tokens and policies are as of that position: what was revoked since works again. Repeat such changes before \
-         clients can reach the registry"
-    );
+    revocations::print(&restored.revocations);
     if take_over {
         println!("it is epoch {epoch} now, and owns the store");
     } else {
@@ -193,7 +199,7 @@ fn set_aside(directory: &Path) -> anyhow::Result<Option<PathBuf>> {
     if existing.is_empty() {
         return Ok(None);
     }
-    let aside = directory.with_file_name(format!("index-before-{}", ulid::Ulid::new().to_string().to_lowercase()));
+    let aside = directory.with_file_name(format!("{ASIDE_PREFIX}{}", ulid::Ulid::new().to_string().to_lowercase()));
     std::fs::create_dir(&aside).with_context(|| format!("could not create {}", aside.display()))?;
     move_all(existing.iter(), &aside)?;
     Ok(Some(aside))

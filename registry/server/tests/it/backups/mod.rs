@@ -7,6 +7,7 @@ mod level_raise;
 mod lost_store;
 mod restore;
 mod retention;
+mod revocations;
 mod store_ownership;
 mod unreadable_objects;
 mod verify;
