@@ -308,17 +308,17 @@ fn serve_with_scans_and_without_trivy_says_how_to_get_it() {
 #[tokio::test]
 async fn only_callers_who_may_push_to_a_repository_see_the_names_of_its_workloads() {
     let (team, scanner) = team().await;
-    let (mut used, mut found) = (Vec::new(), Vec::new());
+    let (mut digests, mut used, mut found) = (Vec::new(), Vec::new(), Vec::new());
     for (repository, workload) in [("team/app", "own/Deployment/cart"), ("read/app", "merger/Deployment/room")] {
         let digest = team.root.push_image(repository, "1", repository).await;
-        scanner.scan(&[digest]).await;
+        digests.push(digest);
         used.push(json!({ "image": format!("{repository}:1"), "workloads": [workload] }));
         found.push(
             json!({ "advisory": CVE, "severity": "high", "package": "a", "repository": repository, "digests": [digest] }),
         );
     }
     api(&team.root, "PUT", "clusters/main/uses", &json!({ "images": used })).await.expect(204);
-    scanner.scan_and_announce(&[], json!(found)).await;
+    scanner.scan_and_announce(&digests, json!(found)).await;
 
     let advisory = format!("affected?advisory={CVE}");
     for paths in

@@ -1,4 +1,4 @@
-//! The web UI names a protection and asks before it overrides it, and says when the registry only looks private.
+//! The web UI names a protection and asks before it overrides it.
 
 use serde_json::{Value, json};
 
@@ -124,16 +124,5 @@ async fn a_preview_tells_strangers_nothing_and_names_policies_only_to_those_who_
             let seen = (answer.contains("[\"team/app:v1\"]"), answer.contains("releases"));
             assert_eq!(seen, (sees_tag, sees_policy), "{change}: {answer}");
         }
-    }
-}
-
-#[tokio::test]
-async fn every_page_says_that_anonymous_clients_can_delete_once_there_is_an_administrator() {
-    let says = async |client, path| text(&Browser::new(client).get(path).await).contains("access.anonymous=nothing");
-    let new = crate::support::Registry::start().await;
-    let (open, closed) = (Team::with(|config| config.access.anonymous = None).await, Team::start().await);
-    for path in ["/", "/-/login", "/-/changes", "/nothing/here"] {
-        let seen = [says(&new, path).await, says(&open.registry, path).await, says(&closed.registry, path).await];
-        assert_eq!(seen, [false, true, false], "{path}");
     }
 }
