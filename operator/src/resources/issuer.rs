@@ -22,7 +22,10 @@ impl ReconciledKind for Issuers {
         let ca = wanted.ca.map(|ca| pem::inline_certificates(&ca).map_err(|why| refused(format!("spec.ca: {why}"))));
         wanted.ca = ca.transpose()?;
         let found = admin_client.call(Self::get(&reconciliation.object.name_any())).await?.map(Self::spec);
-        reconciliation.put_document(admin_client, Found::compare(found.as_ref(), &wanted), (&wanted, &wanted)).await?;
+
+        let stored = wanted.clone().into_stored();
+        let found = Found::compare(found.map(Issuer::into_stored).as_ref(), &stored);
+        reconciliation.put_document(admin_client, found, (&wanted, &stored)).await?;
         Ok(Reconciled::new(format!("the issuer {} is trusted", reconciliation.object.name_any())))
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::resource::{RepositoryAdminAccess, Resource};
-use roadstead_protocol::access::issuer::Issuer;
+use roadstead_protocol::access::issuer::{Issuer, IssuerRule};
 use roadstead_protocol::access::messages::IssuerView;
 
 #[derive(Clone, Debug)]
@@ -36,6 +36,29 @@ rules:                              # a token must match one of them
     }
 }
 
+/// Issuers that give a token for any audience to everyone who has an account there.
+const PUBLIC_ISSUERS: [&str; 3] =
+    ["https://token.actions.githubusercontent.com", "https://gitlab.com", "https://accounts.google.com"];
+
+/// The rules that would accept every token, although their author has not said so or cannot mean it. Those that are `stored` already stay.
+pub fn unconditional_rules(issuer: &Issuer, stored: Option<&Issuer>) -> Vec<String> {
+    let stored = stored.filter(|stored| stored.issuer == issuer.issuer).map_or(&[][..], |stored| &stored.rules);
+    let is_public = PUBLIC_ISSUERS.contains(&issuer.issuer.trim_end_matches('/'));
+
+    let problem = |(at, rule): (usize, &IssuerRule)| {
+        if rule.conditions().next().is_some() || stored.contains(&IssuerRule { claims: None, ..rule.clone() }) {
+            return None;
+        }
+        let advice = match rule.claims {
+            _ if is_public => "everyone can get one from this issuer, so name a claim that only yours have",
+            None => "name the claims that a token needs, or write `claims: {}` to accept all",
+            Some(_) => return None,
+        };
+        Some(format!("rules[{at}].claims: without claims, the rule would accept every token; {advice}"))
+    };
+    issuer.rules.iter().enumerate().filter_map(problem).collect()
+}
+
 endpoints! {
     /// Lists the issuers with which users can log in from a command line: those with a `clientId`. Needs no login.
     ListLoginProviders {} = GET "login" () -> LoginProviders,
@@ -53,7 +76,7 @@ pub struct NamedIssuer {
 
 impl From<IssuerView> for NamedIssuer {
     fn from(view: IssuerView) -> Self {
-        Self { name: view.name, issuer: view.issuer }
+        Self { name: view.name, issuer: view.issuer.into_written() }
     }
 }
 

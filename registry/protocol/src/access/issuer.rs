@@ -89,9 +89,10 @@ impl Definition for Issuer {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct IssuerRule {
     /// The required value of each claim. A key is the name of a claim or a path (`kubernetes.io/namespace`). `*` in a value stands for any
-    /// characters. One item of a list must match. Empty: every token matches.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub claims: BTreeMap<String, String>,
+    /// characters. One item of a list must match. A new rule needs this field; with `{}`, every token matches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "BTreeMap<String, String>")]
+    pub claims: Option<BTreeMap<String, String>>,
     /// The groups of the registry that the caller belongs to.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub groups: BTreeSet<String>,
@@ -190,6 +191,24 @@ impl Issuer {
         problems
     }
 
+    /// The form in the index, where a rule for every token has no `claims`.
+    #[must_use]
+    pub fn into_stored(mut self) -> Self {
+        for rule in &mut self.rules {
+            rule.claims.take_if(|claims| claims.is_empty());
+        }
+        self
+    }
+
+    /// The form that users write, where a rule for every token has `claims: {}`.
+    #[must_use]
+    pub fn into_written(mut self) -> Self {
+        for rule in &mut self.rules {
+            rule.claims.get_or_insert_default();
+        }
+        self
+    }
+
     /// The approximate size in bytes.
     pub fn bytes(&self) -> usize {
         let texts = [&self.keys, &self.ca].into_iter().flatten().map(String::len).sum::<usize>();
@@ -214,7 +233,7 @@ impl Issuer {
         })?;
         let matching_rules: Vec<&IssuerRule> = self.rules.iter().filter(|rule| rule.fits(claims)).collect();
         if matching_rules.is_empty() {
-            let needs_email = self.rules.iter().any(|rule| rule.claims.contains_key("email"));
+            let needs_email = self.rules.iter().any(|rule| rule.conditions().any(|(claim, _)| claim == "email"));
             return Err(if is_email_ignored && needs_email {
                 ExternalIdentityError::EmailInRules
             } else {
@@ -241,12 +260,17 @@ impl Issuer {
 }
 
 impl IssuerRule {
+    /// Each claim that a token must have, with the pattern of its value.
+    pub fn conditions(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.claims.iter().flatten()
+    }
+
     fn fits(&self, claims: &Map<String, Value>) -> bool {
-        self.claims.iter().all(|(claim, wanted)| texts(claims, claim).iter().any(|text| matches_glob(wanted, text)))
+        self.conditions().all(|(claim, wanted)| texts(claims, claim).iter().any(|text| matches_glob(wanted, text)))
     }
 
     fn bytes(&self) -> usize {
-        let claims = self.claims.iter().map(|(claim, wanted)| claim.len() + wanted.len());
+        let claims = self.conditions().map(|(claim, wanted)| claim.len() + wanted.len());
         let groups = self.groups.iter().map(String::len);
         claims.chain(groups).sum::<usize>() + self.account.as_ref().map_or(0, String::len)
     }

@@ -118,7 +118,7 @@ pub fn access_commands() -> Vec<Command> {
 /// The commands of the third level: issuers, and callers that they authenticate.
 pub fn issuer_commands() -> Vec<Command> {
     let rule = IssuerRule {
-        claims: [("repository".to_owned(), "acme/*".to_owned())].into(),
+        claims: Some([("repository".to_owned(), "acme/*".to_owned())].into()),
         groups: ["release".to_owned()].into(),
         account: Some("ci-{owner}".into()),
     };

@@ -64,7 +64,7 @@ fn a_claim_is_selected_by_name_or_path_and_a_list_matches_by_one_item() {
         assert_eq!(texts(&all, claim), expected, "{claim}");
     }
     let rule = |claim: &str, wanted: &str| IssuerRule {
-        claims: [(claim.to_owned(), wanted.to_owned())].into(),
+        claims: Some([(claim.to_owned(), wanted.to_owned())].into()),
         ..IssuerRule::default()
     };
     assert!(

@@ -1,7 +1,7 @@
 //! API operations on trusted issuers of tokens, such as OpenID providers and CI systems.
 
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, refuse_problems};
-use roadstead_api::issuers::{self as api, Issuers, NamedIssuer};
+use roadstead_api::issuers::{self as api, Issuers, NamedIssuer, unconditional_rules};
 use roadstead_config::input::pem;
 use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::issuer::Issuer;
@@ -19,8 +19,10 @@ impl ResourceHandler for Issuers {
             *ca = pem::inline_certificates(ca).map_err(|reason| bad_request(format!("ca: {reason}")))?;
         }
         let before = context.index.query(ListIssuers).await?.into_iter().find(|view| view.name == name);
-        refuse_problems(&issuer_name_problems(&issuer, before.as_ref().map(|view| &view.issuer)))?;
-        context.change(AccessChange::PutIssuer { name: name.to_owned(), issuer }).await?;
+        let before = before.as_ref().map(|view| &view.issuer);
+        refuse_problems(&[issuer_name_problems(&issuer, before), unconditional_rules(&issuer, before)].concat())?;
+
+        context.change(AccessChange::PutIssuer { name: name.to_owned(), issuer: issuer.into_stored() }).await?;
         Self::find(context, name).await
     }
 

@@ -184,6 +184,9 @@ pub static CATALOG: &[Translated] = &[
     translated("write only digits", "請只輸入數字"),
     translated("write it as {} or {}", "請寫成 {1} 或 {2}"),
     translated("write it as {}", "請寫成 {1}"),
+    translated("without claims, the rule would accept every token", "沒有宣告時，這條規則會接受所有權杖"),
+    translated("everyone can get one from this issuer, so name a claim that only yours have", "任何人都能向這個簽發者取得權杖，請指定只有您的權杖才有的宣告"),
+    translated("name the claims that a token needs, or write {} to accept all", "請指定權杖必須具備的宣告，或寫 {1} 以接受所有權杖"),
     // The overview
     translated("vulnerabilities, because no scanner has run", "弱點，因為尚未執行過掃描器"),
     translated("the findings of running images: {}", "執行中映像檔的弱點：{1}"),

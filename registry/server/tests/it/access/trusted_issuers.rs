@@ -259,7 +259,7 @@ async fn only_administrators_manage_issuers_but_everyone_can_list_where_to_log_i
         ("ci", json!({ "audiences": [] })),
         ("ci", json!({ "rules": [] })),
     ] {
-        let mut body = json!({ "issuer": issuer.url, "audiences": ["registry"], "rules": [{}] });
+        let mut body = json!({ "issuer": issuer.url, "audiences": ["registry"], "rules": [{ "claims": {} }] });
         body.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         api(&team.root, "PUT", &format!("issuers/{name}"), &body).await.expect_error(400, "UNSUPPORTED");
     }
@@ -268,4 +268,28 @@ async fn only_administrators_manage_issuers_but_everyone_can_list_where_to_log_i
     let login = team.registry.get("/api/v1/login").await.expect(200).json();
     assert_eq!(login["issuers"][0]["clientId"], "roadstead", "{login}");
     assert_eq!(login["issuers"][0].as_object().unwrap().len(), 5, "the rules are not public: {login}");
+}
+
+#[tokio::test]
+async fn a_rule_accepts_every_token_only_if_it_says_so() {
+    let (team, issuer) = with_issuer().await;
+    let stranger = holder(&team, &main_of(&issuer, "evil/app"));
+    let github = "https://token.actions.githubusercontent.com";
+    for change in [
+        json!({ "rules": [{ "groups": ["release"] }] }),
+        json!({ "rules": [{ "claims": null }] }),
+        json!({ "rules": [{ "claims": {} }], "issuer": github }),
+    ] {
+        let refusal = put(&team, &issuer, change).await.expect(400).json().to_string();
+        assert!(refusal.contains("rules[0].claims: without claims"), "{refusal}");
+    }
+    stranger.get("/v2/").await.expect(401);
+
+    let applied = put(&team, &issuer, json!({ "rules": [{ "claims": {} }] })).await.expect(200).json();
+    assert_eq!(applied["rules"], json!([{ "claims": {} }]), "what is shown can be applied elsewhere");
+    stranger.get("/v2/").await.expect(200);
+
+    // The file of a stored rule can be applied again, but not for another issuer.
+    put(&team, &issuer, json!({ "rules": [{}] })).await.expect(200);
+    put(&team, &issuer, json!({ "rules": [{}], "issuer": "https://other.example.com" })).await.expect(400);
 }

@@ -78,7 +78,7 @@ fn by_stdin_and_environment(server: &Server, collected: &mut CollectedOutput) {
 }
 
 fn by_files(server: &Server, collected: &mut CollectedOutput, path: &dyn Fn(&str, &str) -> String) {
-    let issuer = "issuer: https://ci.example.com\naudiences: [x]\nrules: [{}]\n";
+    let issuer = "issuer: https://ci.example.com\naudiences: [x]\nrules: [{claims: {}}]\n";
     let pem = format!("-----BEGIN PRIVATE KEY-----\n{MARK}\n");
     let documents = [
         MARK.to_owned(),
@@ -146,7 +146,8 @@ async fn by_requests(server: &Server, collected: &mut CollectedOutput) {
 /// Any claim of a token may be confidential, so none appears in the log.
 async fn by_tokens_of_issuers(server: &Server, collected: &mut CollectedOutput) {
     let issuer = Issuer::start().await;
-    let trusted = json!({ "issuer": issuer.url, "audiences": ["registry"], "nameClaim": "email", "rules": [{}] });
+    let trusted =
+        json!({ "issuer": issuer.url, "audiences": ["registry"], "nameClaim": "email", "rules": [{ "claims": {} }] });
     collected.add("issuer", admin(server, &["issuer", "apply", "corp", "-"], trusted.to_string().as_bytes()));
     for claims in [json!({ "email": MARK }), json!({ "jti": MARK }), json!({ "aud": MARK }), json!({ "exp": MARK })] {
         let token = issuer.sign(&claims);

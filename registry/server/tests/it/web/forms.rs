@@ -9,7 +9,7 @@ use crate::support::cli::admin;
 use crate::support::server::{Options, Server};
 
 const POLICY: &str = r#"{"rules": [{"subjects": ["user:carol"], "repositories": ["read/**"], "role": "pull"}]}"#;
-const ISSUER: &str = r#"{"issuer": "https://127.0.0.1:1", "audiences": ["registry"], "rules": [{"groups": ["ci"]}]}"#;
+const ISSUER: &str = r#"{"issuer": "https://127.0.0.1:1", "audiences": ["registry"], "rules": [{"claims": {"sub": "*"}, "groups": ["ci"]}]}"#;
 
 async fn logged_in(team: &Team, name: &str, password: &str) -> Browser {
     let browser = Browser::new(&team.registry);
