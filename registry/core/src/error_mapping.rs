@@ -279,6 +279,7 @@ impl From<PageLoginError> for ApiError {
             E::Unknown { .. } => Self::new(StatusCode::NOT_FOUND, Code::NameUnknown, text),
             E::State | E::Refused(_) | E::NoIdToken => forbidden(text),
             E::Token(source @ ExternalError::TooLarge { .. }) => forbidden(format!("{text}: {source}")),
+            E::Token(source) if source.has_unknown_groups() => forbidden(format!("{text}: {source}")),
             E::Token(source) => forbidden(text).cause(source),
             E::Index(error) => error.into(),
             error @ E::Client { .. } => internal_error().cause(error),

@@ -106,6 +106,14 @@ pub enum ExternalError {
     Index(#[from] IndexError),
 }
 
+impl ExternalError {
+    /// Whether the token is valid, but does not tell all groups of its holder.
+    pub const fn has_unknown_groups(&self) -> bool {
+        use ExternalIdentityError::{Group, LeftOut};
+        matches!(self, Self::Unknown { reason: LeftOut { .. } | Group { .. }, .. })
+    }
+}
+
 /// Checks the tokens of external issuers.
 #[allow(missing_debug_implementations, reason = "the caches hold credentials")]
 pub struct IssuerTokenVerifier {
@@ -179,6 +187,11 @@ impl IssuerTokenVerifier {
                         let issuer_token = Arc::new(issuer_token);
                         self.checked.insert(cache_key, Arc::clone(&issuer_token));
                         return Ok(VerifiedCaller { issuer_token, cache_key: (!is_new).then_some(cache_key) });
+                    }
+                    // The next issuer would give the caller other groups, to which a rule may deny nothing.
+                    Err(error) if error.has_unknown_groups() => {
+                        last_error = error;
+                        break;
                     }
                     Err(error) => last_error = error,
                 }

@@ -130,6 +130,10 @@ pub enum ExternalIdentityError {
     EmailInRules,
     #[error("a group in the claim {claim:?} has a name that is too long or contains control characters")]
     Group { claim: String },
+    #[error(
+        "the issuer has left the claim {claim:?} out of the token, as Entra ID does above 200 groups, so a rule that denies could be missed; have it send only the groups that are assigned to the application, or use roles"
+    )]
+    LeftOut { claim: String },
     #[error("the token lacks a claim that the account {account:?} of the rule refers to, or has several values for it")]
     Account { account: String },
 }
@@ -231,6 +235,11 @@ impl Issuer {
             "email" if is_email_ignored => ExternalIdentityError::Email,
             _ => ExternalIdentityError::Name { claim: claim.to_owned() },
         })?;
+
+        // A rule that might fit can add a group to which a policy denies something.
+        if let Some(claim) = self.rules.iter().find_map(|rule| rule.undecided_by(claims)) {
+            return Err(ExternalIdentityError::LeftOut { claim: claim.clone() });
+        }
         let matching_rules: Vec<&IssuerRule> = self.rules.iter().filter(|rule| rule.fits(claims)).collect();
         if matching_rules.is_empty() {
             let needs_email = self.rules.iter().any(|rule| rule.conditions().any(|(claim, _)| claim == "email"));
@@ -240,11 +249,16 @@ impl Issuer {
                 ExternalIdentityError::Rules
             });
         }
+
         let mut groups: BTreeSet<String> = matching_rules.iter().flat_map(|rule| rule.groups.iter().cloned()).collect();
         if let Some(claim) = &self.groups_claim {
+            if is_left_out(claims, claim) {
+                return Err(ExternalIdentityError::LeftOut { claim: claim.clone() });
+            }
             let claimed = prefixed_groups(issuer_name, texts(claims, claim).iter().map(String::as_str));
             groups.extend(claimed.ok_or_else(|| ExternalIdentityError::Group { claim: claim.clone() })?);
         }
+
         let account = matching_rules.iter().find_map(|rule| rule.account.as_ref()).map(|template| {
             // If a claim is missing, the token is rejected. It must not map to another account.
             fill_template(template, claims).ok_or_else(|| ExternalIdentityError::Account { account: template.clone() })
@@ -266,7 +280,14 @@ impl IssuerRule {
     }
 
     fn fits(&self, claims: &Map<String, Value>) -> bool {
-        self.conditions().all(|(claim, wanted)| texts(claims, claim).iter().any(|text| matches_glob(wanted, text)))
+        self.conditions().all(|(claim, wanted)| has_value(claims, claim, wanted))
+    }
+
+    /// A claim that was left out of a token, and on which it depends whether the rule fits.
+    fn undecided_by(&self, claims: &Map<String, Value>) -> Option<&String> {
+        let unmet = || self.conditions().filter(|(claim, wanted)| !has_value(claims, claim, wanted));
+        let (first, _) = unmet().next()?;
+        unmet().all(|(claim, _)| is_left_out(claims, claim)).then_some(first)
     }
 
     fn bytes(&self) -> usize {
@@ -301,6 +322,21 @@ fn verified_claims(claims: &Map<String, Value>) -> Cow<'_, Map<String, Value>> {
     let mut verified_claims = claims.clone();
     verified_claims.remove("email");
     Cow::Owned(verified_claims)
+}
+
+fn has_value(claims: &Map<String, Value>, claim: &str, pattern: &str) -> bool {
+    texts(claims, claim).iter().any(|text| matches_glob(pattern, text))
+}
+
+/// Whether a token says that a claim has values which it does not contain.
+///
+/// `_claim_names` lists aggregated and distributed claims (OpenID Connect Core 1.0, section 5.6.2). Entra ID lists `groups` there if they
+/// are too many, or sends `hasgroups` instead (learn.microsoft.com/entra/identity-platform/id-token-claims-reference).
+fn is_left_out(claims: &Map<String, Value>, claim: &str) -> bool {
+    let outermost = claim.split('/').next().unwrap_or(claim);
+    let is_elsewhere = |names: &Value| names.get(claim).is_some() || names.get(outermost).is_some();
+    claims.get("_claim_names").is_some_and(is_elsewhere)
+        || (claim == "groups" && has_value(claims, "hasgroups", "true"))
 }
 
 /// The values of a claim as texts: a single one, or each item of a list. `claim` is a name or a path.

@@ -168,3 +168,23 @@ fn invalid_settings_are_rejected() {
         assert_eq!(is_issuer_url(address), is_good, "{address}");
     }
 }
+
+#[test]
+fn a_token_is_rejected_if_it_leaves_out_a_claim_that_groups_depend_on() {
+    let overage = json!({ "sub": "s", "tid": "ours", "_claim_names": { "groups": "src1" } });
+    let implicit = json!({ "sub": "s", "tid": "ours", "hasgroups": true });
+    let by_rule = |tenant: &str| json!({ "rules": [{}, { "claims": { "tid": tenant, "groups": "guests" }, "groups": ["guests"] }] });
+    for token in [&overage, &implicit] {
+        let identify = |settings: Value| issuer(settings).identify("corp", &claims(token)).map(drop);
+        for settings in [json!({ "groupsClaim": "groups" }), by_rule("ours")] {
+            assert_eq!(identify(settings), Err(ExternalIdentityError::LeftOut { claim: "groups".into() }), "{token}");
+        }
+        for settings in [json!({}), json!({ "groupsClaim": "roles" }), by_rule("another")] {
+            assert_eq!(identify(settings), Ok(()), "nothing depends on the groups of {token}");
+        }
+    }
+
+    let nested = issuer(json!({ "groupsClaim": "access/roles" }));
+    assert!(nested.identify("corp", &claims(&json!({ "sub": "s", "_claim_names": { "access": "a" } }))).is_err());
+    assert!(nested.identify("corp", &claims(&json!({ "sub": "s" }))).is_ok(), "a person can be in no group");
+}

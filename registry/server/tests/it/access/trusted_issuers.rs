@@ -293,3 +293,21 @@ async fn a_rule_accepts_every_token_only_if_it_says_so() {
     put(&team, &issuer, json!({ "rules": [{}] })).await.expect(200);
     put(&team, &issuer, json!({ "rules": [{}], "issuer": "https://other.example.com" })).await.expect(400);
 }
+
+#[tokio::test]
+async fn a_token_that_leaves_its_groups_out_is_rejected_also_by_a_second_issuer_of_the_same_address() {
+    let (team, issuer) = with_issuer().await;
+    put(&team, &issuer, json!({ "groupsClaim": "groups" })).await.expect(200);
+    let second = json!({ "issuer": issuer.url, "audiences": ["registry"], "rules": [{ "claims": {} }] });
+    api(&team.root, "PUT", "issuers/second", &second).await.expect(200);
+
+    for (claim, value, status) in [
+        ("groups", json!(["guests"]), 200),
+        ("_claim_names", json!({ "groups": "src1" }), 401),
+        ("hasgroups", json!(true), 401),
+    ] {
+        let token = issuer.sign(&json!({ "sub": "guest", "repository": "acme/app", claim: value }));
+        holder(&team, &token).get("/v2/").await.expect(status);
+        team.registry.as_user("oidc", &token).get("/token").await.expect(status);
+    }
+}

@@ -82,6 +82,22 @@ async fn tokens_are_suspended_when_no_rule_admits_the_person_any_more() {
 }
 
 #[tokio::test]
+async fn a_renewal_that_leaves_the_groups_out_ends_the_session_and_suspends_the_tokens() {
+    let company = Company::start().await;
+    let browser = company.log_in(&["dev"]).await;
+    let client = company.client(&browser).await;
+    {
+        let mut claims = company.claims.lock().unwrap();
+        claims.as_object_mut().unwrap().remove("groups");
+        claims["_claim_names"] = json!({ "groups": "src1" });
+    }
+
+    company.let_five_minutes_pass();
+    browser.get("/-/account").await.expect(403);
+    client.get(TAGS).await.expect(401);
+}
+
+#[tokio::test]
 async fn a_session_outlasts_an_outage_of_the_provider_for_an_hour() {
     let company = Company::start().await;
     let browser = company.log_in(&["dev"]).await;
