@@ -6,6 +6,7 @@ mod audit;
 mod backups;
 mod changes;
 mod deleting;
+mod denials;
 mod dice;
 mod events;
 mod exceptions;

@@ -60,7 +60,9 @@ pub struct Decision<'r> {
 pub struct Rules {
     /// Each rule with the name of its policy and its number there.
     pub(super) list: Vec<(String, usize, Rule)>,
-    pub(super) subjects: SubjectIndex,
+    subjects: SubjectIndex,
+    /// The rules that deny, by their subjects in lower case. Only callers from LDAP are looked up here.
+    caseless_denials: SubjectIndex,
     write_once: Vec<WriteOnce>,
     /// The entries of `write_once` by their repositories.
     write_once_index: PatternIndex<Vec<usize>>,
@@ -86,6 +88,16 @@ impl Rules {
         all
     }
 
+    /// Makes the rules that deny hold for LDAP users and groups in any case, since directories ignore the case of names (`caseIgnoreMatch`
+    /// of `cn` and `uid`, RFC 4519). Rules that allow are not widened.
+    #[must_use]
+    pub fn with_caseless_ldap_denials(mut self) -> Self {
+        for (number, (_, _, rule)) in self.list.iter().enumerate().filter(|(_, (_, _, rule))| !rule.deny.is_empty()) {
+            rule.subjects.iter().for_each(|subject| self.caseless_denials.insert(&subject.to_lowercase(), number));
+        }
+        self
+    }
+
     /// Whether only the configuration and the grants of accounts decide.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
@@ -93,7 +105,20 @@ impl Rules {
 
     /// The rules that apply to a caller.
     pub(super) fn rules_of(&self, principal: &Principal<'_>) -> Vec<&Rule> {
-        self.subjects.rules_of(principal).into_iter().map(|number| &self.list[number].2).collect()
+        self.numbers_of(principal).into_iter().map(|number| &self.list[number].2).collect()
+    }
+
+    /// The places of those rules in the list.
+    pub(super) fn numbers_of(&self, principal: &Principal<'_>) -> BTreeSet<usize> {
+        let mut numbers = self.subjects.rules_of(principal);
+
+        if let Some(subject) = principal.subject.filter(|subject| subject.starts_with("ldap:")) {
+            let subject = subject.to_lowercase();
+            let groups = principal.groups.iter().map(|group| group.to_lowercase()).collect();
+            let in_lower_case = Principal { subject: Some(&subject), groups: &groups, ..*principal };
+            numbers.extend(self.caseless_denials.rules_of(&in_lower_case));
+        }
+        numbers
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Rule> {

@@ -90,7 +90,7 @@ impl CompiledRules {
                 value.get_or_insert(FirstRules::EMPTY).merge(&effect);
             }
         };
-        let numbers = rules.subjects.rules_of(principal);
+        let numbers = rules.numbers_of(principal);
         for number in &numbers {
             let (_, _, rule) = &rules.list[*number];
             let effect = FirstRules::of(*number as u32, rule.allows(), rule.deny);

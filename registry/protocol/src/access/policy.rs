@@ -168,6 +168,10 @@ impl SubjectPattern {
         &self.0
     }
 
+    pub(super) fn to_lowercase(&self) -> Self {
+        Self(self.0.to_lowercase())
+    }
+
     /// Whether a caller matches. A `subject` of `None` means anonymous.
     pub fn matches(&self, subject: Option<&str>, groups: &BTreeSet<String>) -> bool {
         match (self.0.as_str(), subject) {

@@ -14,7 +14,7 @@ use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Verb};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::SCALE_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, SCALE_LEVEL};
 
 static RULES_CACHE: HashCache<Rules> = HashCache::new();
 
@@ -35,10 +35,14 @@ pub struct PoliciesInForce {
 
 /// The policies in force.
 pub fn in_force(records: &dyn Records) -> Result<PoliciesInForce, RecordsError> {
-    let sum = load_counters(records)?.policy_sum;
+    let stored_sum = load_counters(records)?.policy_sum;
+    let ignores_ldap_case = !stored_sum.is_empty() && settings::level(records)? >= DRAFT_LEVEL;
+    // The same policies then decide differently, so the caches need another key.
+    let sum = if ignores_ldap_case { [&stored_sum[..], b"caseless"].concat().into() } else { stored_sum };
+
     let rules = RULES_CACHE.get_or_insert(&sum, || {
-        let policies = if sum.is_empty() { Vec::new() } else { all(records)? };
-        Ok(Rules::of(policies))
+        let rules = Rules::of(if sum.is_empty() { Vec::new() } else { all(records)? });
+        Ok(if ignores_ldap_case { rules.with_caseless_ldap_denials() } else { rules })
     })?;
     Ok(PoliciesInForce { rules, sum })
 }
