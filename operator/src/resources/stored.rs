@@ -22,7 +22,10 @@ impl<K: StoredKind> ReconciledKind for Stored<K> {
         wanted.validate().map_err(refused)?;
         check_level(admin_client, RELEASE_0_3_LEVEL)?;
         let before = admin_client.call(Self::get(&name)).await?;
-        let found = Found::compare(before.as_ref().map(|before| &before.spec), &wanted);
+        let stored = before.as_ref().map(|before| &before.spec);
+
+        let wanted = wanted.complete(stored).map_err(refused)?;
+        let found = Found::compare(stored, &wanted);
         reconciliation.put_document(admin_client, found, (&wanted, &wanted)).await?;
         let summary = wanted.summary(Time(Timestamp::now().as_millisecond().unsigned_abs()));
         Ok(Reconciled::new(format!("the {} {name} is applied: {summary}", K::NOUN)))

@@ -50,8 +50,10 @@ pub struct Gate {
     /// The tags that it guards. `*` matches any characters. Default: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    #[serde(default)]
-    pub mode: GateMode,
+    /// `Report` only lists what fails. `Warn` also adds a warning and an event. `Enforce` refuses it. A new gate needs a mode. Without one,
+    /// an existing gate keeps its own.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
+    pub mode: Option<GateMode>,
     /// One of them must have signed the image, or an image index that lists it.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "some_signers")]
     #[schemars(length(max = 20))]
@@ -111,9 +113,27 @@ impl Signer {
 }
 
 impl Gate {
+    /// Every stored gate has a mode. One that is only tried may have none.
+    pub fn mode(&self) -> GateMode {
+        self.mode.unwrap_or(GateMode::Enforce)
+    }
+
+    /// Takes `mode` and `fixable` from the stored gate of the same name, if this document omits them.
+    #[must_use]
+    pub fn inheriting(mut self, stored: Option<&Self>) -> Self {
+        self.mode = self.mode.or(stored.map(Self::mode));
+
+        let stored_rule = stored.and_then(|stored| stored.vulnerabilities.as_ref());
+        if let Some(rule) = &mut self.vulnerabilities {
+            // Always written, because 0.4 takes an absent value for `true`.
+            rule.fixable.get_or_insert(stored_rule.is_some_and(VulnerabilityRule::counts_only_fixable));
+        }
+        self
+    }
+
     pub fn scope(&self) -> Result<GateScope, String> {
         let (repositories, tags) = (repository_patterns(&self.repositories)?, tag_patterns("tags", &self.tags, 0)?);
-        Ok(GateScope { repositories, tags, mode: self.mode, pulls: self.pulls })
+        Ok(GateScope { repositories, tags, mode: self.mode(), pulls: self.pulls })
     }
 }
 
@@ -147,6 +167,12 @@ signedBy:             # for a key pair, write `key` with the content of cosign.p
         Ok(())
     }
 
+    fn complete(self, stored: Option<&Self>) -> Result<Self, String> {
+        Some(self.inheriting(stored)).filter(|gate| gate.mode.is_some()).ok_or_else(|| {
+            "mode: a new gate needs one; choose Enforce to refuse images, or Warn or Report to admit them".into()
+        })
+    }
+
     fn rule(&self) -> Result<Option<Rule>, String> {
         Ok(Some(Rule::Gate(self.scope()?)))
     }
@@ -156,8 +182,8 @@ signedBy:             # for a key pair, write `key` with the content of cosign.p
         let findings = self.vulnerabilities.as_ref().map(|rule| format!("below {}", rule.severity));
         let demands: Vec<_> = signed.into_iter().chain(findings).collect();
         let pulls = if self.pulls { ", also for pulls" } else { "" };
-        let effect = if self.mode == GateMode::Enforce { "" } else { "; it refuses nothing" };
-        format!("{} in {}: {}{pulls}{effect}", self.mode, self.repositories.join(", "), demands.join(", "))
+        let effect = if self.mode() == GateMode::Enforce { "" } else { "; it refuses nothing" };
+        format!("{} in {}: {}{pulls}{effect}", self.mode(), self.repositories.join(", "), demands.join(", "))
     }
 
     fn warnings(&self) -> Vec<String> {
@@ -188,12 +214,19 @@ pub struct GateResult {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Check {
     pub digest: String,
-    /// No gate in the mode `Enforce` refuses it.
+    /// A gate guards the target, and none in the mode `Enforce` refuses the image.
     pub admitted: bool,
     pub gates: Vec<GateResult>,
     /// Gates apply, but let it pass unevaluated: it is a signature, an attestation or an SBOM, and has no ordinary tag.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exempt: bool,
+}
+
+impl Check {
+    /// The gates in the mode `Enforce` that do not let the image pass.
+    pub fn refusals(&self) -> impl Iterator<Item = &GateResult> {
+        self.gates.iter().filter(|result| result.mode == GateMode::Enforce && !result.reasons.is_empty())
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -23,6 +23,11 @@ pub trait StoredKind: Document + Definition + Clone + Debug + PartialEq {
 
     fn validate(&self) -> Result<(), String>;
 
+    /// The spec that is stored when this one is applied over `stored`. It fills in what a document can omit.
+    fn complete(self, _stored: Option<&Self>) -> Result<Self, String> {
+        Ok(self)
+    }
+
     /// What the index must know to enforce a rule.
     fn rule(&self) -> Result<Option<Rule>, String>;
 

@@ -141,7 +141,7 @@ enum ClientCommand {
     Sbom(scans::SbomArgs),
     /// Show how far scans have come, or scan an image again.
     Scan(scans::ScanArgs),
-    /// Show what the gates say about an image. It fails if one would refuse it.
+    /// Show what the gates say about an image. It fails if one would refuse it, or if none applies.
     Check(gates::CheckArgs),
     /// Admit only images that are signed or have no serious vulnerabilities.
     #[command(subcommand)]

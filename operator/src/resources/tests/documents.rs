@@ -71,6 +71,22 @@ async fn a_gate_is_kept_equal_and_shows_why_it_is_refused() {
 }
 
 #[tokio::test]
+async fn a_new_gate_needs_a_mode_and_an_existing_one_keeps_what_its_object_omits() {
+    type RegistryGate = Document<Stored<Gate>>;
+    let (world, path) =
+        world::<RegistryGate>(json!({ "repositories": ["prod/**"], "vulnerabilities": { "severity": "high" } }));
+    assert!(world.reconcile::<RegistryGate>(&path).await.unwrap_err().message.contains("a new gate needs one"));
+
+    world.change(&path, &json!({ "spec": { "mode": "Warn", "vulnerabilities": { "fixable": true } } }));
+    world.reconcile::<RegistryGate>(&path).await.unwrap();
+    world.writes();
+
+    world.change(&path, &json!({ "spec": { "mode": null, "vulnerabilities": { "fixable": null } } }));
+    world.reconcile::<RegistryGate>(&path).await.unwrap();
+    assert_eq!(calls(&world), Vec::<String>::new());
+}
+
+#[tokio::test]
 async fn an_expired_exception_is_applied_and_says_so() {
     type RegistryException = Document<Stored<Exception>>;
     let spec = json!({ "advisory": "CVE-2099-1", "repositories": ["a"], "reason": "unused", "expires": "2020-01-01" });

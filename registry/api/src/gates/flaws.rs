@@ -103,8 +103,8 @@ impl Gate {
     /// What may be meant, but lets more images in than most authors expect.
     pub(super) fn surprises(&self) -> Vec<String> {
         let mut all = Vec::new();
-        if self.mode != GateMode::Enforce {
-            let mode = self.mode;
+        let mode = self.mode();
+        if mode != GateMode::Enforce {
             all.push(format!(
                 "this gate refuses nothing, because its mode is {mode}; set `mode: Enforce` to refuse images"
             ));

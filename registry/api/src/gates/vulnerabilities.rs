@@ -12,9 +12,9 @@ use roadstead_types::finding::Severity;
 pub struct VulnerabilityRule {
     /// Refuses findings of this severity or a worse one.
     pub severity: Severity,
-    /// Only findings that have a fix count.
-    #[serde(default = "yes")]
-    pub fixable: bool,
+    /// With `true`, only findings that have a fix count. Default: `false`, or the value that the gate has already.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
+    pub fixable: Option<bool>,
     #[serde(default)]
     pub unscanned: UnscannedRule,
     /// For an image that was read completely and has no package that Trivy knows, such as a C program from scratch. Default: `Refuse`,
@@ -24,10 +24,6 @@ pub struct VulnerabilityRule {
     /// With an older database, all images count as unscanned. Default: `7d`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub database_age: Option<String>,
-}
-
-const fn yes() -> bool {
-    true
 }
 
 /// What happens to an image that is not scanned yet, or cannot be.
@@ -41,6 +37,10 @@ pub enum UnscannedRule {
 }
 
 impl VulnerabilityRule {
+    pub fn counts_only_fixable(&self) -> bool {
+        self.fixable == Some(true)
+    }
+
     /// In milliseconds.
     pub fn max_database_age(&self) -> Result<u64, String> {
         Ok(duration("vulnerabilities.databaseAge", self.database_age.as_ref(), 1000)?.unwrap_or(7 * 24 * 3_600_000))

@@ -63,7 +63,12 @@ pub(crate) fn check(CheckArgs { image, target, wait, timeout, api }: &CheckArgs)
         };
         drop(progress);
         api.print(&check, print_check)?;
-        print_warnings(&unguarded(&check, &request));
+
+        let target = request.target.clone().unwrap_or_else(|| request.image.repository.to_string());
+        if is_unguarded(&check) {
+            bail!("no gate guards {target}, so nothing was checked; compare that name with `roadstead gate list`");
+        }
+        print_warnings(&unenforced(&check, &target));
         match (check.admitted, is_undecided(&check)) {
             (true, _) => Ok(()),
             (false, true) if *wait => {
@@ -80,21 +85,18 @@ pub(crate) fn check(CheckArgs { image, target, wait, timeout, api }: &CheckArgs)
 
 /// Whether a scan is under way, and no gate refuses the image whatever that finds.
 fn is_undecided(check: &Check) -> bool {
-    let mut refusals =
-        check.gates.iter().filter(|result| result.mode == GateMode::Enforce && !result.reasons.is_empty());
-    check.gates.iter().any(|result| result.waiting) && refusals.all(|result| result.waiting)
+    check.gates.iter().any(|result| result.waiting) && check.refusals().all(|result| result.waiting)
 }
 
-/// The exit code is also 0 for a mistyped repository, and for a gate that only reports.
-fn unguarded(check: &Check, request: &CheckImage) -> Option<String> {
-    let target = request.target.clone().unwrap_or_else(|| request.image.repository.to_string());
-    if check.exempt || check.gates.iter().any(|result| result.mode == GateMode::Enforce) {
-        None
-    } else if check.gates.is_empty() {
-        Some(format!("no gate guards {target}, so nothing is refused there; check that name and `roadstead gate list`"))
-    } else {
-        Some(format!("no gate of {target} has the mode Enforce, so nothing is refused there"))
-    }
+/// Whether no gate applies to the target. Its source may still have gates.
+fn is_unguarded(check: &Check) -> bool {
+    !check.exempt && (check.gates.is_empty() || (!check.admitted && check.refusals().next().is_none()))
+}
+
+/// The exit code is also 0 for a gate that only reports or warns.
+fn unenforced(check: &Check, target: &str) -> Option<String> {
+    let is_enforced = check.exempt || check.gates.iter().any(|result| result.mode == GateMode::Enforce);
+    (!is_enforced).then(|| format!("no gate of {target} has the mode Enforce, so nothing is refused there"))
 }
 
 fn print_check(check: &Check) {
@@ -102,8 +104,6 @@ fn print_check(check: &Check) {
         print_line(
             "it is a signature, an attestation or an SBOM, which gates let pass by digest and under sha256-… tags",
         );
-    } else if check.gates.is_empty() {
-        print_line("no gate applies, so nothing was checked");
     }
     for result in &check.gates {
         let decision = match result.mode {

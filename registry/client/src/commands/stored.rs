@@ -28,7 +28,7 @@ impl<K: StoredCommands> ResourceCommands for Stored<K> {
 
     async fn apply(client: &ApiClient, name: &str, spec: &K, _: &FileArg) -> anyhow::Result<Named<K>> {
         let applied = client.send(Self::put(name), spec).await?;
-        print_warnings(&spec.warnings());
+        print_warnings(&applied.spec.warnings());
         Ok(applied)
     }
 

@@ -58,11 +58,13 @@ fn result(
 }
 
 #[test]
-fn findings_count_from_the_severity_on_and_by_default_only_with_a_fix() {
+fn findings_count_from_the_severity_on_and_by_default_also_without_a_fix() {
     let findings = [("A", Severity::Medium, true), ("B", Severity::High, true), ("C", Severity::Critical, false)];
-    for (rule, expected) in
-        [("severity: critical", ""), ("severity: high", "B"), ("severity: medium, fixable: false", "CBA")]
-    {
+    for (rule, expected) in [
+        ("severity: critical", "C"),
+        ("severity: high, fixable: true", "B"),
+        ("severity: medium, fixable: false", "CBA"),
+    ] {
         let found = scanned(findings.map(|(name, severity, has_fix)| finding(name, severity, has_fix)).into());
         assert_eq!(result(rule, found, 0, None).reasons.iter().map(|it| &it[..1]).collect::<String>(), expected);
     }

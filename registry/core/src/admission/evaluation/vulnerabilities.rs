@@ -55,8 +55,9 @@ impl Objections {
             }
             let digests = [facts.digests.as_slice(), &[scan.digest]].concat();
             let scope = ExceptionScope { repository: facts.repository, digests: &digests, now: facts.now };
-            for finding in
-                findings.iter().filter(|it| it.severity >= rule.severity && (it.fixed.is_some() || !rule.fixable))
+            for finding in findings
+                .iter()
+                .filter(|it| it.severity >= rule.severity && (it.fixed.is_some() || !rule.counts_only_fixable()))
             {
                 if let Some(name) = exceptions.of_finding(finding, scope) {
                     self.exceptions.insert(name.to_owned());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::definition;
 use crate::api::{ApiContext, ApiResult, Handler};
+use crate::features::stored::stored_spec;
 use roadstead_api::gates::{self as api, Check, Gate, GateReport, ReportedTag, Signers};
 use roadstead_core::admission::Subject;
 use roadstead_core::admission::evaluation::one_line;
@@ -11,7 +12,6 @@ use roadstead_core::admission::rules::{CompiledGate, Rules};
 use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
-use roadstead_protocol::gate::GateMode;
 use roadstead_protocol::query::{ListRepositories, ListTags};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -55,18 +55,22 @@ pub(super) async fn check(context: ApiContext<'_>, request: &api::CheckImage, is
         _ => gate.scope.covers(&repository),
     };
     let gates: Vec<_> = rules.gates.iter().filter(applies).collect();
+    let is_guarded = !gates.is_empty();
     let sources = Vec::from_iter(Some(source).filter(|source| *source != repository));
     let subject = Subject { sources, is_pull, is_awaited, ..Subject::new(repository.clone(), digest) };
     // Without a target, the question is about the name that the image was given by.
     let tag = if request.target.is_some() { tag.as_ref() } else { request.image.tag.as_ref() };
-    let exempt = !gates.is_empty() && context.admission().is_exempt(&subject, tag).await?;
+    let exempt = is_guarded && context.admission().is_exempt(&subject, tag).await?;
     let mut gates = if exempt { Vec::new() } else { context.admission().evaluate(&rules, &gates, &subject).await?.1 };
     if let Some(source) = subject.sources.first() {
         let source = Subject { is_awaited, ..Subject::new(source.clone(), digest) };
         gates.extend(context.admission().objections_of_source(&rules, source, tag).await?);
     }
-    let admitted = gates.iter().all(|result| result.mode != GateMode::Enforce || result.reasons.is_empty());
-    Ok(Check { digest: digest.to_string(), admitted, gates, exempt })
+
+    let mut check = Check { digest: digest.to_string(), admitted: false, gates, exempt };
+    // A mistyped target must not pass for a checked one.
+    check.admitted = is_guarded && check.refusals().count() == 0;
+    Ok(check)
 }
 
 impl Handler for api::ReportGate {
@@ -76,6 +80,12 @@ impl Handler for api::ReportGate {
         if self.name.is_none() {
             definition::refuse_flaws(context, &spec).await?;
         }
+        let stored = match &self.name {
+            Some(name) => stored_spec::<Gate>(context, name).await?,
+            None => None,
+        };
+        let spec = spec.inheriting(stored.as_ref().map(|(stored, _)| stored));
+
         let gate = Arc::new(CompiledGate::new(self.name.unwrap_or_else(|| "trial".into()), spec).map_err(bad_request)?);
         let (rules, mut report, mut left) =
             (Rules::current(context.index).await?, GateReport::default(), TAGS_PER_PAGE);

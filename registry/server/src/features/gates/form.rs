@@ -48,7 +48,8 @@ pub const FORM: &[Field] = &[
 ];
 
 const MODES: &[Choice] = &[
-    by_default("Report: only list images that fail", "Report：只列出未通過的映像檔"),
+    by_default("Choose a mode", "請選擇模式"),
+    choice("Report", "Report: only list images that fail", "Report：只列出未通過的映像檔"),
     choice("Warn", "Warn: admit them, with a warning", "Warn：放行並發出警告"),
     choice("Enforce", "Enforce: refuse images that fail", "Enforce：拒絕未通過的映像檔"),
 ];
@@ -62,7 +63,11 @@ const SEVERITIES: &[Choice] = &[
     choice("unknown", "All, also of unknown severity", "全部，包含風險不明"),
 ];
 
-const UNFIXED: &[Choice] = &[by_default("Ignore them", "忽略"), choice("false", "Count them too", "一併計入")];
+const UNFIXED: &[Choice] = &[
+    by_default("As before; a new gate counts them", "維持不變；新關卡會計入"),
+    choice("false", "Count them too", "一併計入"),
+    choice("true", "Ignore them", "忽略"),
+];
 const UNSCANNED: &[Choice] = &[by_default("They fail", "不予通過"), choice("Allow", "They pass", "通過")];
 const NO_PACKAGES: &[Choice] = &[
     by_default("Like images that are not scanned", "比照未掃描的映像檔"),
@@ -95,7 +100,7 @@ pub const PRESETS: &[Preset] = &[
     Preset {
         title: translated("No critical findings", "沒有嚴重弱點"),
         name: "",
-        yaml: "{repositories: prod/**, vulnerabilities: {severity: critical}}",
+        yaml: "{repositories: prod/**, mode: Report, vulnerabilities: {severity: critical}}",
     },
     Preset {
         title: translated("Signed with a key", "以金鑰簽署"),
@@ -112,6 +117,6 @@ pub const PRESETS: &[Preset] = &[
     Preset {
         title: translated("Pulls from a mirror", "從鏡像站拉取"),
         name: "",
-        yaml: "{repositories: docker.io/**, pulls: true, vulnerabilities: {severity: critical}}",
+        yaml: "{repositories: docker.io/**, mode: Report, pulls: true, vulnerabilities: {severity: critical}}",
     },
 ];

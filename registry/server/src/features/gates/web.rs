@@ -56,7 +56,7 @@ impl StoredPages for Gate {
     }
 
     fn state(&self) -> Option<State> {
-        let (health, title) = match self.mode {
+        let (health, title) = match self.mode() {
             GateMode::Enforce => (Health::Neutral, translated("Enforced", "強制執行")),
             GateMode::Warn => (Health::Warning, translated("Only warns", "僅警告")),
             GateMode::Report => (Health::Warning, translated("Only reports", "僅報告")),
@@ -74,15 +74,15 @@ impl StoredPages for Gate {
         let last = given(context.parameters::<Fields>()?.one("last")).map(str::to_owned);
         let found = if_available(report(context, Some(&gate.name), &gate.spec, last).await)?;
         // The mode has a notice of its own, so the warnings are those that remain in the mode `Enforce`.
-        let (t, enforced) = (context.texts(), Self { mode: GateMode::Enforce, ..gate.spec.clone() });
+        let (t, enforced) = (context.texts(), Self { mode: Some(GateMode::Enforce), ..gate.spec.clone() });
         let warnings = warnings(context, &enforced).await;
         let report = render(&Report { t, warnings, found, is_trial: false })?;
-        if gate.spec.mode == GateMode::Enforce {
+        if gate.spec.mode() == GateMode::Enforce {
             return Ok(report);
         }
         let notice = NotEnforced {
             t,
-            notice: fill(t.forms.not_enforced, &gate.spec.mode.to_string()),
+            notice: fill(t.forms.not_enforced, &gate.spec.mode().to_string()),
             name: gate.name.clone(),
             shown: fingerprint(&gate.spec),
             enforced: serde_json::to_string(&enforced).map_err(|error| internal_error().cause(error))?,

@@ -52,6 +52,12 @@ impl<K: StoredFeature> ResourceHandler for Stored<K> {
     }
 }
 
+/// A stored spec with its revision. One that cannot be read counts as absent, so that it can be replaced.
+pub(crate) async fn stored_spec<K: StoredKind>(context: ApiContext<'_>, name: &str) -> ApiResult<Option<(K, u64)>> {
+    let record = context.index.query(GetStored { name: stored_name(K::PLURAL, &format!("{name:.100}")) }).await?;
+    Ok(record.and_then(|record| Some((serde_json::from_str(&record.resource.spec).ok()?, record.revision))))
+}
+
 /// Stores a spec. With `expected`, only if the resource has that revision.
 pub(super) async fn put<K: StoredFeature>(
     context: ApiContext<'_>,
@@ -60,11 +66,19 @@ pub(super) async fn put<K: StoredFeature>(
     expected: Option<u64>,
 ) -> ApiResult {
     check_name(K::NOUN, name)?;
-    let rule = spec.validate().and_then(|()| spec.rule()).map_err(bad_request)?;
-    spec.check(context, name).await?;
-    let spec = serde_json::to_string(spec).map_err(|error| internal_error().cause(error))?;
-    // An index node of an older version could not read the command.
+    spec.validate().map_err(bad_request)?;
+    // An index node of an older version could read neither the query nor the command.
     context.check_level(RELEASE_0_3_LEVEL).await?;
+
+    let stored = stored_spec::<K>(context, name).await?;
+    let complete = spec.clone().complete(stored.as_ref().map(|(spec, _)| spec)).map_err(bad_request)?;
+    // What it takes from the stored spec must not undo a change that another request makes meanwhile.
+    let expected = expected.or(stored.map(|(_, revision)| revision).filter(|_| complete != *spec));
+
+    let rule = complete.rule().map_err(bad_request)?;
+    complete.check(context, name).await?;
+
+    let spec = serde_json::to_string(&complete).map_err(|error| internal_error().cause(error))?;
     let (name, resource) = (stored_name(K::PLURAL, name), StoredResource { spec, grants: Vec::new(), rule });
     let change = AccessChange::Resource(Box::new(ResourceChange::PutResource { name, resource, expected }));
     context.change_if_current(change).await

@@ -6,6 +6,7 @@ mod tests;
 pub(crate) mod web;
 
 use crate::api::{ApiContext, ApiResult};
+pub(crate) use api::stored_spec;
 use roadstead_api::stored::StoredKind;
 
 /// What the server adds to a kind.

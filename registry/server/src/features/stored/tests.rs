@@ -38,7 +38,7 @@ impl Registry {
 }
 
 fn gate() -> Gate {
-    document::read("repositories: [prod/**]\nvulnerabilities: {severity: critical}").unwrap()
+    document::read("repositories: [prod/**]\nmode: Report\nvulnerabilities: {severity: critical}").unwrap()
 }
 
 #[tokio::test]

@@ -280,6 +280,8 @@ pub static CATALOG: &[Translated] = &[
     translated("the promotion would also copy {}", "這次晉升也會複製 {1}"),
     translated("this gate refuses nothing, because its mode is {}", "這個關卡不會拒絕任何映像檔，因為其模式為 {1}"),
     translated("set `mode: Enforce` to refuse images", "若要拒絕映像檔，請設定 `mode: Enforce`"),
+    translated("a new gate needs one", "新關卡必須指定模式"),
+    translated("choose Enforce to refuse images, or Warn or Report to admit them", "若要拒絕映像檔請選擇 Enforce，若要放行請選擇 Warn 或 Report"),
     translated("it refuses nothing", "不會拒絕任何映像檔"),
     translated("a shared workflow of GitHub signs for every repository that calls it", "GitHub 的共用工作流程會替每個呼叫它的儲存庫簽署"),
     translated("set `sourceRepository` or `sourceOwner`", "請設定 `sourceRepository` 或 `sourceOwner`"),

@@ -114,7 +114,8 @@ async fn an_error_links_to_the_field_whose_key_it_names() {
         ("retentions", &[("spec.keep", "v*")][..], "spec.repositories"),
         ("retentions", &[repositories, rule[0], rule[1]], "spec.remove.3.beyondNewest"),
         ("gates", &[repositories, ("spec.vulnerabilities.fixable", "false")], "spec.vulnerabilities.severity"),
-        ("gates", &[repositories, ("spec.signedBy.0.name", "release")], "spec.signedBy"),
+        ("gates", &[repositories, ("spec.signedBy.0.name", "release")], "spec.mode"),
+        ("gates", &[repositories, ("spec.mode", "Warn"), ("spec.signedBy.0.name", "release")], "spec.signedBy"),
         ("replications", &[("spec.to.url", "https://")], "spec.to.url"),
         ("webhooks", &[repositories], "spec.url"),
     ] {
@@ -142,7 +143,7 @@ async fn one_button_enforces_a_gate_unless_it_has_changed_since() {
     let server = local().await;
     let root = administrator(&server).await;
     let apply = |severity: &str| {
-        let gate = format!("{{repositories: prod/**, vulnerabilities: {{severity: {severity}}}}}");
+        let gate = format!("{{repositories: prod/**, mode: Report, vulnerabilities: {{severity: {severity}}}}}");
         cli(&server, "gate apply prod -", &gate).unwrap();
     };
     let press = async |page: String| {

@@ -81,21 +81,46 @@ async fn apply_and_check_say_when_nothing_is_refused_or_more_passes_than_it_seem
     ] {
         assert_has(&cli(&server, "gate apply prod -", &spec(&more)).unwrap(), &["warning: ", words]);
     }
-    let without_mode = format!("{{repositories: ['prod/**'], {CRITICAL}}}");
+    let reporting = format!("{{repositories: ['prod/**'], mode: Report, {CRITICAL}}}");
     for command in ["gate try -", "gate apply prod -", "gate apply prod - --json"] {
-        assert_has(&cli(&server, command, &without_mode).unwrap(), &["warning: this gate refuses nothing"]);
+        assert_has(&cli(&server, command, &reporting).unwrap(), &["warning: this gate refuses nothing"]);
     }
     assert_has(&cli(&server, "gate list", "").unwrap(), &["it refuses nothing"]);
     cli(&server, "user create ada --administrator", "a long password of ada").unwrap();
     let browser = Browser::new(server.client());
     browser.log_in("ada", "a long password of ada").await;
     assert_has(&browser.read("/-/gates/prod").await, &["this gate refuses nothing"]);
-    for (target, words) in
-        [("prod/app:1", "no gate of prod/app:1 has the mode Enforce"), ("prdo/app:1", "no gate guards prdo/app:1")]
-    {
-        let said = cli(&server, &format!("check build/app:1 --for {target} --json"), "").unwrap();
-        assert_has(&said, &["warning: ", words, "nothing is refused"]);
+    let said = cli(&server, "check build/app:1 --for prod/app:1 --json", "").unwrap();
+    assert_has(&said, &["warning: no gate of prod/app:1 has the mode Enforce"]);
+}
+
+#[tokio::test]
+async fn a_check_to_which_no_gate_applies_fails() {
+    let server = start(&[]).await;
+    server.client().push_image("build/app", "1", "one").await;
+    gate(&server, &format!("tags: [stable], {CRITICAL}"));
+
+    for arguments in ["", " --for prdo/app:stable", " --for prod/app:other --wait", " --for prdo/app --json"] {
+        assert_has(&cli(&server, &format!("check build/app:1{arguments}"), "").unwrap_err(), &["no gate guards"]);
     }
+    let answer = server.client().get("/api/v1/gate-checks?repository=build/app&tag=1&target=prdo/app").await;
+    assert_eq!(answer.expect(200).json()["admitted"], false);
+}
+
+#[tokio::test]
+async fn a_new_gate_needs_a_mode_and_counts_all_findings_and_a_stored_one_keeps_its_values() {
+    let server = start(&[]).await;
+    let apply = |more: &str| cli(&server, "gate apply prod -", &format!("{{repositories: ['prod/**'], {more}}}"));
+    let shown = || cli(&server, "gate show prod", "").unwrap();
+
+    assert_has(&apply(CRITICAL).unwrap_err(), &["mode: a new gate needs one"]);
+    apply(&format!("mode: Enforce, {CRITICAL}")).unwrap();
+    apply(CRITICAL).unwrap();
+    assert_has(&shown(), &["mode: Enforce", "fixable: false"]);
+
+    apply("mode: Warn, vulnerabilities: {severity: critical, fixable: true}").unwrap();
+    assert_has(&apply("vulnerabilities: {severity: high}").unwrap(), &["its mode is Warn"]);
+    assert_has(&shown(), &["mode: Warn", "fixable: true", "severity: high"]);
 }
 
 #[tokio::test]

@@ -90,7 +90,7 @@ async fn no_page_calls_an_image_clean_in_which_no_package_was_found() {
 #[tokio::test]
 async fn the_audit_page_says_that_a_gate_was_saved() {
     let team = Team::start().await;
-    let spec = json!({ "repositories": ["prod/**"], "vulnerabilities": { "severity": "critical" } });
+    let spec = json!({ "repositories": ["prod/**"], "mode": "Report", "vulnerabilities": { "severity": "critical" } });
     assert!(api(&team.root, "PUT", "gates/prod", &spec).await.status.is_success());
     let browser = Browser::new(&team.registry);
     browser.log_in("root", crate::access::ROOT).await;

@@ -83,7 +83,7 @@ async fn a_gate_with_a_malformed_key_or_root_is_not_applied() {
         (json!({ "signedBy": [{ "issuer": ISSUER, "identity": "a@b.test" }], "trustedRoot": "{}" }), "root"),
         (json!({}), "signedBy, vulnerabilities or both"),
     ] {
-        let spec = more.to_string().replacen('{', "{repositories: ['prod/**'], ", 1);
+        let spec = more.to_string().replacen('{', "{repositories: ['prod/**'], mode: Enforce, ", 1);
         assert_has(&cli(&server, "gate apply prod -", &spec).unwrap_err(), &[cause]);
     }
     cli(&server, "gate show prod", "").unwrap_err();
@@ -92,8 +92,10 @@ async fn a_gate_with_a_malformed_key_or_root_is_not_applied() {
 #[tokio::test]
 async fn a_name_that_two_gates_have_for_different_keys_is_shown_with_its_gate() {
     let (server, [key, other]) = (start(&[]).await, [Key::generate(), Key::generate()]);
-    let apply =
-        |key| cli(&server, "gate apply test -", &format!("{{repositories: ['test/**'], {}}}", signed_by(key))).unwrap();
+    let apply = |key| {
+        cli(&server, "gate apply test -", &format!("{{repositories: ['test/**'], mode: Report, {}}}", signed_by(key)))
+            .unwrap()
+    };
     let signers =
         async || server.client().get("/api/v1/signers?repository=build/app&tag=1").await.json()["verified"].take();
     gate(&server, &signed_by(&key));

@@ -101,7 +101,7 @@ async fn results_of_the_third_release_are_not_shown_as_clean_and_gates_still_use
             &["0 completely scanned images and 6 outdated results"],
         );
         if level == 11 {
-            let gate = "{repositories: ['a'], vulnerabilities: {severity: low, noPackages: Allow}}";
+            let gate = "{repositories: ['a'], mode: Report, vulnerabilities: {severity: low, noPackages: Allow}}";
             assert_has(&cli(&server, "gate apply new -", gate).unwrap_err(), &["roadstead index raise"]);
             cli(&server, "index raise", "").unwrap();
         }

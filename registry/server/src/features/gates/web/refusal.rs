@@ -29,7 +29,7 @@ pub async fn explain(context: &PageContext, image: &str, target: &str, error: &A
     let check = context.call(CheckImage { image: image.clone(), target: Some(target.to_owned()) }).await.ok()?;
     // A missing permission has the same status, and an exception would not help then.
     let is_named = |result: &GateResult| error.message.contains(&format!("gate {}:", result.gate));
-    let is_refused = !check.admitted && check.gates.iter().any(is_named);
+    let is_refused = check.refusals().next().is_some() && check.gates.iter().any(is_named);
     is_refused.then(|| refusal_page(context, &image, error, check.gates))
 }
 
