@@ -41,7 +41,7 @@ pub struct RegistryRobotSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64), regex(pattern = r"^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*$"))]
     pub robot_name: Option<String>,
-    /// All permissions of the robot.
+    /// The permissions of the robot itself. It also has what policies allow to it, to `authenticated` and to `everyone`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub grants: Vec<Grant>,
