@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{LocalObjectReference, Taint, Toleration};
 use kube::ResourceExt;
-use roadstead_api::retention::check_tag_pattern;
+use roadstead_api::patterns::{PatternCheck, PatternKind, WrittenPattern};
 use roadstead_protocol::access::pattern::{Pattern, matches_glob};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::reference::Tag;
@@ -54,6 +54,15 @@ pub struct Spec {
     allowed: Vec<Labels>,
 }
 
+fn refuse_flaws(check: &PatternCheck, repositories: &[Pattern], tags: &[String]) -> Result<(), ReconcileError> {
+    let patterns = [
+        WrittenPattern::all("spec.repositories", &PatternKind::Repositories, repositories.iter().map(Pattern::as_str)),
+        WrittenPattern::all("spec.tags", &PatternKind::Tags, tags.iter().map(String::as_str)),
+    ];
+    let flaw = patterns.iter().flatten().find_map(|pattern| check.flaw(pattern));
+    flaw.map_or(Ok(()), |flaw| Err(ReconcileError::new("InvalidSettings", flaw)))
+}
+
 impl Spec {
     pub fn of(object: &RegistryPreload, settings: Option<&Settings>) -> Result<Self, ReconcileError> {
         let invalid = |message: String| ReconcileError::new("InvalidSettings", message);
@@ -68,9 +77,7 @@ impl Spec {
         if tags.is_empty() {
             return Err(invalid("spec.tags: the list is empty; name a tag, or remove the field for all tags".into()));
         }
-        for tag in &tags {
-            check_tag_pattern(tag).map_err(|why| invalid(format!("spec.tags: {why}")))?;
-        }
+        refuse_flaws(&PatternCheck::default(), &repositories, &tags)?;
         let mut labels = spec.node_selector.value().into_iter().flatten();
         if let Some((key, value)) = labels.find(|(key, value)| !is_label_text(key) || !is_label_text(value)) {
             return Err(invalid(format!(
@@ -103,15 +110,7 @@ impl Spec {
 
     /// Refuses a repository that is written like the image of a Pod, since it would never match.
     pub fn check_host(&self, hostname: &str) -> Result<(), ReconcileError> {
-        let prefix = format!("{hostname}/");
-        match self.repositories.iter().find_map(|pattern| pattern.as_str().strip_prefix(&prefix)) {
-            // A host name without a dot may also be the name of a team.
-            Some(path) if hostname.contains('.') => {
-                let message = format!("spec.repositories: leave out the host name {hostname}, and write {path}");
-                Err(ReconcileError::new("InvalidSettings", message))
-            }
-            _ => Ok(()),
-        }
+        refuse_flaws(&PatternCheck::default().with_hosts([hostname]), &self.repositories, &self.tags)
     }
 
     /// Tags of signatures and other attachments never match.

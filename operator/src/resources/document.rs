@@ -1,6 +1,7 @@
 //! Reconciles the custom resource of a [`Resource`]: one named document in the registry, which is put as a whole.
 
 use kube::ResourceExt;
+use roadstead_api::patterns::{HasPatterns, PatternCheck};
 #[cfg(doc)]
 use roadstead_api::resource::Resource;
 use roadstead_api::webhooks::DeliveryStatus;
@@ -84,6 +85,12 @@ pub fn check_level(admin_client: &AdminClient, needed: u32) -> Result<(), Reconc
     Err(refused(format!("this needs feature level {needed}; upgrade the Registry, and see spec.index.featureLevel")))
 }
 
+/// The registry checks patterns too, but its index nodes do not know its host name.
+pub fn check_patterns(admin_client: &AdminClient, spec: &(impl HasPatterns + ?Sized)) -> Result<(), ReconcileError> {
+    let flaws = PatternCheck::default().with_hosts([&admin_client.hostname]).flaws(spec);
+    if flaws.is_empty() { Ok(()) } else { Err(refused(flaws.join("; "))) }
+}
+
 /// Parses a spec, without the fields that only the object has. Pure.
 pub fn read_spec<T: DeserializeOwned>(spec: &impl Serialize, own_fields: &[&str]) -> Result<T, ReconcileError> {
     let mut value = serde_json::to_value(spec).map_err(|error| refused(error.to_string()))?;
@@ -105,6 +112,7 @@ impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
         self.claim(&name, found).await?;
         // The registry does not return secrets, so only the record tells whether they have changed.
         if found != Found::Same || !self.is_applied(&name, version) {
+            check_patterns(admin_client, wanted)?;
             admin_client.send(R::put(&name), wanted).await?;
             self.publish_put(&name, found, version).await;
         }

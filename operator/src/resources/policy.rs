@@ -9,7 +9,7 @@ use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::unknown_names::{assigned_groups, policy_name_problems};
 
-use super::document::{Found, ReconciledKind, read_spec, refused};
+use super::document::{Found, ReconciledKind, check_patterns, read_spec, refused};
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryPolicy;
@@ -29,6 +29,7 @@ impl ReconciledKind for Policies {
         let found = Found::compare(found.as_ref(), &wanted);
         // A policy that is already applied stays valid, whatever names it contains.
         if found != Found::Same {
+            check_patterns(admin_client, &wanted)?;
             let problems = policy_name_problems(&wanted, &assigned_groups(&issuers(admin_client).await?));
             if !problems.is_empty() {
                 // The issuer that provides the names may be a part of the same change.

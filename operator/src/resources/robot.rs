@@ -7,11 +7,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt};
 use roadstead_api::accounts::{ChangeAccountFields, NewAccount};
-use roadstead_api::grants::GrantBody;
+use roadstead_api::grants::{GrantBody, added_grants};
 use roadstead_api::tokens::{CreateToken, DeleteToken, ListTokens, NewToken, Token};
 use roadstead_protocol::access::messages::AccountKind::Robot;
 
-use super::document::refused;
+use super::document::{check_patterns, refused};
 use super::pull_secret::{self, DesiredPullSecret};
 use super::reconcile::Reconciliation;
 use super::token_rotation::{self, ROTATE_ANNOTATION, TokenAction, TokenState};
@@ -43,7 +43,12 @@ impl AccessResource for RegistryRobot {
     ) -> Result<Reconciled, ReconcileError> {
         let name = reconciliation.object.robot_name();
         let fields = fields(reconciliation.object, &reconciliation.title()).map_err(refused)?;
-        if let Some(existing) = user::find_account(reconciliation, admin_client, Robot, &name, &fields).await? {
+        let existing = user::find_account(reconciliation, admin_client, Robot, &name, &fields).await?;
+
+        let stored = existing.as_ref().map_or(&[][..], |existing| &existing.grants);
+        check_patterns(admin_client, added_grants(fields.grants.as_deref().unwrap_or_default(), stored).as_slice())?;
+
+        if let Some(existing) = existing {
             user::update_account(reconciliation, admin_client, Robot, &existing, &fields).await?;
         } else {
             let new = NewAccount { name: name.clone(), password: None, change: fields };

@@ -52,3 +52,9 @@ impl GrantBody {
 pub fn grants(bodies: &[GrantBody]) -> Result<Vec<Grant>, String> {
     bodies.iter().map(GrantBody::to_grant).collect()
 }
+
+/// The grants whose patterns are not among the stored ones.
+pub fn added_grants(wanted: &[GrantBody], stored: &[GrantBody]) -> Vec<GrantBody> {
+    let is_added = |grant: &&GrantBody| stored.iter().all(|known| known.repositories != grant.repositories);
+    wanted.iter().filter(is_added).cloned().collect()
+}

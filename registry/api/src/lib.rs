@@ -28,6 +28,8 @@ pub mod openapi;
 pub mod origin;
 pub mod overview;
 pub mod parameters;
+mod pattern_fields;
+pub mod patterns;
 pub mod people;
 pub mod policies;
 pub mod preview;

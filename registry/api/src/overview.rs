@@ -33,7 +33,7 @@ pub const READ_ONLY: (Translated, &str) =
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
     pub kind: FindingKind,
-    /// That of the object, for `scanning` that of a gate or an advisory. Empty for the registry as a whole.
+    /// That of the object, for `openAccess` that of a policy, for `scanning` that of a gate or an advisory. Empty for the registry as a whole.
     pub name: String,
     /// An error, a time, or the command that helps.
     pub detail: String,
@@ -66,6 +66,9 @@ pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, 
     let (english, chinese, address) = match kind {
         FindingKind::IndexNode => ("An index node has a problem", "索引節點發生問題", "/-/registry"),
         FindingKind::NoAdministrator => ("There is no administrator", "尚無管理員", "/-/users"),
+        FindingKind::OpenAccess if !name.is_empty() => {
+            ("A policy does not do what it says", "原則的作用與其定義不符", "/-/policies/{}")
+        }
         FindingKind::OpenAccess => ("Anyone can push without a login", "任何人不需登入即可推送", "/-/access"),
         FindingKind::Scanning if *critical => {
             ("Running images have a critical finding", "執行中的映像檔有嚴重弱點", "/-/security?running=true&q={}")

@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::endpoint::{Document, Endpoint, Method, One, Permission, Route, list};
 use crate::parameters::{Parameter, ParameterError, Parameters};
+use crate::patterns::HasPatterns;
 
 pub trait Resource: Clone + Debug + Send + Sync + 'static {
     /// Such as `policy`.
@@ -25,7 +26,7 @@ pub trait Resource: Clone + Debug + Send + Sync + 'static {
     const SAMPLE: &'static str;
 
     /// What users write.
-    type Spec: Document;
+    type Spec: Document + HasPatterns;
     /// What the registry returns: the name, the spec and the state.
     type Object: Document;
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::parameters::{Parameter, ParameterError, ParameterInfo, Parameters, optional};
+use crate::patterns::{check_tag_pattern, tag_flaw};
 use crate::resource::{RepositoryAdminAccess, Resource};
 pub use report::{
     ExceededLimitBody, FreedByRetention, NamedRetention, ReportItem, RetentionDecisionBody, RetentionReport,
@@ -15,7 +16,6 @@ use roadstead_config::input::document::{Definition, InKubernetes, not_null};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::retention::{Count, DAY_MS, Mode, OrderBy, RemoveRule, Retention};
-use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -188,17 +188,6 @@ pub(crate) fn repository_patterns(texts: &[String]) -> Result<Vec<Pattern>, Stri
     texts.iter().map(parse).collect()
 }
 
-/// Checks a pattern of tags.
-pub fn check_tag_pattern(text: &str) -> Result<(), String> {
-    // As a regular expression it would match everything. Here it would match nothing.
-    if text.starts_with(".*") || text.replace('*', "x").parse::<Tag>().is_err() {
-        return Err(format!(
-            "{text:?} is not a pattern of tags; write a tag with * for any characters, and no regular expression"
-        ));
-    }
-    Ok(())
-}
-
 pub(crate) fn tag_patterns(field: &str, texts: &[String], least: usize) -> Result<Vec<String>, String> {
     check_length(field, texts, least)?;
     texts.iter().try_for_each(|text| check_tag_pattern(text)).map_err(|why| format!("{field}: {why}"))?;
@@ -284,6 +273,12 @@ impl RetentionBody {
     }
 }
 
+/// Why nothing is deleted in the repositories of a stored retention policy: its `keep` may not protect what its author meant.
+pub fn flawed_keep(retention: &Retention) -> Option<String> {
+    let flaw = retention.keep.iter().find_map(|pattern| tag_flaw(pattern))?;
+    Some(format!("nothing is deleted in its repositories until `keep` is corrected; {flaw}"))
+}
+
 /// What is valid in a retention policy, but probably not meant.
 pub fn doubts(retention: &Retention) -> Vec<String> {
     let idle = retention.remove.iter().filter_map(|rule| Some(("idleFor", rule.idle_for?)));
@@ -293,11 +288,6 @@ pub fn doubts(retention: &Retention) -> Vec<String> {
         format!("{field}: {text} is less than a day{}", if text.ends_with('m') { "; m means minutes" } else { "" })
     };
     let mut doubts: Vec<_> = short.map(doubt).collect();
-    let looks_regular =
-        |pattern: &&String| pattern.strip_suffix(".*").is_some_and(|start| start.ends_with(char::is_alphabetic));
-    for pattern in retention.keep.iter().filter(looks_regular) {
-        doubts.push(format!("keep: {pattern} is no regular expression, and matches only tags with that dot"));
-    }
     if !retention.remove.is_empty() && retention.untagged_for.is_none() {
         doubts.push("without untaggedFor, images stay when their tags are deleted, and no space is freed".into());
     }

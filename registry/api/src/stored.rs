@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::Document;
+use crate::patterns::HasPatterns;
 use crate::resource::{RepositoryAdminAccess, Resource};
 use crate::webhooks::DeliveryStatus;
 use roadstead_config::input::document::Definition;
@@ -15,7 +16,7 @@ use roadstead_protocol::gate::Rule;
 use roadstead_types::time::Time;
 
 /// The spec of a kind: what users write. It must have no secrets, since the API and the audit log show it.
-pub trait StoredKind: Document + Definition + Clone + Debug + PartialEq {
+pub trait StoredKind: Document + Definition + HasPatterns + Clone + Debug + PartialEq {
     /// See [`Resource::NOUN`], [`Resource::PLURAL`] and [`Resource::SAMPLE`].
     const NOUN: &str;
     const PLURAL: &str;

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::app::App;
 use crate::login::authenticate::CONFIRMED_PERMISSION_TTL;
+use roadstead_api::origin::Host;
 use roadstead_config::AnonymousAccess;
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
@@ -32,6 +33,8 @@ pub struct RequestContext {
     pub caller: Caller,
     /// The credentials must be valid at the moment of each query, so an older view of the index is not enough.
     pub is_strict: bool,
+    /// The host that the client has addressed. Only known for the API and the web UI.
+    pub host: Option<Box<Host>>,
     /// The feature level in force; 0 until it is known.
     level: AtomicU32,
     /// See [`Self::internal`].
@@ -45,7 +48,7 @@ pub fn denied(denial: Denial) -> IndexError {
 
 impl RequestContext {
     pub fn new(app: Arc<App>, caller: Caller, is_strict: bool) -> Self {
-        Self { app, caller, is_strict, level: AtomicU32::new(0), is_internal: false }
+        Self { app, caller, is_strict, host: None, level: AtomicU32::new(0), is_internal: false }
     }
 
     /// For work of the registry itself that takes the path of a push. [`Self::query`] and [`Self::submit`] need no permission.
@@ -59,7 +62,7 @@ impl RequestContext {
     #[must_use]
     pub fn fork(&self) -> Self {
         let level = AtomicU32::new(self.level.load(Ordering::Relaxed));
-        Self { app: Arc::clone(&self.app), caller: self.caller.clone(), level, ..*self }
+        Self { app: Arc::clone(&self.app), caller: self.caller.clone(), host: self.host.clone(), level, ..*self }
     }
 
     /// Whether the caller has fewer permissions than anonymous callers usually have, because of the host name in the request.

@@ -9,7 +9,9 @@ use roadstead_api::stored::Stored;
 use super::super::AccessResource;
 use super::world::World;
 use crate::crd::document::Document;
-use crate::crd::{RegistryIssuer, RegistryQuota, RegistryRelease, RegistryRetention, RegistryWebhook};
+use crate::crd::{
+    RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryRetention, RegistryRobot, RegistryWebhook,
+};
 
 /// A world with the object `team`, and the path of that object.
 fn world<K: AccessResource>(mut spec: Value) -> (World, String) {
@@ -84,6 +86,23 @@ async fn a_new_gate_needs_a_mode_and_an_existing_one_keeps_what_its_object_omits
     world.change(&path, &json!({ "spec": { "mode": null, "vulnerabilities": { "fixable": null } } }));
     world.reconcile::<RegistryGate>(&path).await.unwrap();
     assert_eq!(calls(&world), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn a_pattern_with_the_host_name_of_the_registry_is_refused_in_each_kind() {
+    async fn is_refused<K: AccessResource>(spec: Value) {
+        let (world, path) = world::<K>(spec);
+        let error = world.reconcile::<K>(&path).await.unwrap_err();
+        assert!(error.reason == "Refused" && error.message.contains("the host of this registry"), "{error:?}");
+        assert_eq!(calls(&world), Vec::<String>::new());
+    }
+
+    let pattern = "registry.example.com/team/**";
+    let rule = json!({ "subjects": ["everyone"], "repositories": [pattern], "deny": ["pull"] });
+    is_refused::<RegistryPolicy>(json!({ "rules": [rule] })).await;
+    is_refused::<RegistryRobot>(json!({ "grants": [{ "repositories": pattern, "role": "pull" }] })).await;
+    is_refused::<RegistryRetention>(json!({ "repositories": [pattern], "keep": ["v*"] })).await;
+    is_refused::<RegistryQuota>(json!({ "repositories": pattern, "tags": 1 })).await;
 }
 
 #[tokio::test]

@@ -2,32 +2,10 @@
 //! among those of `validate`. Pure.
 
 use super::{Gate, Signer, UnscannedRule};
+use crate::patterns::regular_expression;
 use roadstead_protocol::gate::GateMode;
-use roadstead_types::repository_name::RepositoryName;
 
 const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
-const USE_STAR: &str = "write * for any characters, without a dot before it";
-
-/// What stands before each `.*` of a pattern. There, the dot is only a dot.
-fn before_dot_star(pattern: &str) -> impl Iterator<Item = &str> {
-    pattern.match_indices(".*").map(|(at, _)| &pattern[..at])
-}
-
-/// `v1.*` and `*.*` are patterns. Hardly a name has a dot after `v`, `-` or `/`.
-fn is_regular_expression(pattern: &str) -> bool {
-    let is_odd = |before: &str| {
-        matches!(before, "" | "v") || before.ends_with(['-', '_', '.', '/', '@']) || before.ends_with("/v")
-    };
-    pattern.starts_with('^')
-        || pattern.ends_with('$')
-        || pattern.contains(['\\', '|'])
-        || pattern.contains(".+")
-        || before_dot_star(pattern).any(is_odd)
-}
-
-fn regular_expression(field: &str, pattern: &str) -> Option<String> {
-    is_regular_expression(pattern).then(|| format!("{field}: {pattern:?} is a regular expression; {USE_STAR}"))
-}
 
 /// An unset variable in a template leaves an empty text.
 fn blank(field: &str, value: Option<&String>) -> Option<String> {
@@ -48,7 +26,8 @@ impl Signer {
             flaws.extend(blank(field, value.as_ref()));
         }
         for (field, value) in patterns {
-            flaws.extend(blank(field, value.as_ref()).or_else(|| regular_expression(field, value.as_ref()?.trim())));
+            let regular = value.as_ref().and_then(|pattern| regular_expression(pattern.trim()));
+            flaws.extend(blank(field, value.as_ref()).or(regular.map(|flaw| format!("{field}: {flaw}"))));
         }
         for (field, value) in addresses {
             let wrong = value.as_ref().filter(|text| text.contains('*') || !text.contains(':'));
@@ -61,16 +40,9 @@ impl Signer {
 }
 
 impl Gate {
-    /// The values that have no effect, or another one than they seem to have.
+    /// The values that have no effect, or another one than they seem to have. [`crate::patterns`] checks `repositories` and `tags`.
     pub fn flaws(&self) -> Vec<String> {
         let mut flaws = Vec::new();
-        for pattern in &self.repositories {
-            let is_impossible = pattern.replace("**", "x").replace('*', "x").parse::<RepositoryName>().is_err();
-            let impossible =
-                is_impossible.then(|| format!("repositories: no repository can have a name like {pattern:?}"));
-            flaws.extend(regular_expression("repositories", pattern).or(impossible));
-        }
-        flaws.extend(self.tags.iter().filter_map(|pattern| regular_expression("tags", pattern)));
         for (at, signer) in self.signed_by.iter().enumerate() {
             flaws.extend(signer.flaws().into_iter().map(|flaw| format!("signedBy[{at}].{flaw}")));
         }
@@ -108,11 +80,6 @@ impl Gate {
             all.push(format!(
                 "this gate refuses nothing, because its mode is {mode}; set `mode: Enforce` to refuse images"
             ));
-        }
-        for pattern in self.repositories.iter().chain(&self.tags) {
-            if before_dot_star(pattern).any(|before| before.ends_with(char::is_alphabetic)) {
-                all.push(format!("{pattern:?} matches only names that have this dot; {USE_STAR}"));
-            }
         }
         let is_for_all_callers =
             |signer: &Signer| signer.issuer.as_deref().map(str::trim) == Some(GITHUB_ISSUER) && !signer.has_source();

@@ -51,7 +51,12 @@ impl From<RetentionView> for NamedRetention {
         Self {
             definition: RetentionBody::of(&view.retention),
             authored: Authored::default(),
-            paused: view.pause_reasons.iter().map(ToString::to_string).collect(),
+            paused: view
+                .pause_reasons
+                .iter()
+                .map(ToString::to_string)
+                .chain(super::flawed_keep(&view.retention))
+                .collect(),
             over_limit: view.over_limit,
             exceeded_limits: exceeded_limits.collect(),
             warnings: super::doubts(&view.retention),

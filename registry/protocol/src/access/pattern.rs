@@ -50,6 +50,14 @@ pub enum PatternError {
         "a pattern consists of lower-case letters, digits, `.`, `_`, `-` and `*` in components joined by `/`; `**`, `{{user}}` and `{{group}}` must be whole components"
     )]
     Part,
+    #[error("a pattern names only repositories; leave out the scheme, the host, the tag and the digest")]
+    ImageName,
+    #[error("a pattern is no regular expression; write `*` for any characters, and alternatives as a list")]
+    RegularExpression,
+    #[error("a pattern has neither spaces nor commas; write several patterns as a list")]
+    Several,
+    #[error("each `/` of a pattern stands between two components; `team/**` matches all that are below team")]
+    Slash,
     #[error("a pattern can have {{user}} and {{group}} only once each")]
     Twice,
 }
@@ -78,8 +86,19 @@ fn part(text: &str) -> Result<Part, PatternError> {
         _ => {
             let is_known = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-*".contains(&b);
             let is_good = !text.is_empty() && text.bytes().all(is_known) && !text.contains("**");
-            if is_good { Ok(Part::Text(text.to_owned())) } else { Err(PatternError::Part) }
+            if is_good { Ok(Part::Text(text.to_owned())) } else { Err(mistake_in(text)) }
         }
+    }
+}
+
+/// What the author of an invalid component has probably meant to write.
+fn mistake_in(component: &str) -> PatternError {
+    match component {
+        "" => PatternError::Slash,
+        _ if component.contains(['^', '$', '(', '|', '[', '\\', '+', '?']) => PatternError::RegularExpression,
+        _ if component.contains([':', '@']) => PatternError::ImageName,
+        _ if component.contains([' ', ',', ';']) => PatternError::Several,
+        _ => PatternError::Part,
     }
 }
 
@@ -265,8 +284,16 @@ mod tests {
     #[test]
     fn an_invalid_pattern_is_rejected_with_the_reason() {
         let parse = |text: &str| text.parse::<Pattern>();
-        for text in ["a//b", "/a", "a/", "A", "a/***", "x**", "{user}x", "{team}", "a b", "a:b", "..%2f"] {
-            assert_eq!(parse(text), Err(PatternError::Part), "{text}");
+        for (texts, reason) in [
+            (&["A", "a/***", "x**", "{user}x", "{team}", "..%2f"][..], PatternError::Part),
+            (&["a//b", "/a", "a/"], PatternError::Slash),
+            (&["a b", "a/**,b/**"], PatternError::Several),
+            (&["a:b", "https://host/a", "host:5000/a", "a@sha256:0"], PatternError::ImageName),
+            (&["^a$", "a/(b|c)", "a[0-9]", "a/.+"], PatternError::RegularExpression),
+        ] {
+            for text in texts {
+                assert_eq!(parse(text), Err(reason), "{text}");
+            }
         }
         assert_eq!(parse(""), Err(PatternError::Length));
         assert_eq!(parse(&"a".repeat(256)), Err(PatternError::Length));

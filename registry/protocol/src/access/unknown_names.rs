@@ -36,30 +36,7 @@ pub fn assigned_groups<'i>(issuers: impl IntoIterator<Item = &'i Issuer>) -> BTr
 pub fn policy_name_problems(policy: &Policy, assigned: &BTreeSet<String>) -> Vec<String> {
     let rules = policy.rules.iter().zip(1..);
     let subjects = rules.flat_map(|(rule, number)| rule.subjects.iter().map(move |subject| (number, subject.as_str())));
-    let subjects =
-        subjects.filter_map(|(number, subject)| Some(format!("rule {number}: {}", problem(subject, assigned)?)));
-    subjects.chain(tag_problems(policy)).collect()
-}
-
-/// Write-once tags that no tag can match, so that they would protect nothing.
-fn tag_problems(policy: &Policy) -> impl Iterator<Item = String> {
-    let tags =
-        policy.write_once.iter().zip(1..).flat_map(|(entry, number)| entry.tags.iter().map(move |tag| (number, tag)));
-    tags.filter(|(_, tag)| !is_tag_pattern(tag)).map(|(number, tag)| {
-        let meant = tag.trim();
-        let advice = if is_tag_pattern(meant) {
-            format!("did you mean {meant:?}?")
-        } else {
-            "tags consist of letters, digits, `_`, `.` and `-`, and `*` stands for any of them; write several as a list"
-                .to_owned()
-        };
-        format!("entry {number} of writeOnce: {tag:?} matches no tag; {advice}")
-    })
-}
-
-/// Whether some tag can match this pattern.
-fn is_tag_pattern(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-*".contains(&byte))
+    subjects.filter_map(|(number, subject)| Some(format!("rule {number}: {}", problem(subject, assigned)?))).collect()
 }
 
 /// Why nobody can be in a group of this name. `assigned` has the result of [`assigned_groups`].
@@ -198,20 +175,6 @@ mod tests {
             let problems = problems_of(subject);
             assert!(problems.len() == 1 && problems[0].contains(said), "{subject}: {problems:?}");
             assert!(problems[0].starts_with("rule 1: "), "{problems:?}");
-        }
-    }
-
-    #[test]
-    fn a_write_once_pattern_that_matches_no_tag_is_rejected() {
-        let problems = |tag: &str| {
-            let entry = json!({ "repositories": ["a"], "tags": [tag] });
-            policy_name_problems(&serde_json::from_value(json!({ "writeOnce": [entry] })).unwrap(), &BTreeSet::new())
-        };
-        for tag in ["v*", "*", "1.0", "V1_2-x"] {
-            assert_eq!(problems(tag), Vec::<String>::new(), "{tag}");
-        }
-        for (tag, said) in [("v* ", "did you mean \"v*\"?"), ("v1, v2", "as a list"), ("^v.*", "as a list")] {
-            assert!(problems(tag)[0].contains(said), "{:?}", problems(tag));
         }
     }
 

@@ -75,6 +75,7 @@ impl<R: ResourceHandler> Handler for Put<R> {
     }
 
     async fn handle(self, context: ApiContext<'_>, spec: R::Spec) -> ApiResult<R::Object> {
+        context.check_patterns(&spec).await?;
         R::store(context, &self.name, spec).await
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod calls;
 pub(crate) mod handler;
 pub(crate) mod open_registry;
 pub mod operation;
+mod patterns;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -56,7 +56,7 @@ pub use body::{Body, BodyError};
 use drain_body::UnreadBody;
 use mirror_names::MirrorTarget;
 use response::HandlerResult;
-use roadstead_api::origin::{self, OriginFacts};
+use roadstead_api::origin::{self, Host, OriginFacts};
 use roadstead_core::api_error::{ActionError, ApiError, Code, internal_error};
 use roadstead_core::app::audit_log;
 use roadstead_core::error_mapping::denial_error;
@@ -272,6 +272,16 @@ fn answer_unknown_path(parts: &Parts, error: ActionError) -> HandlerResult {
     Err(ApiError::new(status, Code::Unsupported, text).header(LOCATION, target))
 }
 
+/// The host by which an administrator knows this registry. Pushes and pulls do not need it.
+fn addressed_host(action: &Action, source: &RequestSource, headers: &HeaderMap) -> Option<Host> {
+    match (action, &source.authority) {
+        (Action::OpenPage(page), _) => Some(page.origin.host().clone()),
+        (Action::Administer(_), Some(authority)) => Host::parse(authority.as_str()),
+        (Action::Administer(_), None) => Host::parse(headers.get(http::header::HOST)?.to_str().ok()?),
+        _ => None,
+    }
+}
+
 async fn answer(
     services: &Arc<Services>,
     headers: &Arc<HeaderMap>,
@@ -314,7 +324,8 @@ async fn answer(
         let cache_key = authentication.cache_key;
         audited.known.clone_from(&authentication.caller.subject);
         app.auth.add_cluster_grants(&mut authentication.caller, || access::possible_permissions(action)).await?;
-        let context = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
+        let mut context = RequestContext::new(Arc::clone(app), authentication.caller, authentication.is_strict);
+        context.host = addressed_host(action, source, headers).map(Box::new);
         let call = HandlerContext {
             context,
             headers: Arc::clone(headers),

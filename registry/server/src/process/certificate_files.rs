@@ -37,9 +37,10 @@ pub(super) fn check_files(config: &Config) -> FileFindings {
         }
     }
     if serves_clients {
-        findings
-            .problems
-            .extend(ConfiguredMirrors::read(&config.mirrors, &config.server).err().map(|error| format!("{error:#}")));
+        match ConfiguredMirrors::read(&config.mirrors, &config.server) {
+            Ok(mirrors) => findings.problems.extend(mirrors.flaws(&config.server)),
+            Err(error) => findings.problems.push(format!("{error:#}")),
+        }
         // A Secret may come later, and public images need no credentials.
         findings.warn("mirrors.credentials", CredentialFiles::new(&config.mirrors.credentials).check().err());
     }

@@ -10,7 +10,7 @@ use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, compute, missing
 use roadstead_api::accounts::{
     self as api, Account, ChangeAccountFields, FirstAdminBody, FirstOffer, NewAccount, NewPassword,
 };
-use roadstead_api::grants::grants;
+use roadstead_api::grants::{added_grants, grants};
 use roadstead_api::parameters::Limit;
 use roadstead_core::api_error::{ApiError, bad_request, forbidden, internal_error};
 use roadstead_protocol::access::delegation::ObjectKind;
@@ -107,6 +107,7 @@ impl Handler for api::ListAccounts {
 
 impl Handler for api::CreateAccount {
     async fn handle(self, context: ApiContext<'_>, new: NewAccount) -> ApiResult<Account> {
+        context.check_patterns(new.change.grants.as_deref().unwrap_or_default()).await?;
         let password = match new.password {
             Some(password) => Some(hash(context, password, None).await?),
             None => None,
@@ -135,6 +136,13 @@ impl Handler for api::GetAccount {
 
 impl Handler for api::ChangeAccount {
     async fn handle(self, context: ApiContext<'_>, change: ChangeAccountFields) -> ApiResult<Account> {
+        if let Some(wanted) = &change.grants {
+            // A flawed grant that the account has already must not keep anyone from disabling or narrowing it.
+            let account = context.index.query(GetAccount { name: self.name.clone() }).await?;
+            let stored = account.map(Account::from).map(|account| account.grants).unwrap_or_default();
+            context.check_patterns(added_grants(wanted, &stored).as_slice()).await?;
+        }
+
         context.change(AccessChange::PutAccount(put(self.kind, &self.name, false, &change)?)).await?;
         shown_account(context, self.kind, &self.name).await
     }

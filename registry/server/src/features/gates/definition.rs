@@ -10,10 +10,8 @@ const RELEASE_0_3_MAX_BYTES: usize = 32 << 10;
 
 /// Why `apply` refuses a gate that is valid.
 pub async fn flaws(context: ApiContext<'_>, gate: &Gate) -> Vec<String> {
-    let mut flaws = gate.flaws();
-    for pattern in gate.repositories.iter().filter(|pattern| context.without_own_host(pattern) != pattern.as_str()) {
-        flaws.push(format!("repositories: {pattern:?} begins with the host of this registry; leave that out"));
-    }
+    let mut flaws = context.pattern_check().await.flaws(gate);
+    flaws.extend(gate.flaws());
     if !gate.pulls && has_only_mirrors(context, gate).await {
         flaws.push(
             "repositories: they are all in mirrors, where a gate guards only pulls; set `pulls: true`".to_owned(),

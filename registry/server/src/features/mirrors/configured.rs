@@ -10,12 +10,13 @@ use super::Mirrors;
 use super::definitions::ActiveMirrors;
 use roadstead_api::mirrors::{MirrorBody, MirrorsFile};
 use roadstead_api::origin::{Host, Origin};
+use roadstead_api::patterns::PatternCheck;
 use roadstead_config::input::document::{self, DocumentError};
 use roadstead_config::input::text;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::AccessChange;
-use roadstead_protocol::command::Command;
+use roadstead_protocol::command::{Command, Refusal};
 use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorManagedBy};
 
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,6 +47,11 @@ impl ConfiguredMirrors {
         Ok(Self(all))
     }
 
+    /// Why some of them cannot be applied. They do not fail the start, since the index may have them already.
+    pub fn flaws(&self, server: &roadstead_config::Server) -> Vec<String> {
+        self.0.iter().filter_map(|(name, (mirror, _))| flaw(name, mirror, server)).collect()
+    }
+
     /// The changes that lead from the mirrors in the index to these. Pure.
     fn changes(&self, defined: &[DefinedMirror]) -> Vec<AccessChange> {
         let live = || defined.iter().filter(|defined| !defined.is_deleted);
@@ -64,6 +70,11 @@ impl ConfiguredMirrors {
         };
         deletions.chain(changed.map(put)).collect()
     }
+}
+
+fn flaw(name: &str, mirror: &Mirror, server: &roadstead_config::Server) -> Option<String> {
+    let flaws = PatternCheck::default().with_hosts(&server.public_url).flaws(&MirrorBody::of(mirror));
+    (!flaws.is_empty()).then(|| format!("mirror {name}: {}", flaws.join("; ")))
 }
 
 /// Refuses the main address of the registry as a host of a mirror. The upstream would answer for the registry's own images.
@@ -110,6 +121,13 @@ impl Mirrors {
         let defined = index.query(ListMirrors { now: index.time() }).await?;
         let mut result = Ok(());
         for change in configured.changes(&defined.into_iter().map(|status| status.defined).collect::<Vec<_>>()) {
+            if let AccessChange::PutMirror { name, mirror, .. } = &change
+                && let Some(reason) = flaw(name, mirror, &self.app.config.server)
+            {
+                let refusal = Refusal::AccessInvalid { reason };
+                result = result.and(Err(IndexError::Refused { command: "put_mirror", refusal }));
+                continue;
+            }
             let applied = index.submit(Some("machine"), Command::Access(Box::new(change))).await;
             result = result.and(applied.map(drop));
         }

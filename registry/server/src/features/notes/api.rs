@@ -1,8 +1,8 @@
 //! API operations on the notes of repositories and tags.
 
-use crate::api::{ApiContext, ApiResult, Handler};
+use crate::api::{ApiContext, ApiResult, Handler, refuse_problems};
 use roadstead_api::notes::{self as api, NoteChange, NotesBody};
-use roadstead_api::retention::check_tag_pattern;
+use roadstead_api::patterns::{check_tag_pattern, tag_flaw};
 use roadstead_core::api_error::{ApiError, bad_request};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::Verb;
@@ -39,7 +39,9 @@ impl Handler for api::ChangeNotes {
         if let Some(text) = &body.deprecated {
             let (tags, text) =
                 (body.tags.unwrap_or_else(|| "*".into()), clean("deprecated", text, MAX_DEPRECATION_BYTES)?);
-            check_tag_pattern(&tags).map_err(bad_request)?;
+            // An empty text removes the note of a pattern, also of a flawed one.
+            let flaw = if text.is_empty() { check_tag_pattern(&tags).err() } else { tag_flaw(&tags) };
+            refuse_problems(flaw.as_slice())?;
             changes.push(ResourceChange::Deprecate { repository: repository.clone(), tags, text });
         }
         if changes.is_empty() {

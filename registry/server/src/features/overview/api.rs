@@ -10,6 +10,7 @@ use crate::features::{gates, scans};
 use roadstead_api::gates::Gate;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
+use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
@@ -59,6 +60,11 @@ impl Handler for GetOverview {
         findings.extend(
             status.nodes.iter().filter_map(|node| Some(finding(Kind::IndexNode, &node.name, node.problem.as_ref()?))),
         );
+        let patterns = context.pattern_check().await;
+        for named in Policies::all(context).await? {
+            findings
+                .extend(patterns.flaws(&named.policy).iter().map(|flaw| finding(Kind::OpenAccess, &named.name, flaw)));
+        }
         for quota in Quotas::all(context).await? {
             let fullest = quota.shares.iter().filter_map(|share| Some((quota.percent(share)?, share.title()))).max();
             let full = fullest.filter(|(percent, _)| *percent >= FULL_PERCENT);

@@ -47,9 +47,10 @@ async fn show(context: PageExtension) -> PageResult {
     };
     let (t, mut sections) = (frame.language.texts(), Vec::new());
     if findings.iter().any(|finding| finding.kind == Kind::NoImage) {
-        let steps = SETUP.map(|(kind, title)| line(title, findings.iter().find(|finding| finding.kind == kind)));
+        let is_step = |finding: &Finding, kind| finding.kind == kind && finding.name.is_empty();
+        let steps = SETUP.map(|(kind, title)| line(title, findings.iter().find(|finding| is_step(finding, kind))));
         sections.push((t.setup, steps.into()));
-        findings.retain(|finding| SETUP.iter().all(|(kind, _)| *kind != finding.kind));
+        findings.retain(|finding| SETUP.iter().all(|(kind, _)| !is_step(finding, *kind)));
     }
     if (sections.is_empty() && !read_only) || !findings.is_empty() {
         sections.push((

@@ -78,6 +78,14 @@ async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<String>, 
 /// Changes a policy that was read before, without reverting what another request has changed since.
 /// Returns warnings about likely mistakes.
 pub async fn edit(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<String>, ApiError> {
+    if let Some(policy) = &edit.after {
+        context.check_patterns(policy).await?;
+    }
+    edit_with_stored_patterns(context, edit).await
+}
+
+/// The same for a change that adds no pattern. A flawed one in another rule must not keep anyone from revoking access.
+pub async fn edit_with_stored_patterns(context: ApiContext<'_>, edit: PolicyEdit) -> Result<Vec<String>, ApiError> {
     check_name("policy", &edit.name)?;
     let warnings = match &edit.after {
         Some(policy) => check(context, policy).await?,

@@ -138,6 +138,7 @@ impl Handler for CheckReplication {
         if !context.serves_clients() {
             return Err(bad_request("an index node does not connect to upstreams; run the command with --url"));
         }
+        context.check_patterns(&body).await?;
         let replication = body.parse().map_err(bad_request)?;
         let problems = check(context, &replication).await.unwrap_or_else(|why| vec![why]);
         Ok(ConnectionTest {

@@ -6,16 +6,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::metrics::Metrics;
+use roadstead_api::retention::flawed_keep;
 use roadstead_core::app::pull_recorder::SEND_INTERVAL;
 use roadstead_core::workers::pace::Pace;
 use roadstead_core::workers::{Job, WORKER_POLL_INTERVAL, repeat};
 use roadstead_index::{Index, IndexError};
+use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    Action, ApplyRetention, Evaluated, ExceededLimit, MAX_RETENTION_BATCH, RetentionDecision, RetentionScan,
-    ScanCursor, ScanPage,
+    Action, ApplyRetention, Evaluated, ExceededLimit, ListRetentions, MAX_RETENTION_BATCH, RetentionDecision,
+    RetentionScan, ScanCursor, ScanPage,
 };
 use roadstead_protocol::worker::{GetRevisions, WorkerCommand};
 use roadstead_types::repository_name::RepositoryName;
@@ -85,7 +87,13 @@ impl Passes<'_> {
         {
             return Ok(());
         }
-        let mut pass = Pass { index, metrics: self.metrics, pace: &mut self.pace, next: began.after(self.interval) };
+
+        let retentions = index.query(ListRetentions { now: began }).await?.into_iter().map(|view| view.retention);
+        let flawed = retentions.filter(|retention| flawed_keep(retention).is_some());
+        let spared = flawed.flat_map(|retention| retention.repositories).collect();
+
+        let mut pass =
+            Pass { index, metrics: self.metrics, pace: &mut self.pace, spared, next: began.after(self.interval) };
         pass.run().await?;
         let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
         self.last = Some((revisions.retentions, pass.next.max(rested).min(began.after(self.interval))));
@@ -125,6 +133,8 @@ struct Pass<'p> {
     index: &'p Index,
     metrics: &'p Metrics,
     pace: &'p mut Pace,
+    /// The repositories where nothing is deleted, because a `keep` may not protect what its author meant.
+    spared: Vec<Pattern>,
     /// When the next one has something to do.
     next: Time,
 }
@@ -222,7 +232,9 @@ impl Pass<'_> {
         if first.pause_reason.is_some() && has_work {
             self.visit_within(PAUSED_RETRY_MS);
         }
-        let (is_stopped, mut has_acted) = (exceeded_limit.is_some() || first.pause_reason.is_some(), false);
+        let is_stopped =
+            exceeded_limit.is_some() || first.pause_reason.is_some() || matches_any(&self.spared, repository.as_str());
+        let mut has_acted = false;
         page = first;
         while has_work {
             page.items.retain(|evaluated| !is_stopped || evaluated.action == Action::Withdraw);

@@ -97,6 +97,7 @@ impl<K: StoredFeature> ResourcePages for Stored<K> {
         let (request, spec) = (Self::put(&form.name), form.read::<K>()?);
         form.check(before.as_ref().map(|before| &before.spec))?;
         let caller = context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
+        caller.context().check_patterns(&spec).await?;
         put(caller.context(), &form.name, &spec, Some(before.map_or(0, |before| before.revision))).await?;
         form.saved::<Self>(&[])
     }

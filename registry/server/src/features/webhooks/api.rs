@@ -157,6 +157,7 @@ impl Handler for api::ResendWebhook {
 
 impl Handler for api::TestWebhook {
     async fn handle(self, context: ApiContext<'_>, body: WebhookBody) -> ApiResult<ConnectionTest> {
+        context.check_patterns(&body).await?;
         let (webhook, secrets, _) = define(context, &self.name, &body).await?;
         if let Some(area) = context.area.filter(|_| !webhook.repositories.iter().all(|pattern| context.shows(pattern)))
         {

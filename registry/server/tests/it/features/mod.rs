@@ -14,6 +14,7 @@ mod image_lists;
 mod laptop;
 mod notes;
 mod overview;
+mod patterns;
 mod preloads;
 mod questions;
 mod releases;

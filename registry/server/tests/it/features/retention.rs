@@ -220,12 +220,9 @@ async fn rules_that_are_not_understood_are_refused_with_the_cause() {
         );
     }
     assert_eq!(cli(&server, "retention list", "").unwrap().lines().count(), 1, "only the headings");
-    let doubtful = "repositories: [a]\nkeep: ['stable.*', '1.*']\nuntaggedFor: 3m";
+    let doubtful = "repositories: [a]\nkeep: ['1.*']\nuntaggedFor: 3m";
     let warnings = cli(&server, "retention apply team -", doubtful).unwrap();
-    assert!(
-        warnings.contains("m means minutes") && warnings.contains("stable.* is no") && !warnings.contains("1.* is no"),
-        "{warnings}"
-    );
+    assert_has(&warnings, &["m means minutes"]);
 }
 
 #[tokio::test]

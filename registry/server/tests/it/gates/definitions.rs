@@ -52,6 +52,7 @@ async fn a_gate_that_cannot_do_what_it_says_is_neither_applied_nor_tried() {
         (json!({ "trustedRoot": Sigstore::with_logs().trusted_root() }), "only keyless signers"),
         (json!({ "signedBy": [] }), "the list is empty"),
         (json!({ "tags": ["stable", "release-.*"] }), "\"release-.*\" is a regular expression"),
+        (json!({ "tags": ["release.*"] }), "can be read in two ways"),
         (json!({ "tags": ["v.*"] }), "regular expression"),
         (json!({ "repositories": ["prod/.*"] }), "regular expression"),
         (json!({ "repositories": ["prod-/**"] }), "no repository can have"),
@@ -75,12 +76,8 @@ async fn a_gate_that_cannot_do_what_it_says_is_neither_applied_nor_tried() {
 async fn apply_and_check_say_when_nothing_is_refused_or_more_passes_than_it_seems() {
     let server = start(&[]).await;
     server.client().push_image("build/app", "1", "one").await;
-    for (more, words) in [
-        (json!({ "tags": ["release.*"] }), "matches only names that have this dot"),
-        (keyless(json!({})), "set `sourceRepository`"),
-    ] {
-        assert_has(&cli(&server, "gate apply prod -", &spec(&more)).unwrap(), &["warning: ", words]);
-    }
+    let applied = cli(&server, "gate apply prod -", &spec(&keyless(json!({})))).unwrap();
+    assert_has(&applied, &["warning: ", "set `sourceRepository`"]);
     let reporting = format!("{{repositories: ['prod/**'], mode: Report, {CRITICAL}}}");
     for command in ["gate try -", "gate apply prod -", "gate apply prod - --json"] {
         assert_has(&cli(&server, command, &reporting).unwrap(), &["warning: this gate refuses nothing"]);

@@ -30,6 +30,7 @@ impl Handler for api::ListTokens {
 
 impl Handler for api::CreateToken {
     async fn handle(self, context: ApiContext<'_>, new: NewToken) -> ApiResult<IssuedToken> {
+        context.check_patterns(new.limits.as_deref().unwrap_or_default()).await?;
         let limits = new.limits.as_deref().map(grants).transpose().map_err(bad_request)?;
         if limits.iter().flatten().map(|grant| grant.repositories.as_str().len()).sum::<usize>()
             > MAX_TOKEN_PATTERN_BYTES

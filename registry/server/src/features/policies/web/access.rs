@@ -14,7 +14,7 @@ use crate::api::changed_meanwhile;
 use crate::features::accounts::web::accounts;
 use crate::features::accounts::web::own_account::{TokenForm, show_token};
 use crate::features::audit;
-use crate::features::policies::api::edit;
+use crate::features::policies::api::{edit, edit_with_stored_patterns};
 use crate::web::forms::{go_to, invalid_field, typed_image};
 use crate::web::frame::{Done, Frame};
 use crate::web::questions::Question;
@@ -371,7 +371,7 @@ async fn take(context: PageExtension, Form(form): Form<TakeForm>) -> PageResult 
     if let Some(page) = question.ask(&context, &confirmed, &fields) {
         return page;
     }
-    edit(context.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
+    edit_with_stored_patterns(context.api(), PolicyEdit { name, before: Some(named.policy), after }).await?;
     let done = if question.lines.is_empty() { Done::Gone } else { Done::Lifted };
     go_to(&next, done.cookie(&subject, None))
 }
