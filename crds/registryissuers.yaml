@@ -103,7 +103,7 @@ spec:
                         type: string
                       description: |-
                         The required value of each claim. A key is the name of a claim or a path (`kubernetes.io/namespace`). `*` in a value stands for any
-                        characters. One item of a list must match. Empty: every token matches.
+                        characters. One item of a list must match. A new rule needs this field; with `{}`, every token matches.
                       type: object
                     groups:
                       description: The groups of the registry that the caller belongs to.

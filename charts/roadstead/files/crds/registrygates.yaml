@@ -42,8 +42,9 @@ spec:
               tag must pass. An admission is never taken back.
             properties:
               mode:
-                default: Report
-                description: "`Report` only lists what fails. `Warn` also adds a warning and an event. `Enforce` refuses it."
+                description: |-
+                  `Report` only lists what fails. `Warn` also adds a warning and an event. `Enforce` refuses it. A new gate needs a mode. Without one,
+                  an existing gate keeps its own.
                 enum:
                 - Report
                 - Warn
@@ -137,8 +138,7 @@ spec:
                     nullable: true
                     type: string
                   fixable:
-                    default: true
-                    description: Only findings that have a fix count.
+                    description: "With `true`, only findings that have a fix count. Default: `false`, or the value that the gate has already."
                     type: boolean
                   noPackages:
                     description: |-

@@ -51,7 +51,9 @@ spec:
                 description: "Disables the account: its tokens are rejected."
                 type: boolean
               grants:
-                description: All permissions of the robot.
+                description: >-
+                  The permissions of the robot itself. It also has what policies allow to it, to
+                  `authenticated` and to `everyone`.
                 items:
                   description: "Permissions on repositories: either a role or a list of verbs."
                   properties:
