@@ -6,6 +6,7 @@
 mod inventory;
 mod level_12;
 mod tasks;
+mod uncopied;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::caller::Caller;
 use crate::access::pattern::{Pattern, matches_any, matches_glob};
 use crate::mirror::MirrorSource;
+use crate::retention::attached_to;
 pub use inventory::{
     ATTACHMENT_PREFIX, Checkpoint, InventoryChanges, InventoryEntry, InventoryItem, InventoryPage, InventoryScope,
     ItemKey, ItemName, ListInventory, ListInventoryChanges,
@@ -25,6 +27,7 @@ use roadstead_types::time::Time;
 pub use tasks::{
     Backlog, Coverage, Difference, Following, Lease, MAX_DIFFERENCES, Phase, ReplicationRecord, Report, TagCounts, Task,
 };
+pub use uncopied::{ListUncopiedTags, UncopiedTag, UncopiedTags};
 
 pub const MAX_REPLICATIONS: usize = 100;
 /// More than a release has tags.
@@ -95,6 +98,11 @@ impl Replication {
 
     pub fn selects(&self, tag: &Tag) -> bool {
         self.tags.is_empty() || self.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str()))
+    }
+
+    /// Whether the tag is selected, or may be attached to an image that is.
+    pub fn may_copy(&self, tag: &Tag) -> bool {
+        self.selects(tag) || attached_to(tag).is_some()
     }
 }
 

@@ -150,6 +150,7 @@ queries! {
         replication::ListEmptied,
         replication::TryImport,
         replication::IsStoredElsewhere,
+        replication::ListUncopiedTags,
         replication::ListUploads,
         resource::CountStored,
         resource::GetStored,

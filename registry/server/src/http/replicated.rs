@@ -151,7 +151,7 @@ impl Pull<'_> {
 
     async fn manifest(&self, reference: Reference, head: bool) -> HandlerResult {
         let (Self { call, repository }, app) = (self, &self.call.context.app);
-        let is_selected = !matches!(&reference, Reference::Tag(tag) if !repository.active.may_copy(tag));
+        let is_selected = !matches!(&reference, Reference::Tag(tag) if !repository.active.replication.may_copy(tag));
         if is_selected && self.is_absent(reference.clone()).await? {
             let request = repository.active.remote.get_manifest(
                 &repository.path,
@@ -210,7 +210,7 @@ impl Pull<'_> {
                     (Page { items: Vec::new(), more: false }, listed?.ok_or_else(tags::unknown_repository)?)
                 }
             };
-        listed.retain(|tag| repository.active.may_copy(tag) && page.last.as_deref() < Some(tag.as_str()));
+        listed.retain(|tag| repository.active.replication.may_copy(tag) && page.last.as_deref() < Some(tag.as_str()));
         let listed = self.undeleted(listed, limit, Reference::Tag).await?;
         tags::respond(
             Response::builder(),

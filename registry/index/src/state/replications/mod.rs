@@ -9,6 +9,7 @@ pub mod local_changes;
 pub mod origins;
 mod queries;
 pub mod targets;
+mod uncopied;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

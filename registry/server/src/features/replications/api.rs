@@ -160,6 +160,13 @@ impl Handler for RunReplication {
     }
 }
 
+/// Submits a command by which a client sets tags that come from another registry.
+pub(super) async fn submit_import(context: ApiContext<'_>, command: ReplicationCommand) -> ApiResult<Outcome> {
+    let command = Command::Replication(Box::new(command));
+    Box::pin(context.check_uncopied_tags(&command)).await?;
+    Ok(context.submit(command).await?)
+}
+
 fn parse_tag((name, ImportedTag { digest, pushed }): (String, ImportedTag)) -> Result<CopiedTag, String> {
     Ok(CopiedTag {
         tag: name.parse().map_err(|error| format!("{name:?}: {error}"))?,
@@ -178,7 +185,7 @@ impl Handler for ImportTags {
         context.check_level(RELEASE_0_3_LEVEL).await?;
         let tags: Vec<_> = body.tags.into_iter().map(parse_tag).collect::<Result<_, _>>().map_err(bad_request)?;
         let command = ReplicationCommand::CopyTags { holder: None, repository: repository.clone(), tags: tags.clone() };
-        let outcome = context.submit(Command::Replication(Box::new(command))).await?;
+        let outcome = submit_import(context, command).await?;
         let references = tags.iter().map(|copy| Reference::Tag(copy.tag.clone())).collect();
         let states = context.query(GetCopies { repository: repository.clone(), references }).await?.states;
         let other_image = |copy: &CopiedTag| match copy.pushed {
@@ -212,7 +219,7 @@ impl Handler for PushTag {
         context.check_level(RELEASE_0_4_LEVEL).await?;
         let tag =
             CopiedTag { tag: parse(&tag)?, digest: parse(&digest)?, pushed: pushed.map(Time), restored, before: None };
-        context.submit(Command::Replication(Box::new(ReplicationCommand::PushTag { repository, tag }))).await?;
+        submit_import(context, ReplicationCommand::PushTag { repository, tag }).await?;
         Ok(())
     }
 }

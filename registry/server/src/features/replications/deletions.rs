@@ -77,7 +77,7 @@ impl Pass {
     pub async fn follow_deletions(&self, repository: &ReplicatedRepository, listed: &[Tag]) -> CopyResult {
         let mut tags = self.active.local_items(vec![Pattern::exactly(&repository.name)], None, None).await?;
         tags.retain(|_, item| item.tag.is_some());
-        let is_unlisted = |tag: &Tag| listed.binary_search(tag).is_err() && self.active.may_copy(tag);
+        let is_unlisted = |tag: &Tag| listed.binary_search(tag).is_err() && self.active.replication.may_copy(tag);
         let mut unlisted: Vec<_> =
             tags.values().filter(|item| !item.is_own && item.tag.as_ref().is_some_and(is_unlisted)).cloned().collect();
         for item in &mut unlisted {

@@ -6,13 +6,13 @@ use roadstead_upstream::copy::items::{Items, by_key};
 use tokio::time::{Instant, sleep};
 
 use super::ActiveReplication;
+use super::api::submit_import;
 use crate::api::{ApiContext, ApiResult, Handler};
 use roadstead_api::inventory::{self as api, TriedStep};
 use roadstead_core::request_context::denied;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::command::Command;
 use roadstead_protocol::copy_error::CopyResult;
 use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{
@@ -125,7 +125,7 @@ impl Handler for api::ImportExport {
         if context.level().await? < RELEASE_0_4_LEVEL {
             command.remove_fields_of_level_12();
         }
-        context.submit(Command::Replication(Box::new(command))).await?;
+        submit_import(context, command).await?;
         Ok(())
     }
 }

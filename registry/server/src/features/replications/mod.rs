@@ -15,6 +15,7 @@ mod second_site;
 mod source;
 mod tags;
 mod target;
+mod uncopied;
 mod uploads;
 pub(crate) mod web;
 mod worker;
@@ -39,10 +40,9 @@ use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
 use roadstead_protocol::replication::{
     ListReplications, Replication, ReplicationCommand, ReplicationRecord, subject_of,
 };
-use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::Manifest;
-use roadstead_types::reference::{Reference, Tag};
+use roadstead_types::reference::Reference;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_upstream::Upstream;
 use roadstead_upstream::copy::limits::Limits;
@@ -187,11 +187,6 @@ impl Replicator {
 }
 
 impl ActiveReplication {
-    /// Whether the tag is selected, or may be attached to an image that is.
-    pub fn may_copy(&self, tag: &Tag) -> bool {
-        self.replication.selects(tag) || attached_to(tag).is_some()
-    }
-
     fn index(&self) -> &Index {
         &self.context.app.index
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::StatusCode;
 
+use crate::api::ApiContext;
 use crate::http::{HandlerContext, replicated};
 use roadstead_core::api_error::{ApiError, Code, forbidden};
 use roadstead_core::error_mapping;
@@ -49,6 +50,12 @@ impl ManifestPush {
                 return Err(strict_rejection(&manifest.flaws));
             }
         }
+
+        if call.services.replications.fetching(&self.repository).is_some() {
+            let command = Command::PutManifest(Box::new(self.command(&manifest, config.sparse)));
+            Box::pin(ApiContext::of(&call.context).check_uncopied_tags(&command)).await?;
+        }
+
         let mut proposals = 1;
         let warnings = loop {
             let command = Command::PutManifest(Box::new(self.command(&manifest, config.sparse)));

@@ -15,6 +15,7 @@ mod partial_imports;
 mod pushing;
 mod second_site;
 mod sources;
+mod uncopied_tags;
 
 use serde_json::Value;
 

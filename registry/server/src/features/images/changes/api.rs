@@ -59,6 +59,8 @@ impl ApiContext<'_> {
     }
 
     pub(crate) async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {
+        Box::pin(self.check_uncopied_tags(&command)).await?;
+
         match self.submit(command).await {
             Err(IndexError::Refused { refusal: Refusal::ChangeFailed { skipped }, .. }) => {
                 Err(self.change_failed(skipped).await)

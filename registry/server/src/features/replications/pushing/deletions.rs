@@ -24,7 +24,7 @@ pub async fn catch_up(pass: &Pass, name: &RepositoryName) -> CopyResult {
     };
     for_each(tags, MAX_TRANSFERS, |tag: Tag| {
         Box::pin(async move {
-            if !pass.active.may_copy(&tag)
+            if !pass.active.replication.may_copy(&tag)
                 || repository.local(Reference::Tag(tag.clone())).await?.is_some()
                 || repository.history(&tag).await?.is_empty()
             {
