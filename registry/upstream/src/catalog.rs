@@ -10,7 +10,7 @@ use crate::{CATALOG, Identity, Upstream, UpstreamError};
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 
 /// What all names that match a pattern begin with, up to a slash.
-fn folder(pattern: &Pattern) -> &str {
+pub(super) fn folder(pattern: &Pattern) -> &str {
     let fixed = pattern.as_str().split('*').next().unwrap_or_default();
     fixed.rfind('/').map_or("", |slash| &fixed[..=slash])
 }

@@ -12,6 +12,7 @@ pub mod content;
 pub mod copy;
 pub mod credentials;
 mod error;
+mod harbor;
 pub mod issuer_client;
 mod lists;
 mod login;

@@ -1,8 +1,6 @@
-//! Asks Roadstead and Harbor when their tags were pushed. The distribution specification has no such request.
+//! Asks Roadstead and Harbor when their tags were pushed, and which images have none. The distribution specification has no such requests.
 
-use std::collections::BTreeMap;
-
-use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Upstream, UpstreamError, if_offered};
 use roadstead_api::browse::{ListQuery, ListTags, TagPage};
@@ -13,18 +11,6 @@ use roadstead_types::digest::Digest;
 use roadstead_types::time::{self, Time};
 
 const MAX_PAGES: usize = 10_000;
-const HARBOR_PAGE_SIZE: usize = 100;
-
-#[derive(Deserialize)]
-struct HarborArtifact {
-    tags: Option<Vec<HarborTag>>,
-}
-
-#[derive(Deserialize)]
-struct HarborTag {
-    name: String,
-    push_time: String,
-}
 
 /// The place of a tag in the order of pushes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,20 +35,41 @@ impl Upstream {
 
     /// `None` if the upstream is no Roadstead with an inventory.
     pub async fn inventory_times(&self, repository: &str) -> Result<Option<BTreeMap<String, PushTime>>, UpstreamError> {
+        let time = |InventoryItem { tag, digest, pushed, restored, .. }| {
+            tag.map(|tag| (tag.to_string(), PushTime { digest: Some(digest), pushed, restored }))
+        };
+        Ok(self.inventory(repository).await?.map(|items| items.into_iter().filter_map(time).collect()))
+    }
+
+    /// The manifests of a repository that have no tag. `None` if the upstream does not list them to the account.
+    pub async fn untagged_manifests(&self, repository: &str) -> Result<Option<Vec<Digest>>, UpstreamError> {
+        if let Some(items) = self.inventory(repository).await? {
+            let tagged: BTreeSet<_> = items.iter().filter(|item| item.tag.is_some()).map(|item| item.digest).collect();
+            return Ok(Some(items.iter().map(|item| item.digest).filter(|digest| !tagged.contains(digest)).collect()));
+        }
+
+        let name = format!("{}{repository}", self.prefix);
+        let Some(artifacts) = self.harbor_artifacts(&name).await? else { return Ok(None) };
+        let untagged = artifacts.iter().filter(|artifact| artifact.tags.as_ref().is_none_or(Vec::is_empty));
+        Ok(Some(untagged.filter_map(|artifact| artifact.digest).collect()))
+    }
+
+    /// The tags and manifests of a repository. `None` if the upstream is no Roadstead with an inventory.
+    async fn inventory(&self, repository: &str) -> Result<Option<Vec<InventoryItem>>, UpstreamError> {
         let name = format!("{}{repository}", self.prefix);
         let Ok(only) = name.parse() else { return Ok(None) };
-        let (mut times, mut request) = (BTreeMap::new(), ListInventory { repository: [only].into(), last: None });
+
+        let mut items = Vec::new();
+        let mut request = ListInventory { repository: [only].into(), last: None };
         for _ in 0..MAX_PAGES {
             let Some(page) = if_offered(self.call(&request, &name).await)? else { return Ok(None) };
             request.last = page.end();
-            for InventoryItem { tag, digest, pushed, restored, .. } in page.items {
-                times.extend(tag.map(|tag| (tag.to_string(), PushTime { digest: Some(digest), pushed, restored })));
-            }
+            items.extend(page.items);
             if request.last.is_none() {
-                break;
+                return Ok(Some(items));
             }
         }
-        Ok(Some(times))
+        Err(UpstreamError::Invalid(format!("its list has more than {MAX_PAGES} pages")))
     }
 
     /// Below feature level 11, a Roadstead tells whole seconds.
@@ -79,21 +86,9 @@ impl Upstream {
         Ok(times)
     }
 
-    /// `listArtifacts` in Harbor's `api/v2.0/swagger.yaml`, which wants the slashes of a name encoded twice.
     async fn harbor_times(&self, name: &str) -> Result<Vec<(String, Time)>, UpstreamError> {
-        let Some((project, rest)) = name.split_once('/') else { return Ok(Vec::new()) };
-        let (mut times, base, rest) = (Vec::new(), self.base(), rest.replace('/', "%252F"));
-        for page in 1..=MAX_PAGES {
-            let url = format!(
-                "{base}/api/v2.0/projects/{project}/repositories/{rest}/artifacts?page={page}&page_size={HARBOR_PAGE_SIZE}"
-            );
-            let artifacts: Vec<HarborArtifact> = if_offered(self.get_json(&url, name).await)?.unwrap_or_default();
-            let tags = artifacts.iter().flat_map(|artifact| artifact.tags.iter().flatten());
-            times.extend(tags.filter_map(|tag| Some((tag.name.clone(), time::parse(&tag.push_time)?))));
-            if artifacts.len() < HARBOR_PAGE_SIZE {
-                break;
-            }
-        }
-        Ok(times)
+        let artifacts = self.harbor_artifacts(name).await?.unwrap_or_default();
+        let tags = artifacts.into_iter().flat_map(|artifact| artifact.tags.unwrap_or_default());
+        Ok(tags.filter_map(|tag| Some((tag.name, time::parse(&tag.push_time)?))).collect())
     }
 }

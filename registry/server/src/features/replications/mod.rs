@@ -16,6 +16,7 @@ mod source;
 mod tags;
 mod target;
 mod uncopied;
+mod untagged;
 mod uploads;
 pub(crate) mod web;
 mod worker;

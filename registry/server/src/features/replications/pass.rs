@@ -1,6 +1,7 @@
 //! One pass over the repositories of a replication, which copies them or only compares them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
@@ -35,6 +36,8 @@ pub struct Pass {
     pub is_dry: bool,
     /// Whether the content and the attachments of unchanged tags are checked.
     pub is_thorough: bool,
+    /// Whether a command has asked for this pass.
+    pub is_requested: bool,
     pub accepts_source: bool,
     pub skips_new_misses: bool,
     /// Whether an image goes on without an attachment that may work next time. It waits for one sync.
@@ -44,6 +47,8 @@ pub struct Pass {
     pub images: Semaphore,
     /// The patterns in `tags` that no tag has matched so far.
     pub unmatched_tags: Mutex<Vec<String>>,
+    /// Whether the untagged images of a repository were not listed.
+    pub has_unlisted_images: AtomicBool,
     /// For pushes: whether the target has the API of Roadstead.
     pub has_own_api: OnceCell<bool>,
     pub tells_restores: OnceCell<bool>,
@@ -65,6 +70,7 @@ impl Pass {
             holder: holder.clone(),
             tally: Arc::default(),
             is_dry: false,
+            is_requested: false,
             accepts_source: false,
             skips_new_misses: false,
             is_thorough,
@@ -72,6 +78,7 @@ impl Pass {
             aligns_order: false,
             images: Semaphore::new(MAX_TRANSFERS),
             unmatched_tags: Mutex::new(active.replication.tags.clone()),
+            has_unlisted_images: AtomicBool::new(false),
             has_own_api: OnceCell::new(),
             tells_restores: OnceCell::new(),
         }
@@ -112,12 +119,14 @@ impl Pass {
         Err(CopyError::Stopped("this registry is a restored copy; to go on here, apply the replication again".into()))
     }
 
-    /// Goes through all that the source lists, and all misses. It can also search for the untagged images that clusters use.
-    pub async fn all(&self, searches: bool) -> CopyResult {
+    /// Goes through all that the source lists, and all misses. For a command, it also searches for the untagged images that clusters use.
+    pub async fn all(&self) -> CopyResult {
         let ActiveReplication { replication, network, .. } = &*self.active;
         let listed = source::list_repositories(replication, network, self.active.index(), self.is_thorough).await;
-        let listed = listed.map_err(CopyError::Stopped)?;
-        let mut used = if searches { self.used_digests().await? } else { BTreeSet::new() };
+        let mut listed = listed.map_err(CopyError::Stopped)?;
+        Box::pin(self.add_untagged_repositories(&mut listed)).await;
+
+        let mut used = if self.is_requested { self.used_digests().await? } else { BTreeSet::new() };
         if used.len() * listed.len() > MAX_SEARCHES {
             self.tally.unseen(
                 "untagged images in use",

@@ -14,7 +14,7 @@ const NO_MATCH: &str = "no repository of the source matches";
 
 impl Pass {
     /// Counts something as unseen in `diff` and `finish`. A sync only names it, so that the lag of all else stays true.
-    fn doubt(&self, name: &str, reason: &str) {
+    pub fn doubt(&self, name: &str, reason: &str) {
         if self.is_dry {
             self.tally.unseen(name, &reason);
         } else {
@@ -43,17 +43,12 @@ impl Pass {
 
     /// After a pass over the names that a polled source has listed.
     pub async fn report_polled(&self, listed: &[&str]) -> CopyResult {
-        let (replication, (wildcards, _)) = (&self.active.replication, split_patterns(&self.active.replication));
+        let (wildcards, _) = split_patterns(&self.active.replication);
         for pattern in unmatched(&wildcards, listed) {
             self.tally.unseen(pattern.as_str(), &format!("{NO_MATCH}; {CATALOG_ADVICE}"));
         }
         self.report_unmatched_tags();
-        if replication.is_exact() && Box::pin(self.active.remote.check_login()).await == Ok(true) {
-            let why = "the source is a Roadstead, but this site cannot follow it and polls; it needs /api/v1/inventory at feature level 11, and a URL without a prefix";
-            self.doubt("untagged images", why);
-        } else {
-            self.tally.note("the source is polled, and lists no untagged images; only those that clients pull or clusters report are copied");
-        }
+        self.report_untagged().await;
         self.report_missing_account(&wildcards).await
     }
 

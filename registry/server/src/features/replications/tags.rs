@@ -38,6 +38,8 @@ pub struct RepositoryPass<'p> {
     attachments: BTreeMap<Digest, Vec<Tag>>,
     /// Those of them that were counted.
     done: Mutex<BTreeSet<Tag>>,
+    /// The manifests that this pass has copied or checked, with their parts and attachments.
+    visited: Mutex<BTreeSet<Digest>>,
     /// `None` if the source has failed to tell them.
     push_times: OnceCell<Option<BTreeMap<String, PushTime>>>,
     /// What the repository had here when the first equal tag was found.
@@ -84,6 +86,7 @@ impl<'p> RepositoryPass<'p> {
             target,
             attachments,
             done: Mutex::default(),
+            visited: Mutex::default(),
             push_times: OnceCell::new(),
             copies: OnceCell::new(),
         };
@@ -104,7 +107,12 @@ impl<'p> RepositoryPass<'p> {
             others
                 .extend(tags.iter().filter(|tag| !this.is_done(tag) && (is_here || replication.selects(tag))).cloned());
         }
-        this.each(others, Reference::Tag).await
+        this.each(others, Reference::Tag).await?;
+
+        // A Roadstead also lists the platforms and the referrers that have come with their images.
+        let mut listed = Box::pin(pass.untagged_at_source(target.repository)).await;
+        listed.retain(|digest| !this.visited.lock().unwrap_or_else(PoisonError::into_inner).contains(digest));
+        this.each(listed, Reference::Digest).await
     }
 
     fn each<T: Send + 'static>(&self, items: Vec<T>, reference: fn(T) -> Reference) -> BoxFuture<'_, CopyResult> {
@@ -188,6 +196,9 @@ impl<'p> RepositoryPass<'p> {
             // The referrers that the source lists under this tag need no tag here.
             if attached_to(tag).is_some() && !state.is_deleted() {
                 self.listed_referrers(digest, waiting).await?;
+            } else if self.pass.copies_untagged() && !state.is_deleted() {
+                // The image of the source has lost its tag here, but workloads may pin its digest.
+                self.untagged(digest, waiting).await?;
             }
             return Ok(Compared::Conflict(why));
         }
@@ -262,6 +273,8 @@ impl<'p> RepositoryPass<'p> {
         let (repository, tolerated) = (self.target.repository, self.pass.tolerated());
         let image = Copier::new(repository, &self.target).image(digest, downloaded, tolerated).await?;
         self.pass.add_gaps(&repository.name, &image).await?;
+        self.visited.lock().unwrap_or_else(PoisonError::into_inner).extend(&image.manifests);
+
         let attached: Vec<_> =
             image.manifests.iter().filter_map(|digest| self.attachments.get(digest)).flatten().collect();
         for tag in attached {

@@ -155,20 +155,21 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
         Work::Events if pass.active.replication.is_outbound => return Box::pin(pushing::follow(&pass)).await,
         Work::Events => return Box::pin(second_site::follow(&pass)).await,
     };
-    let (active, holder, is_requested) = (Arc::clone(&pass.active), pass.holder.clone(), requests.contains_key(&task));
+    let (active, holder) = (Arc::clone(&pass.active), pass.holder.clone());
     let record = |task, (report, differences): (Report, _)| {
         let report = Report { request: requests.get(&task).copied(), ..report };
         active.submit(ReplicationCommand::Report { holder: holder.clone(), task, report, differences })
     };
+    pass.is_requested = requests.contains_key(&task);
     pass.is_dry = task == Task::Diff;
     pass.aligns_order = active.index().level().await? >= RELEASE_0_4_LEVEL;
-    let mut result = report(&pass, is_requested).await;
+    let mut result = report(&pass).await;
     if task == Task::Finish {
         record(Task::Sync, result.clone()).await?;
         // Only the sync knows why something is missing.
         if result.0.is_complete() {
             (pass.is_dry, pass.skips_new_misses) = (true, true);
-            result = report(&pass, is_requested).await;
+            result = report(&pass).await;
         }
         // Clients go on pulling, and the index refuses the report while a miss is left.
         for _ in 0..MAX_FINISH_ATTEMPTS {
@@ -182,20 +183,20 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
 }
 
 /// Returns [`Report::position`].
-async fn compare(pass: &Pass, is_requested: bool) -> CopyResult<Option<u64>> {
+async fn compare(pass: &Pass) -> CopyResult<Option<u64>> {
     if pass.active.replication.is_outbound {
         return Box::pin(pushing::compare(pass)).await.map(Some);
     }
     pass.check_original(&pass.active.record().await?)?;
     if !(pass.active.replication.is_exact() && Box::pin(second_site::compare(pass)).await?) {
-        Box::pin(pass.all(is_requested)).await?;
+        Box::pin(pass.all()).await?;
     }
     Ok(None)
 }
 
-async fn report(pass: &Pass, is_requested: bool) -> (Report, Vec<Difference>) {
+async fn report(pass: &Pass) -> (Report, Vec<Difference>) {
     let began = pass.active.index().time();
-    let (position, error) = match compare(pass, is_requested).await {
+    let (position, error) = match compare(pass).await {
         Ok(position) => (position, None),
         Err(error) => (None, Some(error.to_string())),
     };

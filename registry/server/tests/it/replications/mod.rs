@@ -16,6 +16,7 @@ mod pushing;
 mod second_site;
 mod sources;
 mod uncopied_tags;
+mod untagged;
 
 use serde_json::Value;
 
