@@ -9,7 +9,7 @@ use crate::endpoint::endpoints;
 use crate::parameters::{ParameterError, Value};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::replication::{
-    Checkpoint, ExportedTags, ImportTrial, InventoryChanges, InventoryPage, ItemKey,
+    Checkpoint, Expiry, ExportedTags, ImportTrial, InventoryChanges, InventoryPage, ItemKey,
 };
 use roadstead_types::repository_name::RepositoryName;
 
@@ -22,6 +22,11 @@ endpoints! {
     /// Lists the changes of the inventory after a checkpoint, in whole log entries. It waits up to `wait` seconds for one, at most 10.
     ListInventoryChanges { repository: BTreeSet<Pattern>, after: Checkpoint, wait: Option<u64> } = GET "inventory/changes" () -> InventoryChanges,
         name "api_list_inventory_changes", needs Index;
+
+    /// Tells whether a use would have kept a deleted tag or manifest, so that a second site can keep what it serves. `item` is
+    /// `repository:tag` or `repository@digest`, and `position` that of the deletion in the log; the default is its last deletion.
+    GetExpiry { item: ItemKey, position: Option<u64> } = GET "inventory/expiry" () -> Expiry,
+        name "api_get_expiry", needs Index;
 
     /// Sets and deletes the tags of an export in one change. It leaves out write-once tags, and those that no import has set.
     ImportExport {} = POST "inventory/imports" (ExportedTags) -> (),

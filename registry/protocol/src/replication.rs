@@ -5,6 +5,7 @@
 
 mod inventory;
 mod level_12;
+mod served;
 mod tasks;
 mod uncopied;
 
@@ -24,6 +25,7 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
+pub use served::{Expiry, GetExpiry, ListServed, ServedItem};
 pub use tasks::{
     Backlog, Coverage, Difference, Following, Lease, MAX_DIFFERENCES, Phase, ReplicationRecord, Report, TagCounts, Task,
 };

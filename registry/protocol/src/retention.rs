@@ -30,6 +30,9 @@ pub use version::{NO_VERSION, is_release, version_key};
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
 
+/// Who has made the changes of retention, in events and histories.
+pub const RETENTION_SUBJECT: &str = "retention";
+
 /// How long the report of a cluster counts as fresh. Reporters repeat it every 15 minutes.
 pub const FRESH_REPORT_MS: u64 = 3_600_000;
 

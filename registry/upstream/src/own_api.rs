@@ -11,7 +11,9 @@ use crate::retry::{RETRY_DELAYS_MS, RetryingSender};
 use crate::{Upstream, UpstreamError};
 use roadstead_api::call;
 use roadstead_api::endpoint::Endpoint;
+use roadstead_api::inventory::GetExpiry;
 use roadstead_api::replications::{PushTag, PushedTag};
+use roadstead_protocol::replication::{Expiry, ItemKey, ItemName};
 
 const MAX_PAGE_BYTES: u64 = 16 << 20;
 
@@ -53,6 +55,18 @@ impl Upstream {
     ) -> Result<E::Response, UpstreamError> {
         let encoded = call::encode(request, &()).map_err(|error| UpstreamError::Invalid(error.to_string()))?;
         self.get_json(&call::url(self.base(), &encoded), repository).await
+    }
+
+    /// Asks a Roadstead whether a use would have kept what it has deleted. `None` if the upstream does not tell that.
+    pub async fn expiry(
+        &self,
+        repository: &str,
+        item: ItemName,
+        position: Option<u64>,
+    ) -> Result<Option<Expiry>, UpstreamError> {
+        let name = format!("{}{repository}", self.prefix);
+        let Ok(parsed) = name.parse() else { return Ok(None) };
+        if_offered(self.call(&GetExpiry { item: ItemKey(parsed, item), position }, &name).await)
     }
 
     /// Sets a tag at a Roadstead, with its place in the order of pushes.

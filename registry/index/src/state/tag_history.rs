@@ -34,7 +34,7 @@ pub struct Change {
     pub digest: Option<Digest>,
     pub time: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    who: Option<String>,
+    pub who: Option<String>,
     /// See [`events::Event::before`] and [`events::Event::cause`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     before: Option<Digest>,

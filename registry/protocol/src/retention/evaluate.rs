@@ -221,6 +221,11 @@ impl<'r> Rules<'r> {
         self.removing().filter(|(.., rule)| rule.tags.iter().any(|pattern| matches_glob(pattern, tag.as_str())))
     }
 
+    /// For how long a tag must be unused before it expires. `None` if no rule names it, and 0 if its rules ignore pulls.
+    pub fn idle_for(&self, tag: &Tag) -> Option<u64> {
+        self.naming(tag).map(|(.., rule)| rule.idle_for.unwrap_or_default()).max()
+    }
+
     /// Whether a tag counts among the newest.
     pub(super) fn takes_a_place(&self, push: &TagPush) -> bool {
         !push.is_restored && self.kept_by_name(push).is_none()

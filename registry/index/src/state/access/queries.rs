@@ -29,7 +29,7 @@ use roadstead_protocol::notes::GetNotes;
 use roadstead_protocol::query::{
     FindParts, GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, Page, TagHistory,
 };
-use roadstead_protocol::replication::GetCopies;
+use roadstead_protocol::replication::{GetCopies, GetExpiry};
 use roadstead_protocol::space::FindUnused;
 use roadstead_protocol::statistics::ListTagPulls;
 use roadstead_protocol::uses::GetImageUsage;
@@ -392,6 +392,7 @@ repository_query!(FindUnused, "asked_find_unused", Pull);
 repository_query!(FindParts, "asked_find_parts", Push);
 repository_query!(GetNotes, "asked_get_notes", Pull);
 repository_query!(GetCopies, "asked_get_copies", Pull);
+repository_query!(GetExpiry, "asked_get_expiry", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
 repository_query!(roadstead_protocol::scan::queries::GetScans, "asked_get_scans", Pull);
 

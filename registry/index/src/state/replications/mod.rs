@@ -8,6 +8,7 @@ mod items;
 pub mod local_changes;
 pub mod origins;
 mod queries;
+mod served;
 pub mod targets;
 mod uncopied;
 

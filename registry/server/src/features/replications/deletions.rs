@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::ReplicatedRepository;
 use super::pass::{Pass, for_each};
+use super::served::SERVED_REASON;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
 use roadstead_protocol::replication::{Commit, InventoryItem, ListCopiedReferrers, ListSpared, MAX_COMMITTED_ITEMS};
@@ -12,18 +13,24 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::{Reference, Tag};
 use roadstead_upstream::Identity::Account;
 use roadstead_upstream::UpstreamError;
+use roadstead_upstream::copy::items::by_key;
 use roadstead_upstream::copy::limits::MAX_TRANSFERS;
 
 const STILL_HERE: &str = "the source has deleted it, and it is still here";
 
 impl Pass {
     /// Turns items into deletions. What stays anyway is found by each comparison, so it must not count toward the limit.
-    async fn without_spared(&self, mut items: Vec<InventoryItem>) -> CopyResult<Vec<InventoryItem>> {
-        let mut spared = BTreeSet::new();
-        for part in items.chunks_mut(MAX_COMMITTED_ITEMS) {
-            for item in &mut *part {
-                item.deleted = true;
+    async fn without_spared(&self, items: Vec<InventoryItem>) -> CopyResult<Vec<InventoryItem>> {
+        let mut deletions = by_key(items.into_iter().map(|item| InventoryItem { deleted: true, ..item }));
+        if !self.accepts_source {
+            for key in Box::pin(self.spare_served(&mut deletions, &[])).await? {
+                self.tally.conflict(&key.to_string(), SERVED_REASON);
             }
+        }
+
+        let mut items: Vec<_> = deletions.into_values().collect();
+        let mut spared = BTreeSet::new();
+        for part in items.chunks(MAX_COMMITTED_ITEMS) {
             spared.extend(self.active.index().query(ListSpared { deletions: part.to_vec() }).await?);
         }
         for item in items.extract_if(.., |item| spared.contains(&item.key())).filter(|item| item.tag.is_some()) {

@@ -16,9 +16,10 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::copy_error::CopyResult;
 use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{
-    ExportedTags, ImportTrial, InventoryChanges, InventoryEntry, InventoryPage, InventoryScope, ItemKey, ListInventory,
-    ListInventoryChanges, ReplicationCommand, TryImport,
+    Expiry, ExportedTags, GetExpiry, ImportTrial, InventoryChanges, InventoryEntry, InventoryPage, InventoryScope,
+    ItemKey, ItemName, ListInventory, ListInventoryChanges, ReplicationCommand, TryImport,
 };
+use roadstead_types::reference::Reference;
 use roadstead_types::time::Time;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -109,6 +110,17 @@ impl Handler for api::ListInventoryChanges {
         let scope = InventoryScope { caller: context.caller(), repositories: Vec::from_iter(self.repository) };
         Ok(wait_for_changes(context.index, ListInventoryChanges { scope, after: self.after }, self.wait.unwrap_or(0))
             .await?)
+    }
+}
+
+impl Handler for api::GetExpiry {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<Expiry> {
+        let ItemKey(repository, name) = self.item;
+        let reference = match name {
+            ItemName::Manifest(digest) => Reference::Digest(digest),
+            ItemName::Attachment(tag) | ItemName::Tag(tag) => Reference::Tag(tag),
+        };
+        Ok(context.query(GetExpiry { repository, reference, position: self.position }).await?)
     }
 }
 

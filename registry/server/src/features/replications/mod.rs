@@ -12,6 +12,7 @@ mod pass;
 mod patterns;
 mod pushing;
 mod second_site;
+mod served;
 mod source;
 mod tags;
 mod target;

@@ -157,6 +157,7 @@ impl SecondSite<'_> {
                 item.deleted || self.state.phase == Phase::Following || Some(key) <= self.compared.as_ref()
             });
             due.retain(|_, item| !self.pass.withholds(item));
+            Box::pin(self.pass.spare_served(&mut due, &entries[..taken])).await?;
             // What blocks a comparison is not among its events.
             let problem = self.state.problem.clone().filter(|_| self.state.phase == Phase::Comparing);
             let after = Following { checkpoint, problem, ..self.state.clone() };

@@ -16,15 +16,12 @@ use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    Action, ApplyRetention, Evaluated, ExceededLimit, ListRetentions, MAX_RETENTION_BATCH, RetentionDecision,
-    RetentionScan, ScanCursor, ScanPage,
+    Action, ApplyRetention, Evaluated, ExceededLimit, ListRetentions, MAX_RETENTION_BATCH, RETENTION_SUBJECT,
+    RetentionDecision, RetentionScan, ScanCursor, ScanPage,
 };
 use roadstead_protocol::worker::{GetRevisions, WorkerCommand};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
-
-/// The caller in the history and the audit log.
-const RETENTION_SUBJECT: &str = "retention";
 
 /// A change costs about as much as evaluating so many records.
 const RECORDS_PER_TARGET: usize = 5;

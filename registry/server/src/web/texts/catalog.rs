@@ -232,6 +232,8 @@ pub static CATALOG: &[Translated] = &[
     translated("it was copied here, and the time of its push is unknown", "它是複製而來的，推送時間不明"),
     translated("the target of a replication may lack it", "複寫的目標可能還沒有它"),
     translated("only this registry has it", "只有這個 registry 有它"),
+    translated("retention has deleted it at the source, and it stays while it is used here", "來源的保留規則已刪除它；只要此處仍在使用就會保留"),
+    translated("could not ask the source why it has deleted {}: {}", "無法向來源確認刪除 {1} 的原因：{2}"),
     translated("the source is another registry than before", "來源已不是先前的 registry"),
     translated("the source was restored", "來源已從備份還原"),
     translated("the source was rolled back", "來源已回復到較早的狀態"),

@@ -14,6 +14,7 @@ mod originals;
 mod partial_imports;
 mod pushing;
 mod second_site;
+mod served;
 mod sources;
 mod uncopied_tags;
 mod untagged;
