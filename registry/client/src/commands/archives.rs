@@ -1,6 +1,7 @@
 //! `roadstead export` and `roadstead import`. They run the copier in the command, and reach the registry as a client does.
 
 mod archive;
+mod conflicts;
 mod docker_archive;
 mod export;
 mod folder;
@@ -61,6 +62,9 @@ pub(crate) struct ImportArgs {
     /// Also read an export that is older than the last one or is from a restored registry, or a storage of Harbor or GitLab.
     #[arg(long)]
     force: bool,
+    /// Move the tags that exist here with another image. Without it they stay, and the import of an archive or an export fails.
+    #[arg(long)]
+    overwrite: bool,
     /// Also import what a mirror has fetched with its account. Only the policies of this registry protect it.
     #[arg(long)]
     allow_private: bool,
@@ -119,10 +123,10 @@ impl ImportArgs {
     }
 
     /// Prints the report of an import that deletes nothing.
-    fn finish(&self, tally: &Tally) -> anyhow::Result<()> {
+    fn report(&self, tally: &Tally) -> anyhow::Result<Summary> {
         let imported = Imported { summary: tally.take(), deleted: 0 };
         self.api.print(&imported, |imported| print_summary(&imported.summary))?;
-        imported.summary.check("import")
+        Ok(imported.summary)
     }
 }
 

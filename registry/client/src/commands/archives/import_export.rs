@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use super::layout::Contents;
 use super::registry::{Registry, inventory};
 use super::volumes::Export;
-use super::{ImportArgs, Imported, begin_report};
+use super::{ImportArgs, Imported, begin_report, conflicts};
 use crate::api::ApiClient;
 use crate::terminal::{count, print_line};
 use roadstead_protocol::replication::{InventoryItem, ItemKey};
@@ -76,7 +76,7 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
     let after =
         import.present().await.map_err(|error| committed.clone().err().map_or(error, |first| anyhow!(first)))?;
     let unfinished = committed.as_ref().err().map(|error| format!("the import has stopped before it: {error}"));
-    import.report((&before, &after), &changes, (&left_out, unfinished))?;
+    let unmoved = import.report((&before, &after), &changes, (&left_out, unfinished))?;
     let is_deleted = |item: &&InventoryItem| item.deleted && item.tag.is_some() && !after.contains_key(&item.key());
     let imported = Imported { deleted: changes.iter().filter(is_deleted).count() as u64, summary: import.tally.take() };
     let receipt = import.write_receipt(&after).await;
@@ -90,7 +90,7 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
         }
     })?;
     committed.context("the content is stored, but not all tags are set; import it again when this is fixed")?;
-    imported.summary.check("import")?;
+    conflicts::check(&imported.summary, unmoved)?;
     receipt.context("the import is complete")
 }
 
@@ -112,13 +112,14 @@ impl Import<'_> {
         Ok(inventory(self.client, [self.arguments.local_name("**").parse()?].into()).await?.1)
     }
 
-    /// Compares the registry with the export. `unfinished` is the reason for whatever the import has not come to.
+    /// Compares the registry with the export. `unfinished` is the reason for whatever the import has not come to. Returns the number of tags
+    /// in conflict.
     fn report(
         &self,
         (before, after): (&Items, &Items),
         changes: &[InventoryItem],
         (left_out, unfinished): (&LeftOut, Option<String>),
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<u64> {
         let (tally, is_in) = (&self.tally, |all: &Items, item: &InventoryItem| {
             all.get(&item.key()).is_some_and(|own| own.digest == item.digest)
         });
@@ -148,6 +149,8 @@ impl Import<'_> {
                 None => tally.missing(&key, &"it was deleted here meanwhile"),
             }
         }
+        let unmoved = tally.counts().conflicts;
+
         for item in changes.iter().filter(is_named).filter(|item| item.deleted && after.contains_key(&item.key())) {
             match reason(item) {
                 Some(why) => tally.missing(&item.key().to_string(), why),
@@ -165,7 +168,7 @@ impl Import<'_> {
                 tally.conflict(name.as_str(), why);
             }
         }
-        Ok(())
+        Ok(unmoved)
     }
 
     async fn write_receipt(&self, present: &Items) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use super::folder::Folder;
 use super::image_layout::ImageLayout;
 use super::image_names::Naming;
 use super::import_repository::Importer;
-use super::{ImportArgs, begin_report};
+use super::{ImportArgs, begin_report, conflicts};
 use crate::Failure;
 
 pub fn run(arguments: &ImportArgs, folder: &Folder) -> Result<(), Failure> {
@@ -18,9 +18,11 @@ pub fn run(arguments: &ImportArgs, folder: &Folder) -> Result<(), Failure> {
         Naming { listed: &layout.listed, relations: &layout.check()?, into: arguments.into.as_ref(), tally: &tally };
     let plan = naming.plan(|name| arguments.selects(name)).map_err(|why| anyhow!(why))?;
     arguments.api.run(|client| async move {
-        let importer = Importer::new(&client, &tally)?;
+        let importer = Importer::new(&client, &tally, arguments.overwrite)?;
         let repositories = plan.into_iter().map(|(name, wanted)| (name, &layout, Ok(wanted)));
         importer.all(repositories).await?;
-        arguments.finish(&tally)
+
+        let summary = arguments.report(&tally)?;
+        conflicts::check(&summary, summary.counts.conflicts)
     })
 }

@@ -1,4 +1,4 @@
-//! Imports repositories from files that no Roadstead has written. It sets no tag that was set here, and deletes nothing.
+//! Imports repositories from files that no Roadstead has written. Without `--overwrite`, it sets no tag that was set here. It deletes nothing.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use futures::{StreamExt, stream};
 
 use super::refusals::{of_api, send_apart, try_quotas};
 use super::registry::Registry;
-use super::{CONCURRENT_IMAGES, with_progress};
+use super::{CONCURRENT_IMAGES, conflicts, with_progress};
 use crate::api::ApiClient;
 use crate::terminal::escape_invisible;
 use roadstead_api::replications::{ImportTags, ImportedTag, TagImport};
@@ -55,11 +55,12 @@ pub struct Importer<'i> {
     client: &'i ApiClient,
     registry: Registry<'i>,
     tally: &'i Tally,
+    overwrites: bool,
 }
 
 impl<'i> Importer<'i> {
-    pub fn new(client: &'i ApiClient, tally: &'i Tally) -> anyhow::Result<Self> {
-        Ok(Self { client, registry: Registry::new(client)?, tally })
+    pub fn new(client: &'i ApiClient, tally: &'i Tally, overwrites: bool) -> anyhow::Result<Self> {
+        Ok(Self { client, registry: Registry::new(client)?, tally, overwrites })
     }
 
     /// Each repository has its name here, its source, and what that lists.
@@ -154,9 +155,25 @@ impl<'i> Importer<'i> {
             (links.len().saturating_sub(imported.conflicts.len()) as u64).saturating_sub(imported.copied),
             imported.copied,
         );
-        for Difference { image, reason, .. } in &imported.conflicts {
-            self.tally.conflict(image, reason);
+
+        if !self.overwrites {
+            for Difference { image, reason, .. } in &imported.conflicts {
+                self.tally.conflict(image, reason);
+            }
+            return Ok(());
         }
+
+        let in_conflict: BTreeSet<_> = imported.conflicts.iter().map(|conflict| &conflict.image).collect();
+        let tags: Vec<_> = links
+            .iter()
+            .map(|link| InventoryItem::new(name.clone(), Some(link.tag.clone()), link.digest))
+            .filter(|item| in_conflict.contains(&item.key().to_string()))
+            .collect();
+        let refused = conflicts::overwrite(self.client, &tags).await?;
+        for (key, why) in &refused {
+            self.tally.missing(&key.to_string(), why);
+        }
+        self.tally.add(0, (tags.len() - refused.len()) as u64);
         Ok(())
     }
 }

@@ -41,8 +41,9 @@ pub fn run(arguments: &ImportArgs, directory: &Path) -> Result<(), Failure> {
             let wanted = list(&source, &local, &tally);
             (local, source, wanted)
         });
-        Importer::new(&client, &tally)?.all(repositories).await?;
-        arguments.finish(&tally)
+        Importer::new(&client, &tally, arguments.overwrite)?.all(repositories).await?;
+        // As in a move by a replication, a tag in conflict is newer than that of the old registry, and is no failure.
+        arguments.report(&tally)?.check("import")
     })
 }
 

@@ -66,8 +66,15 @@ async fn a_later_export_has_only_what_is_new_and_an_older_one_or_a_gap_moves_no_
     let own = inside.client().push_image("app", "theirs", "own").await;
     inside.client().push_image("app", "own", "own").await;
     assert_has(
-        &run(&inside, root, "import second --deletions follow").unwrap(),
-        &["2 copied", "2 in conflict", "has deleted this repository", "deleted 1 tag"],
+        &run(&inside, root, "import second --deletions follow").unwrap_err(),
+        &[
+            "2 copied",
+            "2 in conflict",
+            "has deleted this repository",
+            "deleted 1 tag",
+            "not moved 1 tag",
+            "--overwrite",
+        ],
     );
     assert_has(&run(&inside, root, "import first").unwrap_err(), &["has a newer export"]);
     for (name, tag, expected) in [
@@ -79,6 +86,16 @@ async fn a_later_export_has_only_what_is_new_and_an_older_one_or_a_gap_moves_no_
     ] {
         assert_eq!(digest(&inside, name, tag).await, expected, "{tag}");
     }
+
+    // The repository that has vanished is still a conflict, but no failure.
+    assert_has(
+        &run(&inside, root, "import second --deletions follow --overwrite").unwrap(),
+        &["1 copied, 0 missing, 1 in conflict"],
+    );
+    assert_eq!(
+        [digest(&inside, "app", "theirs").await, digest(&inside, "app", "own").await],
+        [Some(promoted), Some(own)]
+    );
 }
 
 #[tokio::test]

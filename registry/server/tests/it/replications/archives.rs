@@ -204,3 +204,38 @@ async fn a_cut_or_damaged_archive_moves_no_tag_and_no_path_of_one_is_written_or_
     assert_has(&import(&server, root.path(), &pack(&hostile), "").unwrap_err(), &["app:2", "1 copied, 1 missing"]);
     assert!(!root.path().join("../written").exists() && !root.path().join("blobs").exists());
 }
+
+#[tokio::test]
+async fn an_archive_that_leaves_a_tag_as_it_was_fails_and_overwrite_moves_the_tag() {
+    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let of_oci = layout(&[(&image("fixed"), json!({ NAME: "app:1" }))], &["fixed"]);
+
+    for (prefix, files) in [("oci", of_oci), ("docker", saved_by_docker(b"a layer"))] {
+        let repository = format!("{prefix}/app");
+        let old = server.client().push_image(&repository, "1", "old").await;
+        let run = |flags: &str| import(&server, root.path(), &pack(&files), &format!("--into {prefix}{flags}"));
+
+        assert_has(&run("").unwrap_err(), &["app:1", "1 in conflict", "add --overwrite"]);
+        assert_eq!(digest(&server, &repository, "1").await, Some(old));
+
+        assert_has(&run(" --overwrite").unwrap(), &["1 copied, 0 missing, 0 in conflict"]);
+        assert_has(&run("").unwrap(), &["0 copied, 0 missing, 0 in conflict"]);
+        assert_ne!(digest(&server, &repository, "1").await, Some(old));
+    }
+}
+
+#[tokio::test]
+async fn overwrite_moves_no_write_once_tag_and_goes_on_with_the_others() {
+    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let fixed = image("fixed");
+    let old = server.client().push_image("app", "v1", "old").await;
+    server.client().push_image("app", "stable", "old").await;
+    cli(&server, "policy apply releases -", "writeOnce: [{repositories: [app], tags: ['v*']}]").unwrap();
+    let files = layout(&[(&fixed, json!({ NAME: "app:v1" })), (&fixed, json!({ NAME: "app:stable" }))], &["fixed"]);
+
+    let said = import(&server, root.path(), &pack(&files), "--overwrite").unwrap_err();
+
+    assert_has(&said, &["app:v1", "write-once", "1 copied, 1 missing"]);
+    assert_eq!(digest(&server, "app", "v1").await, Some(old));
+    assert_eq!(digest(&server, "app", "stable").await, Some(digest_of(&fixed)));
+}

@@ -2,7 +2,8 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::super::refusals::{send_apart, try_quotas};
+use super::super::conflicts;
+use super::super::refusals::{of_api, send_apart, try_quotas};
 use super::{Import, LeftOut};
 use roadstead_api::inventory::ImportExport;
 use roadstead_protocol::changes::MAX_TAG_MOVES;
@@ -121,6 +122,20 @@ impl Import<'_> {
         let spared = tags.iter().filter(|item| has_steps && item.subject_deleted).cloned().collect();
         self.send_items(tags, false, left_out).await?;
         self.send_items(spared, false, left_out).await?;
+        if self.arguments.overwrite {
+            self.overwrite_conflicts(left_out).await?;
+        }
         self.send_repositories(false, left_out).await
+    }
+
+    /// Moves the tags that the registry has left as they were.
+    async fn overwrite_conflicts(&self, left_out: &mut LeftOut) -> CopyResult {
+        let present = self.present().await.map_err(|error| of_api(&error))?;
+        let differs = |item: &&InventoryItem| present.get(&item.key()).is_some_and(|own| own.digest != item.digest);
+        let tags: Vec<_> =
+            self.wanted.values().filter(differs).filter(|item| left_out.reason(item).is_none()).cloned().collect();
+
+        left_out.items.extend(conflicts::overwrite(self.client, &tags).await?);
+        Ok(())
     }
 }
