@@ -44,9 +44,10 @@ pub struct Mirror {
     /// How long after `fresh` a tag is still served if the upstream fails. Defaults to `forever`.
     #[serde(default, skip_serializing_if = "Nullable::is_absent")]
     pub stale: Nullable<String>,
-    /// What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it.
-    #[serde(default)]
-    pub vanished: Vanished,
+    /// What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` deletes it if
+    /// the mirror first saw its image less than two weeks ago. Defaults to `recent` for a new mirror; an existing one keeps its value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vanished: Option<Vanished>,
     /// How long an image is retained without a pull. Defaults to `30d`.
     #[serde(default, skip_serializing_if = "Nullable::is_absent")]
     pub unused: Nullable<String>,
@@ -99,14 +100,15 @@ pub struct Tags {
 }
 
 /// What happens to a cached tag that the upstream has deleted.
-#[derive(JsonSchema, Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(JsonSchema, Clone, Copy, Debug, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum Vanished {
-    #[default]
     #[serde(alias = "Keep")]
     Keep,
     #[serde(alias = "Follow")]
     Follow,
+    #[serde(alias = "Recent")]
+    Recent,
 }
 
 /// A size in a notation that all servers read: none knows `500G`, and those before 0.3 do not know `1.5Ti`. Other texts stay as they are.
@@ -135,10 +137,11 @@ impl Mirror {
             fresh,
             tags: tags.into_iter().map(rule).collect(),
             stale: stale.value().cloned(),
-            vanished: match vanished {
+            vanished: vanished.map(|vanished| match vanished {
                 Vanished::Keep => roadstead_protocol::mirror::Vanished::Keep,
                 Vanished::Follow => roadstead_protocol::mirror::Vanished::Follow,
-            },
+                Vanished::Recent => roadstead_protocol::mirror::Vanished::Recent,
+            }),
             unused: unused.value().cloned(),
             bytes: bytes.value().cloned().map(size_for_server),
             routes: routes

@@ -102,7 +102,9 @@ pub struct MirrorBody {
     /// How long after that a tag is still served if the upstream fails. The default is `forever`.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub stale: Option<String>,
-    pub vanished: Vanished,
+    /// What happens to a tag that the upstream has deleted. The default is `recent` for a new mirror; an existing one keeps its value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vanished: Option<Vanished>,
     /// How long an image is retained without a pull. The default is `30d`.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub unused: Option<String>,
@@ -270,6 +272,7 @@ impl MirrorBody {
         if mirror.is_group() {
             return Self {
                 hosts: mirror.hosts.clone(),
+                vanished: Some(mirror.vanished),
                 routes: mirror.routes.iter().map(RouteBody::of).collect(),
                 ..Self::default()
             };
@@ -296,14 +299,20 @@ impl MirrorBody {
             fresh: Some(duration(mirror.fresh)),
             tags: mirror.tags.iter().map(tags).collect(),
             stale: Some(duration(mirror.stale)),
-            vanished: mirror.vanished,
+            vanished: Some(mirror.vanished),
             unused: Some(duration(mirror.unused)),
             bytes: mirror.bytes.map(quantities::format_bytes),
             routes: Vec::new(),
         }
     }
 
-    /// Checks the definition of the mirror `name`. The error names the field and says what to write.
+    /// Whether the registry chooses `vanished`, by [`Vanished::omitted`].
+    pub const fn omits_vanished(&self) -> bool {
+        self.vanished.is_none() && self.routes.is_empty()
+    }
+
+    /// Checks the definition of the mirror `name`. The error names the field and says what to write. An omitted `vanished` is `keep` here,
+    /// since its default depends on the index: see [`Self::omits_vanished`].
     pub fn parse(&self, name: &str) -> Result<Mirror, String> {
         check_name(name)?;
         if self.name.as_ref().is_some_and(|written| written != name) {
@@ -330,7 +339,7 @@ impl MirrorBody {
             fresh: duration("fresh", self.fresh.as_deref().unwrap_or(DEFAULT_FRESH))?,
             tags: self.tags.iter().map(|rule| rule.parse(name)).collect::<Result<_, _>>()?,
             stale: duration("stale", self.stale.as_deref().unwrap_or(FOREVER))?,
-            vanished: self.vanished,
+            vanished: self.vanished.unwrap_or(Vanished::Keep),
             unused: duration("unused", self.unused.as_deref().unwrap_or(DEFAULT_UNUSED))?,
             bytes: self.bytes.as_ref().map(size).transpose()?,
             routes: self.parse_routes()?,

@@ -13,6 +13,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::access::pattern::{Pattern, matches_any, matches_glob};
+use crate::feature_level::DRAFT_LEVEL;
 pub use commands::{
     CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
 };
@@ -33,6 +34,9 @@ pub const MAX_DEFINITIONS_AGE: std::time::Duration = std::time::Duration::from_m
 pub const USE_RESOLUTION_MS: u64 = 3_600_000;
 /// A manifest is not evicted for this long after its recorded use: for a day after any pull.
 pub const EVICTION_PROTECTION_MS: u64 = 24 * 3_600_000 + USE_RESOLUTION_MS;
+/// For how long an image counts as recent for [`Vanished::Recent`]. Publishers withdraw a hijacked tag within days, whereas production
+/// depends on the old tags that they clean up.
+pub const RECENT_IMAGE_MS: u64 = 14 * 24 * 3_600_000;
 /// The name of Docker Hub in image names.
 pub const DOCKER_HUB: &str = "docker.io";
 /// Other names that clients use for Docker Hub. The first one is the host of its API.
@@ -105,14 +109,35 @@ pub struct TagFreshness {
 }
 
 /// What happens to a cached tag that the upstream has deleted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Vanished {
     /// The tag is still served, with a warning.
-    #[default]
     Keep,
     /// The tag is deleted.
     Follow,
+    /// The tag is deleted if the mirror first saw its image less than two weeks ago, and is kept otherwise.
+    Recent,
+}
+
+impl Vanished {
+    /// The value for a definition that has none: that of the stored mirror, or else the default at a feature level.
+    pub fn omitted(stored: Option<&DefinedMirror>, level: u32) -> Self {
+        match stored.filter(|stored| !stored.is_deleted && !stored.mirror.is_group()) {
+            Some(stored) => stored.mirror.vanished,
+            None if level >= DRAFT_LEVEL => Self::Recent,
+            None => Self::Keep,
+        }
+    }
+
+    /// Whether a tag is deleted, if the mirror has had its image since `first_seen`.
+    pub fn deletes(self, first_seen: Time, now: Time) -> bool {
+        match self {
+            Self::Keep => false,
+            Self::Follow => true,
+            Self::Recent => now < first_seen.after(RECENT_IMAGE_MS),
+        }
+    }
 }
 
 /// What manages a definition. Changes from other places are refused.

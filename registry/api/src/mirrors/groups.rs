@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::MirrorBody;
 use crate::retention::repository_patterns;
 use roadstead_config::input::document::not_null;
-use roadstead_protocol::mirror::GroupRoute;
+use roadstead_protocol::mirror::{GroupRoute, Vanished};
 use roadstead_types::repository_name::RepositoryName;
 
 /// Where a group finds some repositories.
@@ -56,6 +56,8 @@ impl MirrorBody {
             hosts: Vec::new(),
             routes: Vec::new(),
             from: self.from.clone().filter(|from| !from.is_empty()),
+            // Groups are shown with this value, and older custom resources have it as their default.
+            vanished: self.vanished.filter(|vanished| *vanished != Vanished::Keep),
             ..self.clone()
         };
         if !self.routes.is_empty() && (self.hosts.is_empty() || rest != Self::default()) {

@@ -59,7 +59,9 @@ impl ResourceCommands for Mirrors {
         };
         let body: MirrorBody = read_document(file, Some(name), &format!("roadstead mirror delete {name}"))?;
         // The parsed form has no private key, which a file with CA certificates may contain.
-        Ok(MirrorBody::of(&body.parse(name).map_err(|why| anyhow!("{}: {why}", display_name(file)))?))
+        let parsed = body.parse(name).map_err(|why| anyhow!("{}: {why}", display_name(file)))?;
+        // The registry chooses an omitted `vanished`.
+        Ok(MirrorBody { vanished: body.vanished, ..MirrorBody::of(&parsed) })
     }
 
     fn print_list(mirrors: &[NamedMirror]) {
@@ -108,7 +110,7 @@ impl ResourceCommands for Mirrors {
             && let Ok(before) = client.call(Self::get(name)).await
             && !before.deleted
             && before.managed_by == "administrator"
-            && before.definition.parse(name) != body.parse(name)
+            && (MirrorBody { vanished: None, ..before.definition }).parse(name) != body.parse(name)
         {
             anyhow::bail!("the mirror {name} exists with other settings; to replace them, name a file");
         }

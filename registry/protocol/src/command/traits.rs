@@ -16,7 +16,7 @@ use crate::feature_level::{
     RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::gate::GateCommand;
-use crate::mirror::MirrorCommand;
+use crate::mirror::{MirrorCommand, Vanished};
 use crate::replication::ReplicationCommand;
 use crate::resource::{ReplicationChange, ResourceChange, is_stored_name};
 use crate::scan::{InventoryChange, ScanCommand};
@@ -246,6 +246,7 @@ fn of_access(change: &AccessChange) -> Traits {
             row("put_mirror", MIRRORS_LEVEL, Registry)
                 .with_content(certificates + 128 * items)
                 .raised_if(mirror.is_group(), RELEASE_0_3_LEVEL)
+                .raised_if(mirror.vanished == Vanished::Recent, DRAFT_LEVEL)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
         AccessChange::Resource(change) => {

@@ -214,6 +214,18 @@ fn point(
     save_check(transaction, entry, name, asked, false)
 }
 
+/// Whether a tag that the upstream has deleted is deleted here too.
+fn follows_deletion(
+    records: &dyn Records,
+    entry: &Entry<'_>,
+    vanished: Vanished,
+    name: &RepositoryName,
+    tag: &TagRecord,
+) -> Result<bool, RecordsError> {
+    let first_seen = manifests::get(records, name, &tag.digest)?.map_or(tag.time, |manifest| manifest.time);
+    Ok(vanished.deletes(first_seen, entry.time))
+}
+
 pub fn check_tag(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
@@ -228,7 +240,11 @@ pub fn check_tag(
             Err(Refusal::ManifestUnknown.into())
         }
         (Some(digest), _) => point(transaction, entry, name, asked, digest),
-        (None, Some(record)) if defined.mirror.vanished == Vanished::Follow => {
+        (None, Some(record)) if follows_deletion(transaction, entry, defined.mirror.vanished, name, &record)? => {
+            // Pods may run the image by its digest, and the upstream may never serve it again.
+            if defined.mirror.vanished == Vanished::Recent {
+                pins::pin_image(transaction, entry, name, &record.digest)?;
+            }
             tags::remove(transaction, entry, name, &asked.tag, &record.digest)?;
             eviction::requeue(transaction, name, &record.digest)?;
             Ok(Outcome::TagDeleted { digest: record.digest })

@@ -9,10 +9,10 @@ use roadstead_api::mirrors::MirrorBody;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::{MountManifest, MoveTags, TagMove, Undo};
 use roadstead_protocol::command::{MountBlob, RaiseLevel};
-use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RESTORE_LEVEL};
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::mirror::{
     CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, ListMirrors,
-    Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream,
+    Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream, Vanished,
 };
 use roadstead_protocol::query::{GetManifest, Manifest};
 use roadstead_types::reference::Reference;
@@ -162,7 +162,7 @@ fn every_way_to_push_into_a_mirror_is_refused_in_the_entry() {
 
 #[test]
 fn a_late_answer_of_the_upstream_never_moves_a_tag_back() {
-    let mut world = World::mirroring(|mirror| mirror.vanished = roadstead_protocol::mirror::Vanished::Follow);
+    let mut world = World::mirroring(|mirror| mirror.vanished = Vanished::Follow);
     let first_request = world.asked(APP, "t");
     let old = world.fetch(image_of(APP, b"old"), "t");
     let second_request = world.asked(APP, "t");
@@ -176,4 +176,40 @@ fn a_late_answer_of_the_upstream_never_moves_a_tag_back() {
         }
     }
     assert_eq!(world.find(APP, Reference::Tag(tag("t"))).unwrap().digest, new);
+}
+
+#[test]
+fn a_withdrawn_tag_is_deleted_only_within_two_weeks_after_its_image_was_first_seen() {
+    for (age, is_kept) in [(0, false), (14 * DAY - HOUR, false), (14 * DAY, true)] {
+        let mut world = World::mirroring(|_| {});
+        world.ok(Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }));
+        world.ok(define(|mirror| mirror.vanished = Vanished::Recent));
+        let image = world.fetch(image_of(APP, b"layer"), "old");
+        world.now = world.now.after(age);
+        world.fetch(image_of(APP, b"layer"), "alias");
+        let hijacked = world.fetch(image_of(APP, b"hijacked"), "new");
+
+        for text in ["old", "alias", "new"] {
+            let check = CheckTag { repository: name(APP), tag: world.asked(APP, text), digest: None };
+            world.ok(mirror(MirrorCommand::CheckTag(check)));
+        }
+
+        let has_tags = ["old", "alias", "new"].map(|text| world.find(APP, Reference::Tag(tag(text))).is_some());
+        assert_eq!(has_tags, [is_kept, is_kept, false], "{age}");
+        assert!([image, hijacked].iter().all(|digest| world.find(APP, Reference::Digest(*digest)).is_some()));
+    }
+}
+
+#[test]
+fn a_mirror_that_deletes_recent_tags_needs_its_feature_level_and_is_the_default_only_there() {
+    let mut world = World::mirroring(|_| {});
+    world.ok(Command::RaiseLevel(RaiseLevel { level: RELEASE_0_4_LEVEL }));
+
+    let refusal = world.refused(define(|mirror| mirror.vanished = Vanished::Recent));
+
+    assert_eq!(refusal, Refusal::LevelNotInForce { needed: DRAFT_LEVEL, in_force: RELEASE_0_4_LEVEL });
+    assert_eq!(
+        [RELEASE_0_4_LEVEL, DRAFT_LEVEL].map(|level| Vanished::omitted(None, level)),
+        [Vanished::Keep, Vanished::Recent]
+    );
 }

@@ -136,3 +136,11 @@ fn snapshots_with_mirrors_of_all_released_versions_can_be_read_and_queried() {
         );
     }
 }
+
+#[test]
+fn a_mirror_that_deletes_recent_tags_can_be_read() {
+    let mut change = definitions().remove(0);
+    let AccessChange::PutMirror { mirror, .. } = &mut change else { panic!("the first change defines a mirror") };
+    mirror.vanished = Vanished::Recent;
+    super::check("command-mirror-recent", &Command::Access(Box::new(change)));
+}

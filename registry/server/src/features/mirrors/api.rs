@@ -9,7 +9,9 @@ use roadstead_api::resource::ConnectionTest;
 use roadstead_core::api_error::{ApiError, bad_request};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RELEASE_0_3_LEVEL};
-use roadstead_protocol::mirror::{GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorManagedBy, split_mirror};
+use roadstead_protocol::mirror::{
+    GetMirrors, ListMirrors, MAX_DEFINITIONS_AGE, MirrorManagedBy, Vanished, split_mirror,
+};
 use roadstead_protocol::query::GetStatus;
 use roadstead_store::s3::sign_for_aws;
 use roadstead_types::repository_name::RepositoryName;
@@ -59,7 +61,7 @@ impl ResourceHandler for Mirrors {
     }
 
     async fn store(context: ApiContext<'_>, name: &str, body: MirrorBody) -> ApiResult<NamedMirror> {
-        let mirror = Box::new(body.parse(name).map_err(bad_request)?);
+        let mut mirror = Box::new(body.parse(name).map_err(bad_request)?);
         if !context.config.server.knows_own_names() {
             return Err(bad_request(
                 "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that \
@@ -67,6 +69,13 @@ impl ResourceHandler for Mirrors {
             ));
         }
         check_hosts(&mirror, &context.config.server).map_err(bad_request)?;
+
+        if body.omits_vanished() {
+            let all = context.index.query(ListMirrors { now: context.index.time() }).await?;
+            let stored = all.iter().map(|status| &status.defined).find(|defined| defined.name == name);
+            mirror.vanished = Vanished::omitted(stored, context.level().await?);
+        }
+
         change(
             context,
             AccessChange::PutMirror { name: name.to_owned(), mirror, managed_by: MirrorManagedBy::Administrator },

@@ -17,7 +17,7 @@ use roadstead_config::telemetry::LogDedup;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, Refusal};
-use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorManagedBy};
+use roadstead_protocol::mirror::{DefinedMirror, GetMirrors, ListMirrors, Mirror, MirrorManagedBy, Vanished};
 
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait after the index has refused a change. Each attempt is an entry in its log.
@@ -25,7 +25,20 @@ const REFUSAL_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The mirrors of a configuration, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ConfiguredMirrors(BTreeMap<String, (Mirror, MirrorManagedBy)>);
+pub struct ConfiguredMirrors(BTreeMap<String, ConfiguredMirror>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ConfiguredMirror {
+    mirror: Mirror,
+    managed_by: MirrorManagedBy,
+    omits_vanished: bool,
+}
+
+impl ConfiguredMirror {
+    fn parse(body: &MirrorBody, name: &str, managed_by: MirrorManagedBy) -> Result<Self, String> {
+        Ok(Self { mirror: body.parse(name)?, managed_by, omits_vanished: body.omits_vanished() })
+    }
+}
 
 impl ConfiguredMirrors {
     /// Blocks on the disk. A definition in the file takes precedence over an entry of `mirrors.public`.
@@ -35,38 +48,48 @@ impl ConfiguredMirrors {
             let name = body.name.clone().unwrap_or_default();
             let invalid =
                 |_| anyhow!("mirrors.public contains an invalid entry; write each as a host, such as docker.io");
-            all.insert(name.clone(), (body.parse(&name).map_err(invalid)?, MirrorManagedBy::Configuration));
+            let mirror = ConfiguredMirror::parse(&body, &name, MirrorManagedBy::Configuration).map_err(invalid)?;
+            all.insert(name, mirror);
         }
         if let Some(path) = &config.file {
             let place = || format!("could not use {} (mirrors.file)", text::shown_path(path).display());
             all.extend(parse_file(&text::read(path).with_context(place)?).with_context(place)?.0);
         }
-        for (name, (mirror, _)) in &all {
+        for (name, ConfiguredMirror { mirror, .. }) in &all {
             check_hosts(mirror, server).map_err(|why| anyhow!("mirror {name}: {why}"))?;
         }
         Ok(Self(all))
     }
 
+    /// These mirrors with the values that they leave to the index. Pure.
+    fn completed(&self, defined: &[DefinedMirror], level: u32) -> Self {
+        let mut all = self.0.clone();
+        for (name, configured) in all.iter_mut().filter(|(_, configured)| configured.omits_vanished) {
+            let stored = defined.iter().find(|defined| defined.name == *name);
+            configured.mirror.vanished = Vanished::omitted(stored, level);
+        }
+        Self(all)
+    }
+
     /// Why some of them cannot be applied. They do not fail the start, since the index may have them already.
     pub fn flaws(&self, server: &roadstead_config::Server) -> Vec<String> {
-        self.0.iter().filter_map(|(name, (mirror, _))| flaw(name, mirror, server)).collect()
+        self.0.iter().filter_map(|(name, configured)| flaw(name, &configured.mirror, server)).collect()
     }
 
     /// The changes that lead from the mirrors in the index to these. Pure.
     fn changes(&self, defined: &[DefinedMirror]) -> Vec<AccessChange> {
         let live = || defined.iter().filter(|defined| !defined.is_deleted);
-        let is_wanted =
-            |old: &DefinedMirror| self.0.get(&old.name).is_some_and(|(_, managed_by)| *managed_by == old.managed_by);
+        let is_wanted = |old: &DefinedMirror| self.0.get(&old.name).is_some_and(|new| new.managed_by == old.managed_by);
         let unwanted = live().filter(|old| old.managed_by != MirrorManagedBy::Administrator && !is_wanted(old));
         let deletions = unwanted
             .map(|old| AccessChange::DeleteMirror { name: old.name.clone(), managed_by: old.managed_by.clone() });
-        let changed = self.0.iter().filter(|(name, (mirror, managed_by))| {
+        let changed = self.0.iter().filter(|(name, ConfiguredMirror { mirror, managed_by, .. })| {
             !live().any(|old| old.name == **name && old.mirror == *mirror && old.managed_by == *managed_by)
         });
-        let put = |(name, (mirror, managed_by)): (&String, &(Mirror, MirrorManagedBy))| AccessChange::PutMirror {
+        let put = |(name, new): (&String, &ConfiguredMirror)| AccessChange::PutMirror {
             name: name.clone(),
-            mirror: Box::new(mirror.clone()),
-            managed_by: managed_by.clone(),
+            mirror: Box::new(new.mirror.clone()),
+            managed_by: new.managed_by.clone(),
         };
         deletions.chain(changed.map(put)).collect()
     }
@@ -101,8 +124,9 @@ fn parse_file(text: &str) -> anyhow::Result<ConfiguredMirrors> {
     let mut all = BTreeMap::new();
     for (body, number) in file.mirrors.iter().zip(1..) {
         let name = body.name.as_ref().with_context(|| format!("mirror {number} has no name"))?;
-        let mirror = body.parse(name).map_err(|why| anyhow!("mirror {number}: {why}"))?;
-        anyhow::ensure!(all.insert(name.clone(), (mirror, managed_by.clone())).is_none(), "{name} is defined twice");
+        let mirror =
+            ConfiguredMirror::parse(body, name, managed_by.clone()).map_err(|why| anyhow!("mirror {number}: {why}"))?;
+        anyhow::ensure!(all.insert(name.clone(), mirror).is_none(), "{name} is defined twice");
     }
     Ok(ConfiguredMirrors(all))
 }
@@ -118,9 +142,13 @@ impl Mirrors {
                 _ => {}
             }
         }
-        let defined = index.query(ListMirrors { now: index.time() }).await?;
+
+        let listed = index.query(ListMirrors { now: index.time() }).await?;
+        let defined: Vec<_> = listed.into_iter().map(|status| status.defined).collect();
+        let configured = configured.completed(&defined, index.level().await?);
+
         let mut result = Ok(());
-        for change in configured.changes(&defined.into_iter().map(|status| status.defined).collect::<Vec<_>>()) {
+        for change in configured.changes(&defined) {
             if let AccessChange::PutMirror { name, mirror, .. } = &change
                 && let Some(reason) = flaw(name, mirror, &self.app.config.server)
             {

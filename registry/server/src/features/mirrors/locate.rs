@@ -206,7 +206,7 @@ impl Locator<'_> {
     /// only a body shows that it is not the answer of a gateway.
     async fn confirm_deletion(&self) -> Result<(), MirrorError> {
         let repository = self.repository;
-        if repository.mirror.defined.mirror.vanished != Vanished::Follow
+        if repository.mirror.defined.mirror.vanished == Vanished::Keep
             || repository.cached(self.reference.clone()).await?.is_none()
         {
             return Ok(());

@@ -14,6 +14,7 @@ mod refusals;
 mod space;
 mod tags;
 mod unusual_upstreams;
+mod withdrawn;
 
 use bytes::Bytes;
 use roadstead_api::mirrors::MirrorBody;
