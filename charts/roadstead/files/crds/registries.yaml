@@ -1359,13 +1359,16 @@ spec:
                       nullable: true
                       type: string
                     vanished:
-                      default: keep
-                      description: "What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it."
+                      description: |-
+                        What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` deletes it if
+                        the mirror first saw its image less than two weeks ago. Defaults to `recent` for a new mirror; an existing one keeps its value.
                       enum:
                       - keep
                       - follow
+                      - recent
                       - Keep
                       - Follow
+                      - Recent
                       type: string
                   required:
                   - name
