@@ -49,7 +49,9 @@ class Process:
         if self.index is None:
             return None
         allocated = 0
-        for directory, _, names in os.walk(self.index):
+        for directory, children, names in os.walk(self.index):
+            if Path(directory) == self.index:  # With a directory as the store, the archive is here too.
+                children[:] = [child for child in children if child == "log" or child.startswith("state-")]
             for name in names:
                 with suppress(FileNotFoundError):  # A compaction has deleted it.
                     allocated += Path(directory, name).stat().st_blocks * 512
