@@ -154,6 +154,9 @@ pub fn mount_except(
         if let Some(digest) = mirrors::fetched::missing_part(transaction, from, &next, &manifest)? {
             return Err(Refusal::NotFetched { digest }.into());
         }
+        if entry.level >= DRAFT_LEVEL {
+            manifests::check_intact(transaction, &manifest.blobs)?;
+        }
         promotions::guard_copy(transaction, entry, (from, &next), &manifest)?;
         left.extend(parts(transaction, from, &next, &manifest)?);
         if manifests::get(transaction, repository, &next)?.is_some() {

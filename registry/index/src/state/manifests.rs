@@ -115,16 +115,27 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<(), CommandEr
     if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
 }
 
-/// Refuses a manifest whose blobs are marked as damaged, since it could not be pulled. They count as missing, as they do for `HEAD`.
-fn check_intact(records: &dyn Records, put: &PutManifest) -> Result<(), CommandError> {
+/// Refuses an image with blobs that are marked as damaged, since it could not be pulled. They count as missing, as they do for `HEAD`.
+pub fn check_intact(records: &dyn Records, digests: &[Digest]) -> Result<(), CommandError> {
     let mut missing = Vec::new();
-    for part in &put.blobs {
-        if blobs::get(records, &part.digest)?.is_some_and(|blob| blob.damaged) {
-            missing.push(part.digest);
+    for digest in digests {
+        if blobs::get(records, digest)?.is_some_and(|blob| blob.damaged) {
+            missing.push(*digest);
         }
     }
     missing.truncate(MAX_REPORTED_PARTS);
     if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
+}
+
+/// The blobs of a manifest, or those of the platforms of an image index.
+fn blobs_with_platforms(records: &dyn Records, put: &PutManifest) -> Result<Vec<Digest>, RecordsError> {
+    let mut digests: Vec<_> = put.blobs.iter().map(|part| part.digest).collect();
+    for child in &put.children {
+        digests.extend(get(records, &put.repository, &child.digest)?.into_iter().flat_map(|platform| platform.blobs));
+    }
+    digests.sort_unstable();
+    digests.dedup();
+    Ok(digests)
 }
 
 pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManifest) -> Result<Outcome, CommandError> {
@@ -144,7 +155,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
         check_parts(transaction, put)?;
     }
     if entry.level >= DRAFT_LEVEL && !put.sparse {
-        check_intact(transaction, put)?;
+        check_intact(transaction, &blobs_with_platforms(transaction, put)?)?;
     }
 
     match before {

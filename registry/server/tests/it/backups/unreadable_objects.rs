@@ -2,12 +2,14 @@
 
 use http::Method;
 use roadstead_types::digest::Digest;
+use serde_json::json;
 
 use crate::support::archive::{LARGE, options, settings};
-use crate::support::image;
+use crate::support::cli::cli;
 use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
 use crate::support::server::Server;
 use crate::support::wait::eventually;
+use crate::support::{OCI_INDEX, assert_has, descriptor_of, image};
 
 fn path(repository: &str) -> String {
     format!("/v2/{repository}/blobs/{}", Digest::of(LARGE.as_bytes()))
@@ -40,6 +42,23 @@ async fn an_object_that_the_store_refuses_to_return_counts_as_missing_from_its_f
         client.push_image("a", "new", LARGE).await;
         assert_eq!(client.get(&path("a")).await.expect(200).body, LARGE.as_bytes(), "{code}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_with_a_lost_layer_gets_into_no_image_index_and_no_other_repository() {
+    let bucket = FakeS3::start().await;
+    let (server, key) = start(&bucket).await;
+    let client = server.client();
+    bucket.edit(|objects| objects.remove(&key));
+    client.get(&path("a")).await.expect(500);
+
+    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [descriptor_of(&image(LARGE))] });
+    client.put_manifest("a", "multi", &index).await.expect_error(400, "MANIFEST_BLOB_UNKNOWN");
+    assert_has(&cli(&server, "promote a:old b:old", "").unwrap_err(), &["lacks blobs"]);
+
+    client.push_blob("a", LARGE.as_bytes()).await;
+    client.put_manifest("a", "multi", &index).await.expect(201);
+    cli(&server, "promote a:old b:old", "").unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
