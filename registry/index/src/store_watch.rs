@@ -22,6 +22,8 @@ const REFRESH_AGE: Duration = Duration::from_secs(3);
 const MAX_CONFIRMATION_AGE: Duration = Duration::from_secs(7);
 /// How long a check holds up requests that can do without a confirmation.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
+/// How long it holds up the others. This outlasts a short throttling, but not the timeouts of a silent store.
+const LONG_WAIT: Duration = Duration::from_secs(15);
 
 /// Why a process cannot rely on its store. Each variant has the cause for administrators, and its text is for clients.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,6 +68,11 @@ struct Check {
 }
 
 impl Check {
+    async fn wait(self) -> Result<(), StoreProblem> {
+        let result = tokio::time::timeout_at(self.began + LONG_WAIT, self.result).await;
+        result.unwrap_or_else(|_| Err(StoreProblem::Unavailable("the store does not answer".to_owned())))
+    }
+
     async fn wait_briefly(&self) {
         let _ = tokio::time::timeout_at(self.began + SHORT_WAIT, self.result.clone()).await;
     }
@@ -89,7 +96,7 @@ impl Index {
         let loss = watch.state().loss.clone();
         match loss {
             Some(loss) => Err(loss),
-            None => check.result.await,
+            None => check.wait().await,
         }
     }
 

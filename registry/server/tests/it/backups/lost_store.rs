@@ -7,7 +7,7 @@ use crate::support::cli::cli;
 use crate::support::cluster::Cluster;
 use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
 use crate::support::server::Server;
-use crate::support::wait::eventually;
+use crate::support::wait::{WAIT_TIMEOUT, eventually};
 use crate::support::{Client, assert_has, image};
 
 fn layer_path() -> String {
@@ -74,6 +74,16 @@ async fn a_store_that_does_not_answer_takes_no_push_since_it_may_have_another_ow
 
     bucket.stop_faults();
     eventually("pushes are taken again", async || retag(client).await == 201).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_store_fails_a_push_long_before_its_own_timeouts() {
+    let bucket = FakeS3::start().await;
+    let server = Server::with(options(settings(&bucket))).await;
+    server.client().push_image("a", "old", LARGE).await;
+    bucket.inject_faults(|_, _| Some(Fault::Stall));
+    let refused = tokio::time::timeout(WAIT_TIMEOUT, wait_for_refusal(server.client())).await;
+    assert!(refused.is_ok(), "the push still waits for the store");
 }
 
 #[tokio::test(flavor = "multi_thread")]
