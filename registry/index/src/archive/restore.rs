@@ -265,13 +265,16 @@ impl Restore {
         let (log, prefix) = (layout::log_prefix(&cluster, epoch), layout::snapshots_prefix(&cluster, epoch));
         let of_epoch = |key: &&ObjectKey| key.0.starts_with(&log) || key.0.starts_with(&prefix);
         let listing = Listing::of(keys.iter().filter(of_epoch).cloned());
-        // Without an archive, the newest backup is the newest state.
-        let backups = || find_backups(keys, &cluster).into_iter().filter(|backup| backup.epoch == epoch);
+        // The newest backup is the newest state if there is no archive, or one that was turned off or has failed since.
+        let backups = find_backups(keys, &cluster).into_iter().filter(|backup| backup.epoch == epoch);
+        let is_later = |backup: &FoundBackup| {
+            listing.newest().is_none()
+                || listing.plan(None, 0).is_ok_and(|archived| archived.position < backup.snapshot.name.position)
+        };
         if self.wanted == RestoreTarget::Newest
-            && listing.newest().is_none()
-            && let Some(backup) = backups().max_by_key(|backup| backup.snapshot.name.position)
+            && let Some(backup) = backups.max_by_key(|backup| backup.snapshot.name.position).filter(is_later)
         {
-            tracing::warn!(backup = backup.name, "there is no archive; restoring the newest backup");
+            tracing::warn!(backup = backup.name, "no archive reaches the newest backup, so that backup is used");
             return Ok(Source::of_backup(cluster, backup));
         }
         let wanted = match self.wanted {

@@ -129,3 +129,18 @@ async fn without_an_archive_no_command_is_promised() {
     let log = Server::try_start(Options { data: Some(server.data().to_owned()), ..options }).unwrap_err();
     assert!(log.contains("the store contains no archive") && !log.contains("--take-over"), "{log}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_is_later_than_the_archive_is_restored_instead() {
+    let mut archived = Server::start().await;
+    archived.terminate().await;
+    let options = Options { data: Some(archived.data().to_owned()), ..Options::set(&["archive.enabled=false"]) };
+    let mut server = Server::with(options.clone()).await;
+    server.client().push_image("a", "later", LARGE).await;
+    cli(&server, "backup now", "").unwrap();
+    server.terminate().await;
+
+    fs::remove_dir_all(server.data().join("index/log")).unwrap();
+    let server = start_or_restore(&options, &[]).await.unwrap();
+    server.client().get("/v2/a/manifests/later").await.expect(200);
+}
