@@ -5,7 +5,7 @@
 
 mod narrowing;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use serde::de::DeserializeOwned;
@@ -42,9 +42,9 @@ pub struct LaterAccess {
     signing_keys: BTreeSet<String>,
     counters: AccessCounters,
     had_administrator: bool,
-    /// The position at which its audit log begins, and the changes of access in it.
+    /// The position at which its audit log begins, and the changes of access in it, each with the names of what it changed.
     audit_begin: Option<u64>,
-    audited: HashSet<(u64, Time)>,
+    audited: HashMap<(u64, Time), Vec<String>>,
 }
 
 fn all<T: DeserializeOwned>(records: &dyn Records, table: Table) -> Result<BTreeMap<String, T>, RecordsError> {
@@ -58,12 +58,26 @@ fn visit_audit(records: &dyn Records, mut visit: impl FnMut(AuditEntry)) -> Resu
     })
 }
 
+/// The names of what an entry of the audit log has changed.
+fn changed_names(entry: AuditEntry) -> Vec<String> {
+    match entry.change.as_deref() {
+        _ if entry.refused.is_some() => Vec::new(),
+        Some(AccessChange::PutToken(put)) => vec![put.id.clone()],
+        Some(AccessChange::DeleteToken { id, .. }) => vec![id.clone()],
+        Some(change) => names(change).into_iter().cloned().collect(),
+        None => entry.subject.into_iter().collect(),
+    }
+}
+
 impl LaterAccess {
     pub fn read(records: &dyn Records) -> Result<Self, RecordsError> {
-        let (mut audit_begin, mut audited) = (None, HashSet::new());
+        let mut audit_begin = None;
+        let mut audited = HashMap::new();
         visit_audit(records, |entry| {
             audit_begin.get_or_insert(entry.position);
-            audited.extend(entry.subject.map(|_| (entry.position, entry.time)));
+            if entry.subject.is_some() {
+                audited.insert((entry.position, entry.time), changed_names(entry));
+            }
         })?;
 
         let now = settings::clock(records)?.time;
@@ -88,20 +102,21 @@ impl LaterAccess {
     }
 
     /// The names of what `restored` has changed without this state ever seeing it. There are some if this state goes back to a restore
-    /// of an even earlier one. That it lacks them is no revocation.
+    /// of an even earlier one. That it lacks them is no revocation, unless it has changed them itself since.
     fn never_seen(&self, restored: &dyn Records) -> Result<BTreeSet<String>, RecordsError> {
         let mut found = BTreeSet::new();
+        let mut only_here = self.audited.clone();
         visit_audit(restored, |entry| {
             let is_trimmed = self.audit_begin.is_some_and(|begin| entry.position < begin);
-            if is_trimmed || entry.refused.is_some() || self.audited.contains(&(entry.position, entry.time)) {
-                return;
-            }
-            match entry.change.as_deref() {
-                Some(AccessChange::PutToken(put)) => found.extend([put.id.clone()]),
-                Some(change) => found.extend(names(change).into_iter().cloned()),
-                None => found.extend(entry.subject),
+            let is_shared = only_here.remove(&(entry.position, entry.time)).is_some();
+            if !is_trimmed && !is_shared {
+                found.extend(changed_names(entry));
             }
         })?;
+
+        for name in only_here.values().flatten() {
+            found.remove(name);
+        }
         Ok(found)
     }
 

@@ -135,6 +135,26 @@ async fn what_a_later_epoch_never_had_does_not_count_as_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_in_a_later_epoch_holds_although_it_never_saw_a_change_of_that_account() {
+    let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
+    let mut server = start(&set, data.path()).await;
+    run(&server, "user create bob");
+    run(&server, "backup now --name weekly");
+    run(&server, "group add dev bob");
+    run(&server, "backup now --name nightly");
+    server.terminate().await;
+
+    succeed(&["restore", "--backup", "weekly", "--take-over", "--force"], &set, data.path()).await;
+    let mut server = serve(set.clone(), data.path()).await;
+    run(&server, "user delete bob");
+    server.terminate().await;
+
+    let said = succeed(&IN_PLACE, &set, data.path()).await;
+    let server = serve(set, data.path()).await;
+    assert_eq!(pull(server.client().as_user("bob", PASSWORD)).await, 401, "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_successor_of_the_last_administrator_takes_its_place() {
     let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
     let mut server = start(&set, data.path()).await;
