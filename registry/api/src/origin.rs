@@ -11,6 +11,7 @@ use http::header::{FORWARDED, HOST, HeaderName};
 use http::{HeaderMap, Uri};
 use ipnet::IpNet;
 
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -176,12 +177,12 @@ fn requested_host<'r>(uri: &'r Uri, headers: &'r HeaderMap) -> Option<&'r str> {
 pub fn is_known_host(uri: &Uri, headers: &HeaderMap) -> bool {
     let is_known = |named: &str| Host::parse(named).is_some_and(|host| host.is_loopback());
     let forwarded_host = first(headers, &FORWARDED_HOST).or_else(|| forwarded(headers, "host"));
-    let client = first(headers, &FORWARDED_FOR).or_else(|| forwarded(headers, "for"));
+    let clients = [first(headers, &FORWARDED_FOR), forwarded(headers, "for"), first(headers, &REAL_IP)];
     let is_here =
         |client: &str| client.parse::<IpAddr>().map_or_else(|_| is_known(client), |address| address.is_loopback());
     requested_host(uri, headers).is_none_or(is_known)
         && forwarded_host.as_deref().is_none_or(is_known)
-        && client.as_deref().is_none_or(is_here)
+        && clients.iter().flatten().all(|client| is_here(client))
 }
 
 /// The origin that the client used.

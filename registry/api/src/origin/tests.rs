@@ -167,7 +167,9 @@ fn clients_of_other_machines_have_no_loopback_default() {
         is_known_host(&uri, &headers)
     };
     for (client, is_here) in [("192.0.2.1", false), ("2001:db8::1", false), ("127.0.0.1", true), ("::1", true)] {
-        assert_eq!(is_ours(&format!("host: localhost:5000\nx-forwarded-for: {client}")), is_here, "{client}");
+        for header in ["x-forwarded-for", "x-real-ip"] {
+            assert_eq!(is_ours(&format!("host: localhost:5000\n{header}: {client}")), is_here, "{header}: {client}");
+        }
     }
 }
 
