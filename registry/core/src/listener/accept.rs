@@ -62,7 +62,11 @@ pub async fn run<H: Handler>(listener: TcpListener, service: ListenerService<H>)
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((socket, _)) => spawn_connection(socket, &service, &connections, &limiter),
+            Ok((socket, _)) => {
+                spawn_connection(socket, &service, &connections, &limiter);
+                // The limiter knows a socket only once its task has run. A burst would use up the open files before that.
+                tokio::task::yield_now().await;
+            }
             Err(error) if is_disconnected(&error) => {}
             Err(error) => {
                 if log.is_due(&error.to_string()) {
