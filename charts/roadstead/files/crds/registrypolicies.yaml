@@ -143,7 +143,9 @@ spec:
                   Tags that cannot be moved or deleted once they exist. Only the role `admin` on
                   the repository can override that, in each request.
                 items:
-                  description: "Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them."
+                  description: |-
+                    Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them, and only
+                    by a request that overrides the rule explicitly.
                   properties:
                     repositories:
                       description: Patterns of repositories.

@@ -246,7 +246,8 @@ pub struct Rule {
     pub deny: Verbs,
 }
 
-/// Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them.
+/// Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them, and only
+/// by a request that overrides the rule explicitly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WriteOnce {
