@@ -190,7 +190,10 @@ pub fn client_origin(request: &OriginFacts<'_>) -> Origin {
     let OriginFacts { uri, headers, is_tls, peer, trusted, public } = *request;
     let public: Vec<Origin> = public.iter().filter_map(|url| Origin::parse(url)).collect();
     let with_name = |host: &Host| public.iter().filter(|url| url.host.name == host.name).collect::<Vec<_>>();
-    let is_trusted = trusted.iter().any(|net| net.contains(&peer));
+    // A trusted network can have clients too: in Kubernetes, a node has an address in the network of the Pods. A proxy that only
+    // passes TLS on keeps the host, like a client.
+    let is_direct = is_tls && !has_proxy_headers(headers);
+    let is_trusted = !is_direct && trusted.iter().any(|net| net.contains(&peer));
     let may_name_host = is_trusted || peer.is_loopback();
 
     // An untrusted proxy can only change the scheme, and only to https. So a password goes to https, or where it went
@@ -228,6 +231,11 @@ pub fn client_origin(request: &OriginFacts<'_>) -> Origin {
         };
     }
     Origin { is_https, host }
+}
+
+fn has_proxy_headers(headers: &HeaderMap) -> bool {
+    let names = [FORWARDED, FORWARDED_FOR, FORWARDED_HOST, FORWARDED_PORT, FORWARDED_PROTO, REAL_IP];
+    names.into_iter().any(|name| headers.contains_key(name))
 }
 
 /// The first value of a header that each proxy appends to. It describes the connection of the client.

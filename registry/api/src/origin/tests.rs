@@ -87,6 +87,16 @@ fn an_untrusted_proxy_can_only_change_the_scheme_to_https() {
 }
 
 #[test]
+fn a_client_in_a_trusted_network_keeps_the_host_that_it_names() {
+    let public = ["https://a.example"];
+    assert_eq!(origin_of(TRUSTED, true, "host: 10.96.0.7", &public), "https://10.96.0.7");
+    assert_eq!(origin_of(TRUSTED, true, "host: node.example:30443", &public), "https://node.example:30443");
+
+    let proxied = "host: 10.96.0.7\nx-forwarded-for: 192.0.2.1";
+    assert_eq!(origin_of(TRUSTED, true, proxied, &public), "https://a.example");
+}
+
+#[test]
 fn public_url_supplies_the_scheme_of_its_host_and_what_a_trusted_proxy_omits() {
     let public = ["https://a.example", "https://b.example:8443", "http://c.example:5000", "https://c.example"];
     for (peer, text, expected) in [
