@@ -6,6 +6,7 @@
 use crate::api_error::forbidden;
 use crate::login::authenticate::AuthError;
 use crate::login::external_token::ExternalError;
+use crate::login::kubernetes::KubernetesError;
 use crate::login::page_login::PageLoginError;
 use http::StatusCode;
 use http::header::{ALLOW, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -263,6 +264,9 @@ impl From<AuthError> for ApiError {
             AuthError::Index(error) => error.into(),
             AuthError::UnreadableKey => temporary_failure(&error.to_string(), error),
             AuthError::Provider(error) => error.into(),
+            AuthError::Kubernetes(denied @ KubernetesError::Forbidden { .. }) => {
+                temporary_failure(&denied.to_string(), denied)
+            }
             error @ (AuthError::Issuer(_) | AuthError::Kubernetes(_)) => unavailable(error),
             AuthError::Ldap(error) => temporary_failure("the LDAP server does not answer; try again", error),
             AuthError::Random(error) => internal_error().cause(error),

@@ -9,6 +9,7 @@ mod ldap;
 mod password;
 mod person;
 mod renewal;
+mod services;
 pub mod session;
 
 use std::fmt;

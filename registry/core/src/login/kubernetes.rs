@@ -146,6 +146,18 @@ impl KubernetesReviewer {
         Ok(identity)
     }
 
+    /// Checks that the API server answers the reviews that logins need.
+    pub async fn check(&self) -> Result<(), KubernetesError> {
+        // The review of an invalid token succeeds too, with the answer that it is invalid.
+        let spec = json!({ "token": "roadstead-check", "audiences": [self.audience] });
+        self.review("TokenReview", "authentication.k8s.io/v1", "tokenreviews", &spec).await?;
+
+        let Some(namespace) = &self.config.rbac_namespace else { return Ok(()) };
+        let attributes = json!({ "namespace": namespace, "verb": Verb::Pull.into_str(), "group": RBAC_API_GROUP, "resource": RBAC_RESOURCE });
+        let spec = json!({ "user": "system:anonymous", "resourceAttributes": attributes });
+        self.review("SubjectAccessReview", "authorization.k8s.io/v1", "subjectaccessreviews", &spec).await.map(drop)
+    }
+
     /// Whether RBAC rules apply to a caller: it is a subject of the cluster, and the configuration enables RBAC.
     pub fn applies_to(&self, caller: &Caller) -> bool {
         self.config.rbac_namespace.is_some() && user_of(caller).is_some()

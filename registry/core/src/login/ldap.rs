@@ -120,6 +120,12 @@ impl LdapClient {
         self.recent_logins.insert(key, Arc::clone(identity));
     }
 
+    /// Checks that the LDAP server answers, and accepts the account that searches.
+    pub async fn check(&self) -> Result<(), LdapError> {
+        let mut connection = self.connect().await?;
+        self.bind_as_service(&mut connection).await
+    }
+
     /// Authenticates a user. `None` means that the LDAP server rejected the login.
     pub async fn login(&self, from: IpAddr, name: &str, password: &str) -> Result<Option<ExternalIdentity>, LdapError> {
         // With an empty password, servers accept the bind as an unauthenticated one (RFC 4513, section 5.1.2).

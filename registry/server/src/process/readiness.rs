@@ -53,6 +53,8 @@ struct Observed {
     directory: Option<String>,
     /// Why the mirrors of the configuration are not in force.
     mirrors: Option<String>,
+    /// Why logins through Kubernetes or LDAP fail.
+    logins: Option<String>,
 }
 
 /// The dependencies that are checked.
@@ -99,6 +101,9 @@ pub struct ReadinessReport {
     /// Only present with a problem, which does not make the process unready.
     #[serde(skip_serializing_if = "Option::is_none")]
     mirrors: Option<String>,
+    /// The same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    logins: Option<String>,
 }
 
 impl ReadinessReport {
@@ -141,6 +146,10 @@ impl Readiness {
         self.observed().mirrors = problem;
     }
 
+    pub fn set_logins_problem(&self, problem: Option<String>) {
+        self.observed().logins = problem;
+    }
+
     /// Checks all dependencies concurrently.
     pub async fn check(&self) -> ReadinessReport {
         let process = if self.drain.is_started() { DependencyState("ending".into()) } else { DependencyState::good() };
@@ -148,7 +157,7 @@ impl Readiness {
             let starting = || DependencyState("starting".into());
             let store = self.observed().missing_store.clone().map_or_else(starting, DependencyState);
             let (index, space) = (starting(), starting());
-            return ReadinessReport { ready: false, index, store, space, process, mirrors: None };
+            return ReadinessReport { ready: false, index, store, space, process, mirrors: None, logins: None };
         };
         let (index, (store, answers), loss) = tokio::join!(needs.index(), self.check_store(needs), needs.store_loss());
         let is_replaced = matches!(loss, Some(StoreProblem::Replaced(_)));
@@ -163,7 +172,15 @@ impl Readiness {
 
         let has_store = observed.has_store && is_shared && !is_replaced;
         let ready = has_store && [&index, &space, &process].into_iter().all(DependencyState::is_good);
-        ReadinessReport { ready, index, store, space, process, mirrors: observed.mirrors.clone() }
+        ReadinessReport {
+            ready,
+            index,
+            store,
+            space,
+            process,
+            mirrors: observed.mirrors.clone(),
+            logins: observed.logins.clone(),
+        }
     }
 
     /// Like [`Dependencies::store`], but does not ask a remote store that has just answered and has not failed since.

@@ -147,6 +147,15 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     background.push(tokio::spawn(async move {
         stop.run_until_cancelled(Box::pin(cache_tasks::run(&caching))).await;
     }));
+    background.push(tokio::spawn({
+        let app = Arc::clone(&app);
+        let readiness = Arc::clone(&process.readiness);
+        let stop = stop_background.clone();
+        async move {
+            let watching = app.auth.watch_services(|problem| readiness.set_logins_problem(problem));
+            stop.run_until_cancelled(watching).await;
+        }
+    }));
     let (running, stop) = (Arc::clone(&services), stop_background.clone());
     let readiness = Arc::clone(&process.readiness);
     background.push(tokio::spawn(async move {

@@ -8,6 +8,8 @@ use super::{Team, api, bearer};
 use crate::support::Client;
 use crate::support::issuer::Issuer;
 use crate::support::kubernetes_api::{AUDIENCE, KubernetesApi};
+use crate::support::server::{Options, Server};
+use crate::support::wait::eventually;
 
 const PULLER: &str = "system:serviceaccount:apps:puller";
 
@@ -112,6 +114,23 @@ async fn rbac_grants_permissions_but_a_deny_rule_wins() {
     // The audit log names the service account.
     let audit = team.root.get(&format!("/api/v1/audit?who=kubernetes:{PULLER}")).await.expect(200).json();
     assert!(audit["records"].as_array().is_some_and(|records| !records.is_empty()), "{audit}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_permission_to_review_tokens_is_named_before_and_at_a_login() {
+    let kubernetes = KubernetesApi::start().await;
+    kubernetes.fail_with(Some(StatusCode::FORBIDDEN));
+    let server = Server::with(Options { set: kubernetes.settings(), ..Options::default() }).await;
+    let report = async || server.admin("/readyz").await.1;
+    eventually("the report names the role", async || report().await.contains("system:auth-delegator")).await;
+
+    let token = token(&kubernetes, &Issuer::start().await, PULLER);
+    let pod = server.client().authorized(&format!("Bearer {token}"));
+    let refusal = pod.get("/v2/").await.expect(503).json();
+    assert!(refusal.to_string().contains("system:auth-delegator"), "{refusal}");
+
+    kubernetes.fail_with(None);
+    eventually("the problem ends", async || !report().await.contains("logins")).await;
 }
 
 #[tokio::test]

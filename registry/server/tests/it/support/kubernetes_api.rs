@@ -68,6 +68,18 @@ impl KubernetesApi {
         };
     }
 
+    /// The same for a process, without permissions.
+    pub fn settings(&self) -> Vec<String> {
+        let directory = self.directory.path().display();
+        let settings = [
+            format!("audience={AUDIENCE}"),
+            format!("api={}", self.url),
+            format!("ca={directory}/ca.crt"),
+            format!("token={directory}/token"),
+        ];
+        settings.map(|setting| format!("access.kubernetes.{setting}")).into()
+    }
+
     pub fn add_token(&self, token: &str, user: &str) {
         self.state.lock().unwrap().holders.insert(token.to_owned(), user.to_owned());
     }
@@ -81,9 +93,16 @@ impl KubernetesApi {
         self.state.lock().unwrap().fails = with;
     }
 
-    /// All received reviews of this kind.
+    /// All received reviews of this kind, without those by which the registry checks its own permissions.
     pub fn requests(&self, kind: &str) -> Vec<Value> {
-        self.state.lock().unwrap().requests.iter().filter(|request| request["kind"] == kind).cloned().collect()
+        let is_check = |spec: &Value| spec["token"] == "roadstead-check" || spec["user"] == "system:anonymous";
+        let state = self.state.lock().unwrap();
+        state
+            .requests
+            .iter()
+            .filter(|request| request["kind"] == kind && !is_check(&request["spec"]))
+            .cloned()
+            .collect()
     }
 }
 
