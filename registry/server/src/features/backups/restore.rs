@@ -7,7 +7,7 @@ mod revocations;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use self::last_restore::LastRestore;
 use super::cli::{list_backups, open_store};
@@ -24,9 +24,10 @@ use roadstead_store::Store;
 const ASIDE_PREFIX: &str = "index-before-";
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("identity").multiple(true))]
 pub(crate) struct RestoreArgs {
     /// The backup to restore. Default: the newest state in the archive, or else the newest backup.
-    #[arg(long, value_name = "NAME", conflicts_with = "position")]
+    #[arg(long, value_name = "NAME", conflicts_with = "position", group = "identity")]
     backup: Option<String>,
     /// Restore the index as of this position of the log. Default: the newest archived position.
     #[arg(long)]
@@ -50,9 +51,13 @@ pub(crate) struct RestoreArgs {
     /// Replace an index in the data directory. It is kept in a directory next to the new one.
     #[arg(long)]
     force: bool,
-    /// Do nothing if this is the last backup that this option has restored into the data directory. For scripts that replace an index at a start.
-    #[arg(long, requires = "backup", requires = "force")]
+    /// Do nothing if this is the last restore that this option has made in the data directory: of the same backup, and with the same
+    /// --once-id. For scripts that replace an index at a start.
+    #[arg(long, requires = "identity", requires = "force")]
     once: bool,
+    /// Identifies the request for a restore with --once. A new id restores the same backup again.
+    #[arg(long, value_name = "ID", env = "RESTORE_ONCE_ID", group = "identity")]
+    once_id: Option<String>,
     /// Bring back the access of this account, person, policy, issuer or webhook, although it was revoked or deleted later. May be repeated.
     /// Without a name: all revoked access works again.
     #[arg(long, value_name = "NAME", num_args = 0..)]
@@ -90,14 +95,14 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
     }
     // Open the store before the old index is moved: if the store is unavailable, the index stays in place.
     let (store, cluster) = open_store(&config, arguments.from_cluster, "--from-cluster").await?;
-    let once = match arguments.backup.as_ref().filter(|_| arguments.once) {
-        Some(name) => Some(LastRestore::new(&config.server.data, name, &list_backups(store.as_ref(), &cluster).await?)),
-        None => None,
-    };
+    let mut once = arguments.once.then(|| LastRestore::new(&config.server.data, arguments.once_id.as_deref()));
+    if let (Some(once), Some(name)) = (&mut once, &arguments.backup) {
+        once.add_backup(name, &list_backups(store.as_ref(), &cluster).await?);
+    }
     if let Some(once) = &once
         && once.is_recorded()?
     {
-        println!("nothing to restore: this backup was the last to be restored here, so the index stays as it is");
+        println!("nothing to restore: this restore was the last to be made here, so the index stays as it is");
         return Ok(());
     }
     if arguments.force && !arguments.take_over {

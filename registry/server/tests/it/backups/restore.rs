@@ -361,6 +361,31 @@ async fn a_restore_can_be_repeated_after_a_crash_at_any_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_at_each_start_happens_once_for_each_id() {
+    let data = tempfile::tempdir().unwrap();
+    let start = async |id: &str, source: &[&str]| {
+        let arguments = [&["restore", "--force", "--once", "--take-over", "--once-id", id], source].concat();
+        let output = succeed(&arguments, &[], data.path()).await;
+        (output, serve(Vec::new(), data.path()).await)
+    };
+    let server = serve(Vec::new(), data.path()).await;
+    server.client().push_image("app", "a", LARGE).await;
+    succeed(&["backup", "now", "--name", "a"], &[], data.path()).await;
+    drop(server);
+
+    for (id, has_later) in [("first", false), ("first", true), ("second", false)] {
+        let (_, server) = start(id, &["--backup", "a"]).await;
+        server.client().get("/v2/app/manifests/later").await.expect(if has_later { 200 } else { 404 });
+        server.client().push_image("app", "later", LARGE).await;
+    }
+
+    for is_repeated in [false, true] {
+        let (output, _server) = start("of the archive", &[]).await;
+        assert_eq!(output.contains("nothing to restore"), is_repeated, "{output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_at_each_start_replaces_the_index_only_when_the_backup_changes() {
     let data = tempfile::tempdir().unwrap();
     let start = async |backup: &str| {

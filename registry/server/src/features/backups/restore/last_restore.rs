@@ -1,4 +1,4 @@
-//! The record of the last backup that `restore --once` has restored into a data directory.
+//! The record of the last restore that `restore --once` has made in a data directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,14 +10,21 @@ use roadstead_index::atomic_file::write_atomically;
 
 pub(super) struct LastRestore {
     file: PathBuf,
-    /// The name of the backup, and the ids of its snapshots: a later backup may get the same name. An expired one has none.
+    /// What identifies the restore.
     lines: Vec<String>,
 }
 
 impl LastRestore {
-    pub fn new(data: &Path, name: &str, backups: &[FoundBackup]) -> Self {
+    pub fn new(data: &Path, id: Option<&str>) -> Self {
+        let lines = id.map(|id| format!("id {id}")).into_iter().collect();
+        Self { file: data.join("restored-backup"), lines }
+    }
+
+    /// Adds the name of the backup, and the ids of its snapshots: a later backup may get the same name. An expired one has none.
+    pub fn add_backup(&mut self, name: &str, backups: &[FoundBackup]) {
         let ids = backups.iter().filter(|backup| backup.name == name).map(|backup| backup.snapshot.name.id.clone());
-        Self { file: data.join("restored-backup"), lines: std::iter::once(name.to_owned()).chain(ids).collect() }
+        self.lines.push(name.to_owned());
+        self.lines.extend(ids);
     }
 
     pub fn is_recorded(&self) -> anyhow::Result<bool> {
