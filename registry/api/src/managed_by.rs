@@ -1,11 +1,20 @@
 //! The records of which Kubernetes object manages an account, a policy or another definition.
 
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
 use crate::endpoint::endpoints;
 use crate::parameters::{ParameterError, Value};
 use roadstead_protocol::access::managed_by::ManagedBy;
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
 
 endpoints! {
+    /// Lists everything of a kind that a Kubernetes object manages.
+    ListManagedBy { kind: ManagedKind } = GET "managed-by/{kind}" () -> ManagedNames,
+        name "api_list_managed_by", needs Administrator;
+
     /// Returns the Kubernetes object that manages a user, a robot, a policy, a quota, an issuer, a retention policy, a webhook or a
     /// release.
     GetManagedBy { kind: ManagedKind, name: String } = GET "managed-by/{kind}/{name}" () -> ManagedBy,
@@ -18,6 +27,13 @@ endpoints! {
     /// Removes the record. What it describes stays.
     DeleteManagedBy { kind: ManagedKind, name: String } = DELETE "managed-by/{kind}/{name}" () -> (),
         name "api_delete_managed_by", needs Administrator, about name;
+}
+
+/// What Kubernetes objects manage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ManagedNames {
+    /// The object for each name.
+    pub managed: BTreeMap<String, ManagedBy>,
 }
 
 /// The plural of something that a Kubernetes object can make.

@@ -106,6 +106,7 @@ queries! {
         gate::IsExempt,
         gate::ListUnadmitted,
         managed_by::GetManagedBy,
+        managed_by::ListManagedBy,
         messages::Allowed,
         messages::Authorize,
         messages::Explain,

@@ -31,3 +31,9 @@ pub struct GetManagedBy {
     pub kind: String,
     pub name: String,
 }
+
+/// Returns the names of everything of a kind that an object manages, each with that object. Linearizable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListManagedBy {
+    pub kind: String,
+}

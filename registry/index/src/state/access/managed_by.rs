@@ -3,8 +3,8 @@
 
 use super::super::Entry;
 use super::super::query::Query;
-use crate::db::records::{Records, RecordsError, Table, Transaction, load};
-use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, SetManagedBy};
+use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_named};
+use roadstead_protocol::access::managed_by::{GetManagedBy, ListManagedBy, ManagedBy, SetManagedBy};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
@@ -85,5 +85,14 @@ impl Query for GetManagedBy {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         load(records, Table::ManagedBy, &key(&self.kind, &self.name))
+    }
+}
+
+impl Query for ListManagedBy {
+    type Answer = Vec<(String, ManagedBy)>;
+    const NAME: &'static str = "list_managed_by";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        scan_named(records, Table::ManagedBy, &key(&self.kind, ""), usize::MAX)
     }
 }

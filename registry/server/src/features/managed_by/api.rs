@@ -3,12 +3,20 @@
 use crate::api::{ApiContext, ApiResult, Handler, missing};
 use roadstead_api::managed_by as api;
 use roadstead_core::api_error::bad_request;
-use roadstead_protocol::access::managed_by::{GetManagedBy, ManagedBy, SetManagedBy};
+use roadstead_protocol::access::managed_by::{GetManagedBy, ListManagedBy, ManagedBy, SetManagedBy};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 
 /// Enough for the kind and the name of any Kubernetes object.
 const MAX_TEXT_BYTES: usize = 320;
+
+impl Handler for api::ListManagedBy {
+    async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::ManagedNames> {
+        context.check_level(RELEASE_0_3_LEVEL).await?;
+        let managed = context.index.query(ListManagedBy { kind: self.kind.0.to_owned() }).await?;
+        Ok(api::ManagedNames { managed: managed.into_iter().collect() })
+    }
+}
 
 impl Handler for api::GetManagedBy {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ManagedBy> {
