@@ -38,6 +38,7 @@ impl WatchErrors {
     pub fn report<E: Error + 'static>(&self, error: Option<controller::Error<E, watcher::Error>>) {
         let error = match error {
             None | Some(controller::Error::ObjectNotFound(_) | controller::Error::ReconcilerFailed(..)) => return,
+            Some(controller::Error::QueueError(error)) if is_expired(&error) => return,
             Some(error) => error_text(&error),
         };
         self.count.inc();
@@ -59,6 +60,12 @@ impl WatchErrors {
         logged.insert(error.to_owned(), now);
         true
     }
+}
+
+/// Whether a watch has ended because its resource version is too old. That is normal, and the watcher lists all objects again:
+/// <https://kubernetes.io/docs/reference/using-api/api-concepts/#410-gone-responses>.
+fn is_expired(error: &watcher::Error) -> bool {
+    matches!(error, watcher::Error::WatchError(status) if status.code == 410)
 }
 
 /// Waits until the API server serves the custom resources. Logs what to install while they are missing.
