@@ -18,6 +18,7 @@ use crate::kubernetes::names::{Component, Names, REGISTRY_LABEL, UPSTREAM_CREDEN
 use crate::registry::build::{is_managed_key, ldap_keys, storage_keys};
 use crate::registry::secret_refs::{self, Purpose, SecretRef};
 use roadstead_config::check::check;
+use roadstead_config::keys::all_keys;
 use roadstead_config::load;
 
 /// Host names that expose credentials of the cloud or the cluster to pods, and those in the `/etc/hosts` of a pod.
@@ -125,12 +126,19 @@ fn settings(registry: &Registry, problems: &mut Vec<ValidationError>) {
     let storage = storage_keys(&registry.spec.storage).into_iter().filter(|(key, _)| !key.ends_with("endpoint"));
     let mut set: Vec<String> = storage.map(|(key, value)| format!("{key}={value}")).collect();
     for (key, value) in &registry.spec.settings {
+        let setting = format!("{key}={value}");
         // A key with `=` would set another key.
-        if is_managed_key(key) || key.contains('=') {
-            report(format!("spec.settings: {key} is set by the operator, from other fields of the spec"));
-        } else {
-            set.push(format!("{key}={value}"));
+        if !is_managed_key(key) && !key.contains('=') {
+            set.push(setting);
+            continue;
         }
+
+        let is_known = all_keys().contains(key);
+        let alone = load::Sources { set: vec![setting], ..load::Sources::default() };
+        report(match load::load(&alone) {
+            Err(typo) if !is_known => typo.with_place("spec.settings").to_string(),
+            _ => format!("spec.settings: {key} is set by the operator, from other fields of the spec"),
+        });
     }
     configuration("spec.settings", set, problems);
 }

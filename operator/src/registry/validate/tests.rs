@@ -398,3 +398,14 @@ fn settings_that_comply_with_the_standard_are_accepted() {
     assert_valid(&with_pods(&pods, false), &[]);
     assert_valid(&with_pods(&pods, true), &[]);
 }
+
+#[test]
+fn a_typo_in_a_section_of_the_operator_is_reported_as_a_typo() {
+    let registry: Registry = serde_json::from_value(json!({
+        "apiVersion": "roadstead.dev/v1alpha1", "kind": "Registry", "metadata": { "name": "r", "namespace": "ns" },
+        "spec": { "hostname": "r.example.com", "storage": { "claim": {} }, "settings": { "log.audit_stdot": "true" } },
+    }))
+    .unwrap();
+    let message = &validate(&registry, &BTreeMap::new())[0].message;
+    assert!(message.contains("log.audit_stdout") && !message.contains("set by the operator"), "{message}");
+}
