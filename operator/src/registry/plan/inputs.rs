@@ -1,6 +1,6 @@
 //! Builds the input of the plan, an [`IndexState`], from the observed state. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -13,7 +13,7 @@ use super::{Claim, IndexState, NodeReply, Pod};
 use crate::crd::Registry;
 use crate::crd::index::{FeatureLevel, Volume};
 use crate::crd::quantity::bytes;
-use crate::kubernetes::names::{Component, MEMBER_LEFT_ANNOTATION, Names, TEMPLATE_ANNOTATION};
+use crate::kubernetes::names::{CONTAINER, Component, MEMBER_LEFT_ANNOTATION, Names, TEMPLATE_ANNOTATION};
 use crate::kubernetes::pod_state::{is_ready, started_within, unschedulable};
 use crate::registry::observe::index_nodes::NodeStatuses;
 use crate::registry::observe::{Class, Observed, ordinal};
@@ -78,7 +78,7 @@ pub fn view(
         skips_backup: is_from_backup && has_earlier_volumes,
         restores: is_from_backup && !has_earlier_volumes,
         is_leaderless: is_leaderless(registry, now),
-        enables_levels: spec.index.feature_level == FeatureLevel::Automatic,
+        enables_levels: spec.index.feature_level == FeatureLevel::Automatic && has_one_image(observed),
         addresses: names.all_nodes(registry),
         ..volumes(registry, observed)
     }
@@ -122,6 +122,15 @@ fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
         set_class: volume.and_then(|volume| volume.storage_class_name),
         ..IndexState::default()
     }
+}
+
+/// Whether the rollout of an image is over, also for the pods that serve clients. A feature level may need more than the index nodes:
+/// secrets are encrypted with a key that older pods do not have.
+fn has_one_image(observed: &Observed) -> bool {
+    let containers = observed.pods.iter().filter_map(|pod| pod.spec.as_ref()).flat_map(|spec| &spec.containers);
+    let images: BTreeSet<_> =
+        containers.filter(|container| container.name == CONTAINER).map(|container| &container.image).collect();
+    images.len() <= 1
 }
 
 /// Whether there are volumes of a deleted Registry that had the same name.

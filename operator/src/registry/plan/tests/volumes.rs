@@ -189,6 +189,17 @@ fn a_feature_level_is_enabled_once_every_node_supports_it() {
 }
 
 #[test]
+fn a_draft_is_never_enabled() {
+    use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASED_LEVEL};
+
+    let of_draft = || index(3).each(|status| status.level = DRAFT_LEVEL);
+    check(vec![
+        ("an older level", of_draft(), Expected::Step(Step::EnableLevel { level: RELEASED_LEVEL })),
+        ("the released level", of_draft().each(|status| status.level_in_force = RELEASED_LEVEL), Expected::Nothing),
+    ]);
+}
+
+#[test]
 fn levels_are_not_enabled_automatically_in_manual_mode() {
     check(vec![("manual mode", newer(3).with(|view| view.enables_levels = false), Expected::Nothing)]);
 }
