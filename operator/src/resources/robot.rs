@@ -111,6 +111,10 @@ async fn delete_pull_secrets(
                     report_write(reconciliation, "Deleted", &location.namespace, &location.name).await;
                 }
                 reconciliation.status.secrets.retain(|recorded| *recorded != location);
+                // Its readers know the token. Without a record, all tokens of pull secrets are replaced or deleted.
+                if reconciliation.object.spec.token_secret.is_none() {
+                    reconciliation.status.token = None;
+                }
             }
             Err(error) => errors.push(error),
         }
@@ -217,7 +221,8 @@ impl TokenRotation<'_, '_> {
         let Some(wanted) = self.reconciliation.object.spec.pull_secret.clone() else {
             merge_errors(delete_pull_secrets(self.reconciliation, |_| true).await)?;
             // Only delete the tokens for pull secrets. Users may have issued other tokens.
-            if self.shared_token().await?.is_none() && self.reconciliation.status.token.take().is_some() {
+            if self.shared_token().await?.is_none() {
+                self.reconciliation.status.token = None;
                 self.delete_other_tokens(&self.tokens().await?, &[]).await?;
             }
             return Ok(Reconciled::new(format!("the robot {} matches this object", self.name)));
@@ -242,6 +247,9 @@ impl TokenRotation<'_, '_> {
                     token_rotation::rotation_time(token.issued.0, period).as_second() - Timestamp::now().as_second();
                 requeue_after = requeue_after.min(Duration::from_secs(seconds_left.max(1).unsigned_abs()));
             }
+        } else if self.reconciliation.status.token.is_none() || self.reconciliation.status.secrets.is_empty() {
+            self.reconciliation.status.token = None;
+            self.delete_other_tokens(&self.tokens().await?, &[]).await?;
         }
         merge_errors(errors)?;
         let namespaces: Vec<&str> = targets.iter().map(|(namespace, _)| namespace.as_str()).collect();
@@ -261,15 +269,19 @@ impl TokenRotation<'_, '_> {
                 NewToken { description: self.reconciliation.title(), token: Some(token.text()), ..NewToken::default() };
             self.admin_client.send(CreateToken { kind: Robot, name: self.name.clone() }, &new).await?;
         }
+
         let previous = self.reconciliation.status.token.as_ref().map(|recorded| recorded.id.clone());
         if previous.as_ref() != Some(&token.id) {
-            let kept: Vec<_> = previous.iter().chain([&token.id]).cloned().collect();
-            self.delete_other_tokens(&self.tokens().await?, &kept).await?;
             let issued = Time(Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default());
             let sum = token_rotation::token_checksum(&token.text());
             self.reconciliation.status.token =
                 Some(RobotToken { id: token.id.clone(), issued, sum, previous, asked: None });
         }
+
+        // Also without a change: a restored index may have older tokens.
+        let previous = self.reconciliation.status.token.as_ref().and_then(|recorded| recorded.previous.clone());
+        let kept: Vec<_> = previous.into_iter().chain([token.id.clone()]).collect();
+        self.delete_other_tokens(&self.tokens().await?, &kept).await?;
         Ok(Some(token.text()))
     }
 
