@@ -199,7 +199,7 @@ monitoring:
 
 # Settings of `helm test`, which pushes an image to a Registry and pulls it.
 test:
-  # Name of the Registry. Empty disables the test. The Registry must allow anonymous pushes (spec.access.anonymous: Push or Delete).
+  # Name of the Registry. Empty disables the test. The test logs in with a RegistryRobot of its own.
   registry: ""
   # Namespace of the Registry. Defaults to the namespace of the release.
   namespace: ""

@@ -5,14 +5,18 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::runtime::wait::await_condition;
 use reqwest::{Client, Response, StatusCode, header};
 use serde_json::json;
 
 use roadstead_config::input::certificates::reqwest_certificates;
 use roadstead_types::digest::Digest;
 
+use crate::resources::pull_secret;
+
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
+const SECRET_TIMEOUT: Duration = Duration::from_mins(1);
 const MANIFEST_MEDIA_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
 #[derive(Clone, Debug, Args)]
@@ -26,6 +30,9 @@ pub struct ProbeArgs {
     /// A ConfigMap with CA certificates to trust, as `namespace/name`. It is ignored if it does not exist.
     #[arg(long)]
     ca_config_map: Option<String>,
+    /// A pull secret to log in with, as `namespace/name`. The probe waits a minute for it to appear.
+    #[arg(long)]
+    pull_secret: Option<String>,
     /// The repository to push to.
     #[arg(long, default_value = "roadstead/probe")]
     name: String,
@@ -51,6 +58,10 @@ pub async fn run(args: ProbeArgs) -> anyhow::Result<()> {
                 roots.with_context(|| format!("could not use the CAs in the ConfigMap {config_map}"))?,
             );
         }
+    }
+    if let Some(secret) = &args.pull_secret {
+        builder =
+            builder.default_headers([(header::AUTHORIZATION, authorization(secret).await?)].into_iter().collect());
     }
     let client = builder.build().context("could not set up the client")?;
     let base = format!("{}/v2/{}", args.url.trim_end_matches('/'), args.name);
@@ -93,6 +104,23 @@ pub async fn run(args: ProbeArgs) -> anyhow::Result<()> {
     );
     println!("pulled the image again, by tag and by digest");
     Ok(())
+}
+
+/// The header that logs in with a pull secret.
+async fn authorization(secret: &str) -> anyhow::Result<header::HeaderValue> {
+    let (namespace, name) = secret.split_once('/').context("--pull-secret must have the form namespace/name")?;
+    let secrets = kube::Api::<Secret>::namespaced(kube::Client::try_default().await?, namespace);
+    let appears = await_condition(secrets, name, |secret: Option<&Secret>| secret.is_some());
+    let found = tokio::time::timeout(SECRET_TIMEOUT, appears).await.with_context(|| {
+        format!("there is no Secret {secret}; see why with kubectl -n {namespace} describe registryrobot {name}")
+    })?;
+    let found = found.with_context(|| format!("could not read the Secret {secret}"))?;
+
+    let login =
+        found.as_ref().and_then(pull_secret::login_in).with_context(|| format!("the Secret {secret} has no login"))?;
+    let mut value = header::HeaderValue::try_from(format!("Basic {login}"))?;
+    value.set_sensitive(true);
+    Ok(value)
 }
 
 async fn push_blob(client: &Client, base: &str, blob: Vec<u8>) -> anyhow::Result<String> {

@@ -49,9 +49,18 @@ pub fn docker_config(host: &str, user: &str, token: &str) -> String {
 
 /// The token in a pull secret.
 pub fn token_in(secret: &Secret) -> Option<String> {
+    field_in(secret, "password")
+}
+
+/// The name and the token in a pull secret, encoded for the Basic scheme of HTTP.
+pub fn login_in(secret: &Secret) -> Option<String> {
+    field_in(secret, "auth")
+}
+
+fn field_in(secret: &Secret, field: &str) -> Option<String> {
     let config: Value = serde_json::from_slice(&secret.data.as_ref()?.get(DOCKER_CONFIG_KEY)?.0).ok()?;
     let host = config.get("auths")?.as_object()?.values().next()?;
-    Some(host.get("password")?.as_str()?.to_owned())
+    Some(host.get(field)?.as_str()?.to_owned())
 }
 
 /// Whether a Secret belongs to this RegistryRobot. The UID does not count: a restore of the namespace gives the object another one.

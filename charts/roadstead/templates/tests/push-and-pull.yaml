@@ -1,5 +1,30 @@
 {{- if .Values.test.registry }}
 {{- $namespace := default .Release.Namespace .Values.test.namespace }}
+# The account of the test, which exists while the test runs.
+apiVersion: roadstead.dev/v1alpha1
+kind: RegistryRobot
+metadata:
+  # The name of the pod, since `helm test --logs` reads the log of a pod for each hook.
+  name: {{ include "roadstead.fullname" . }}-test
+  namespace: {{ $namespace }}
+  labels:
+    app.kubernetes.io/name: roadstead-test
+    app.kubernetes.io/instance: {{ .Release.Name }}
+    {{- with .Values.commonLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  registry: {{ .Values.test.registry | quote }}
+  grants:
+    - repositories: {{ .Values.test.repository | quote }}
+      role: push
+  pullSecret:
+    name: {{ include "roadstead.fullname" . }}-test
+---
 apiVersion: v1
 kind: Pod
 metadata:
@@ -19,7 +44,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
   restartPolicy: Never
-  # The CA certificate is in the namespace of the Registry, which the operator may read.
+  # The CA certificate and the pull secret are in the namespace of the Registry, which the operator may read.
   serviceAccountName: {{ include "roadstead.serviceAccount" . }}
   automountServiceAccountToken: true
   enableServiceLinks: false
@@ -39,6 +64,8 @@ spec:
         - https://{{ default (printf "%s.%s.svc" .Values.test.registry $namespace) .Values.test.hostname }}
         - --ca-config-map
         - {{ $namespace }}/{{ .Values.test.registry }}-ca
+        - --pull-secret
+        - {{ $namespace }}/{{ include "roadstead.fullname" . }}-test
         - --name
         - {{ .Values.test.repository }}
       securityContext:
