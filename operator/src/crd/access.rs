@@ -69,10 +69,29 @@ pub struct DocumentStatus {
     /// What belongs to this object in the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<Applied>,
+    /// The epoch of the index in which this object was last applied. A restore begins a new one, and Secrets are then applied again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<String>,
     /// The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was acted on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
     /// Of a release: the log position at which its tags moved, for `roadstead undo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<i64>,
+    /// Of a quota: how much its fullest share uses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<QuotaUsage>,
+}
+
+/// How much a share of a quota uses.
+#[derive(JsonSchema, Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
+pub struct QuotaUsage {
+    /// The repositories of the share.
+    pub share: String,
+    /// The bytes of its blobs and manifests.
+    pub bytes: i64,
+    /// Its number of tags.
+    pub tags: i64,
+    /// How much of the nearer limit that is.
+    pub percent: i64,
 }

@@ -63,6 +63,10 @@ impl DocumentKind for Quotas {
             },
         })
     }
+
+    fn columns() -> [Vec<Value>; 2] {
+        [vec![column("Percent", ".status.usage.percent")], Vec::new()]
+    }
 }
 
 impl DocumentKind for Issuers {
