@@ -38,10 +38,19 @@ pub fn files() -> Result<Vec<(String, String)>, serde_json::Error> {
             // kstatus takes an object without `observedGeneration` for finished, even before the operator has seen it.
             schema["status"]["default"] = json!({ "observedGeneration": -1 });
         }
+        select_by_registry(&mut value["spec"]["versions"][0]);
         let text = serde_saphyr::to_string(&value).map_err(serde::ser::Error::custom)?;
         files.push((format!("{}.yaml", crd.spec.names.plural), text));
     }
     Ok(files)
+}
+
+/// Lets `kubectl --field-selector spec.registry=NAME` select the objects of one Registry:
+/// <https://kubernetes.io/docs/tasks/extend-kubernetes/custom-resources/custom-resource-definitions/#crd-selectable-fields>.
+fn select_by_registry(version: &mut Value) {
+    if version.pointer("/schema/openAPIV3Schema/properties/spec/properties/registry").is_some() {
+        version["selectableFields"] = json!([{ "jsonPath": ".spec.registry" }]);
+    }
 }
 
 /// The schema of the field at a path, in which `*` stands for the items of a list or a map.
