@@ -144,6 +144,9 @@ pub struct RegistryRobotStatus {
     /// The account in the registry that belongs to this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<Applied>,
+    /// The epoch of the index in which this object was last applied. A restore begins a new one, and Secrets are then applied again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<String>,
     /// The token in the pull secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<RobotToken>,

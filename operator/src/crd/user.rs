@@ -99,6 +99,9 @@ pub struct RegistryUserStatus {
     /// The account in the registry that belongs to this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<Applied>,
+    /// The epoch of the index in which this object was last applied. A restore begins a new one, and Secrets are then applied again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<String>,
     /// Version of the Secret that the password was last set from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,

@@ -40,6 +40,11 @@ where
     namespace.map_or_else(|| Api::all(client.clone()), |namespace| Api::namespaced(client.clone(), namespace))
 }
 
+/// The arguments of [`api`] that cover a list of namespaces. An empty list means all.
+pub(crate) fn scopes(namespaces: &[String]) -> Vec<Option<String>> {
+    if namespaces.is_empty() { vec![None] } else { namespaces.iter().cloned().map(Some).collect() }
+}
+
 /// Deletes only the object with this uid: another one of the same name may have taken its place.
 pub(crate) fn with_uid(uid: &str) -> DeleteParams {
     let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
@@ -49,6 +54,24 @@ pub(crate) fn with_uid(uid: &str) -> DeleteParams {
 pub async fn secret(client: &Client, names: &Names, name: &str) -> Result<Option<Secret>, ReadError> {
     let secret = Api::<Secret>::namespaced(client.clone(), &names.namespace).get_opt(name).await;
     secret.map_err(|source| ReadError::Get { kind: "Secret", name: name.into(), source })
+}
+
+/// Lists all objects page by page, and keeps only what `summarize` takes from each.
+pub(crate) async fn list_summaries<K, T>(api: &Api<K>, summarize: impl Fn(K) -> Option<T>) -> kube::Result<Vec<T>>
+where
+    K: Clone + DeserializeOwned + std::fmt::Debug,
+{
+    let mut summaries = Vec::new();
+    let mut params = ListParams::default().limit(WATCH_PAGE_SIZE);
+    loop {
+        let page = api.list(&params).await?;
+        summaries.extend(page.items.into_iter().filter_map(&summarize));
+
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(summaries);
+        }
+    }
 }
 
 /// The objects of a kind that have the label of a registry.

@@ -37,6 +37,8 @@ pub struct AdminClient {
     pub hostname: String,
     /// The feature level in force.
     pub level: u32,
+    /// The epoch of the index, which a restore changes.
+    pub epoch: Option<u64>,
     /// Whether a change of the Registry is under way.
     pub is_changing: bool,
     /// A call got no reply, so the next caller must look for the leader again.
@@ -51,17 +53,29 @@ impl fmt::Debug for AdminClient {
 
 impl AdminClient {
     /// Connects to the leader.
-    pub fn to_leader(leader: &str, dialer: Arc<dyn Dialer>, hostname: &str, level: u32) -> Self {
-        let leader = Peer::with_answer_limit(leader, dialer, MAX_RESPONSE_BYTES);
+    pub fn to_leader(leader: &NodeStatus, dialer: Arc<dyn Dialer>, hostname: &str) -> Self {
+        let peer = Peer::with_answer_limit(&leader.name, dialer, MAX_RESPONSE_BYTES);
         let transport = move |call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
-            let leader = leader.clone();
-            Box::pin(async move { leader.call(API_RPC_PATH, &call, API_TIMEOUT).await })
+            let peer = peer.clone();
+            Box::pin(async move { peer.call(API_RPC_PATH, &call, API_TIMEOUT).await })
         };
-        Self::new(Arc::new(transport), hostname, level)
+        Self::new(Arc::new(transport), hostname, leader.level_in_force).with_epoch(leader.epoch)
     }
 
     pub fn new(transport: Arc<Transport>, hostname: &str, level: u32) -> Self {
-        Self { transport, hostname: hostname.to_owned(), level, is_changing: false, broken: Arc::default() }
+        Self {
+            transport,
+            hostname: hostname.to_owned(),
+            level,
+            epoch: None,
+            is_changing: false,
+            broken: Arc::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn with_epoch(self, epoch: Option<u64>) -> Self {
+        Self { epoch, ..self }
     }
 
     #[must_use]

@@ -20,6 +20,8 @@ pub const RESEND_ANNOTATION: &str = "roadstead.dev/resend";
 
 /// What is particular to the reconciler of a kind. See [`AccessResource`].
 pub trait ReconciledKind: DocumentKind {
+    fn forget_secrets(_status: &mut DocumentStatus) {}
+
     fn apply(
         reconciliation: &mut Reconciliation<'_, Document<Self>>,
         admin_client: &AdminClient,
@@ -43,6 +45,10 @@ impl<R: ReconciledKind> AccessResource for Document<R> {
 
     fn status(&self) -> Option<&DocumentStatus> {
         self.status.as_ref()
+    }
+
+    fn forget_secrets(status: &mut DocumentStatus) {
+        R::forget_secrets(status);
     }
 
     async fn apply(

@@ -101,7 +101,7 @@ pub async fn connect(
         );
         return Err(Unavailable::Unsupported(ReconcileError::new("NotSupported", message)));
     }
-    let admin_client = AdminClient::to_leader(&leader.name, dialer, hostname, leader.level_in_force);
+    let admin_client = AdminClient::to_leader(&leader, dialer, hostname);
     admin_clients.insert(&uid, &admin_client, Instant::now());
     Ok(admin_client.with_changing(is_changing))
 }

@@ -7,6 +7,7 @@ mod document;
 mod issuer;
 pub mod leader_lookup;
 mod managed_by;
+mod orphans;
 pub mod policy;
 pub mod pull_secret;
 mod quota;
@@ -90,6 +91,8 @@ pub trait AccessResource:
     fn recorded_checksum(_status: &Self::Status) -> Option<String> {
         None
     }
+    /// Makes the next `apply` send its secrets again. They cannot be read back, and a restored index may have older ones.
+    fn forget_secrets(_status: &mut Self::Status) {}
     /// Creates or updates the account or policy.
     fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
@@ -114,6 +117,7 @@ pub trait AccessStatus: Clone + Default + Debug + PartialEq + Serialize + Send +
     fn set_conditions(&mut self, generation: Option<i64>, conditions: Vec<Condition>);
     fn applied(&self) -> Option<&Applied>;
     fn set_applied(&mut self, applied: Option<Applied>);
+    fn epoch(&mut self) -> &mut Option<String>;
 }
 
 macro_rules! access_status {
@@ -134,6 +138,10 @@ macro_rules! access_status {
 
             fn set_applied(&mut self, applied: Option<Applied>) {
                 self.applied = applied;
+            }
+
+            fn epoch(&mut self) -> &mut Option<String> {
+                &mut self.epoch
             }
         }
     )*};
@@ -211,6 +219,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
         Box::pin(run_controller::<RegistryReplication>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<Document<Stored<Exception>>>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<Document<Stored<Gate>>>(&context, namespace.as_ref(), identity)),
+        Box::pin(orphans::run(&context.operator, &context.admin_clients, namespace.as_ref())),
     );
 }
 

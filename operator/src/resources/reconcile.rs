@@ -78,6 +78,13 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
         self.finalizer(true).await?;
         crate::crd::no_value::check(self.object).map_err(super::document::refused)?;
         self.managed_by = self.read_managed_by(&admin_client).await?;
+
+        let epoch = admin_client.epoch.map(|epoch| epoch.to_string());
+        let earlier = std::mem::replace(self.status.epoch(), epoch.clone());
+        if earlier.is_some() && earlier != epoch {
+            K::forget_secrets(&mut self.status);
+        }
+
         let result = K::apply(self, &admin_client).await;
         // Also after a later failure, such as that of a pull secret.
         let recorded = if self.is_confirmed { self.write_managed_by(&admin_client).await } else { Ok(()) };

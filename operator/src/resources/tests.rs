@@ -4,6 +4,7 @@
 
 mod applied_again;
 mod documents;
+mod left_behind;
 mod scanners;
 mod world;
 

@@ -35,6 +35,10 @@ impl AccessResource for RegistryUser {
         self.username()
     }
 
+    fn forget_secrets(status: &mut Self::Status) {
+        status.password = None;
+    }
+
     async fn apply(
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: &AdminClient,

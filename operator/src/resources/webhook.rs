@@ -10,6 +10,7 @@ use super::document::{Found, RESEND_ANNOTATION, ReconciledKind, read_spec, refus
 use super::reconcile::Reconciliation;
 use super::{ReconcileError, Reconciled};
 use crate::crd::RegistryWebhook;
+use crate::crd::access::DocumentStatus;
 use crate::registry::admin_client::AdminClient;
 
 /// Without it, the author of an object could send any Secret of the namespace to a receiver of their choice.
@@ -29,6 +30,13 @@ struct Written<'s> {
 }
 
 impl ReconciledKind for Webhooks {
+    fn forget_secrets(status: &mut DocumentStatus) {
+        // No version has this checksum. Without any, the webhook would not count as created by this object.
+        if let Some(sum) = status.applied.as_mut().and_then(|applied| applied.sum.as_mut()) {
+            "restored".clone_into(sum);
+        }
+    }
+
     async fn apply(
         reconciliation: &mut Reconciliation<'_, RegistryWebhook>,
         admin_client: &AdminClient,

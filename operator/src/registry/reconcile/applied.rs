@@ -14,7 +14,7 @@ use crate::kubernetes::names::Names;
 use crate::kubernetes::object::Object;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
-use crate::registry::admin_client::AdminClient;
+use crate::registry::build::ObservedState;
 use crate::registry::certificates::rotation;
 use crate::registry::controller::{EVENT_ACTION, Reconciler};
 use crate::registry::execute::{Executor, StepError};
@@ -149,9 +149,6 @@ impl Reconciler {
         registry: &Registry,
         desired: &Desired,
     ) -> Option<Result<ScannersApplied, ReconcileError>> {
-        let admin_client = desired.view.leader().zip(desired.dialer.clone()).map(|(leader, dialer)| {
-            AdminClient::to_leader(&leader.name, dialer, &registry.spec.hostname, leader.level_in_force)
-        });
         let scanners = Scanners {
             operator: &self.operator,
             config: &desired.constraints.settings,
@@ -160,7 +157,7 @@ impl Reconciler {
             observed: &desired.validated.observed,
             trust: desired.validated.certificates.clients_trust.as_deref(),
             earlier_trust: desired.validated.certificates.earlier_trust.as_deref(),
-            admin_client,
+            admin_client: desired.admin_client(registry),
         };
         let mut changes = Vec::new();
         let result = scanners.reconcile(&mut changes).await;

@@ -10,7 +10,10 @@ use super::constraints::Constraints;
 use super::validated::Validated;
 use crate::crd::Registry;
 use crate::kubernetes::object::Object;
-use crate::registry::build::{ObservedState, PlanDecisions, build, index_stateful_set, template_hash};
+use crate::registry::admin_client::AdminClient;
+use crate::registry::build::{
+    CredentialChecksums, ObservedState, PlanDecisions, build, index_stateful_set, template_hash,
+};
 use crate::registry::plan::{self, IndexState, Plan, inputs};
 use crate::registry::secret_refs;
 
@@ -60,5 +63,10 @@ impl Desired {
         objects.extend(build(registry, settings, &decisions));
         let plan = if registry.spec.is_single() { plan::plan_single(&view) } else { plan::plan(&view) };
         Self { validated, constraints, dialer: index.dialer, objects, view, plan }
+    }
+
+    /// A client of the leader, if there is one.
+    pub fn admin_client(&self, registry: &Registry) -> Option<AdminClient> {
+        Some(AdminClient::to_leader(self.view.leader()?, self.dialer.clone()?, &registry.spec.hostname))
     }
 }

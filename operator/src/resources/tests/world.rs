@@ -223,6 +223,10 @@ impl State {
             return (201, body.clone());
         }
         let path = path.split("/namespaces").nth(1).unwrap_or_default().trim_start_matches('/').to_owned();
+        if *method == Method::GET && path.split_once('/').is_some_and(|(_, plural)| !plural.contains('/')) {
+            let items = self.objects.iter().filter(|(known, _)| known.starts_with(&format!("{path}/")));
+            return (200, json!({ "metadata": {}, "items": items.map(|(_, object)| object).collect::<Vec<_>>() }));
+        }
         let path = if path.contains('/') { path } else { format!("namespaces/{path}") };
         let (path, is_status) =
             path.strip_suffix("/status").map_or((path.clone(), false), |path| (path.to_owned(), true));
@@ -299,10 +303,10 @@ impl State {
                 self.registry.insert(format!("{path}/{id}"), token.clone());
                 (201, token)
             }
-            ("GET", ["quotas"]) => {
-                let quotas =
-                    self.registry.iter().filter(|(path, _)| path.starts_with("quotas/")).map(|(_, quota)| quota);
-                (200, json!({ "quotas": quotas.collect::<Vec<_>>() }))
+            ("GET", ["managed-by", _]) => {
+                let prefix = format!("{path}/");
+                let managed = self.registry.iter().filter_map(|(path, by)| Some((path.strip_prefix(&prefix)?, by)));
+                (200, json!({ "managed": managed.collect::<BTreeMap<_, _>>() }))
             }
             ("POST", ["releases"]) => (200, json!({ "positions": [81, 80], "tags": 1, "manifests": 1, "skipped": 0 })),
             ("GET", _) => found.map_or((404, error("there is none")), |found| (200, found)),

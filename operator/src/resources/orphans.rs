@@ -1,0 +1,255 @@
+//! Deletes orphans: accounts, policies and other definitions whose objects were deleted while their Registry did not exist. The volumes and
+//! backups of a Registry outlive it, so they would come back with it. While it exists, finalizers prevent that.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use kube::api::{ApiResource, DynamicObject};
+use kube::core::PartialObjectMeta;
+use kube::runtime::controller::{Action, Controller};
+use kube::runtime::events::EventType;
+use kube::runtime::{Config, watcher};
+use kube::{Api, ResourceExt};
+use roadstead_api::accounts::DeleteAccount;
+use roadstead_api::exceptions::Exception;
+use roadstead_api::gates::Gate;
+use roadstead_api::issuers::Issuers;
+use roadstead_api::managed_by::{ListManagedBy, ManagedKind};
+use roadstead_api::policies::Policies;
+use roadstead_api::quotas::Quotas;
+use roadstead_api::replications::Replications;
+use roadstead_api::retention::Retentions;
+use roadstead_api::stored::Stored;
+use roadstead_api::webhooks::Webhooks;
+use roadstead_protocol::access::messages::AccountKind;
+use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
+
+use super::document::ReconciledKind;
+use super::leader_lookup::{self, AdminClientCache, Unavailable};
+use super::{AccessResource, EVENT_ACTION, ReconcileError};
+use crate::crd::document::Document;
+use crate::crd::{Registry, RegistryRobot, RegistryUser};
+use crate::kubernetes::error_text::error_text;
+use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api, list_summaries};
+use crate::registry::admin_client::AdminClient;
+use crate::runtime::clock::now;
+use crate::runtime::operator::{ControllerError, Operator};
+use crate::runtime::per_object::PerObject;
+use crate::runtime::problem::Problem;
+use crate::runtime::shutdown;
+use crate::runtime::watch_errors::WatchErrors;
+
+/// How long a Registry is ready before its orphans are deleted. Some tools apply the other objects only then.
+const APPLY_GRACE: Duration = Duration::from_secs(30);
+/// The time between two searches, which also find objects whose finalizer was removed by hand.
+const SEARCH_INTERVAL: Duration = Duration::from_mins(10);
+const SEARCH_TIMEOUT: Duration = Duration::from_mins(2);
+
+type Deletion<'a> = BoxFuture<'a, Result<(), ReconcileError>>;
+
+/// A kind of object that manages something in a registry. A release is none: its record only keeps it from being made twice.
+struct ManagingKind {
+    resource: ApiResource,
+    /// Its plural in the API of the registry.
+    plural: &'static str,
+    delete: for<'a> fn(&'a AdminClient, String) -> Deletion<'a>,
+}
+
+impl ManagingKind {
+    /// Access ends first, so that it never outlasts the rules that restrict it.
+    fn all() -> [Self; 10] {
+        [
+            Self::of::<RegistryRobot>(|client, name| delete_account(client, AccountKind::Robot, name)),
+            Self::of::<RegistryUser>(|client, name| delete_account(client, AccountKind::User, name)),
+            Self::of_document::<Issuers>(),
+            Self::of_document::<Webhooks>(),
+            Self::of_document::<Replications>(),
+            Self::of_document::<Retentions>(),
+            Self::of_document::<Stored<Exception>>(),
+            Self::of_document::<Policies>(),
+            Self::of_document::<Quotas>(),
+            Self::of_document::<Stored<Gate>>(),
+        ]
+    }
+
+    fn of<K: AccessResource>(delete: for<'a> fn(&'a AdminClient, String) -> Deletion<'a>) -> Self {
+        Self { resource: ApiResource::erase::<K>(&()), plural: K::KIND, delete }
+    }
+
+    fn of_document<R: ReconciledKind>() -> Self {
+        Self::of::<Document<R>>(|client, name| Box::pin(async move { client.call(R::delete(&name)).await.map(drop) }))
+    }
+}
+
+fn delete_account(admin_client: &AdminClient, kind: AccountKind, name: String) -> Deletion<'_> {
+    Box::pin(async move { admin_client.call(DeleteAccount { kind, name }).await.map(drop) })
+}
+
+/// Something in a registry that an object manages.
+struct Managed<'k> {
+    kind: &'k ManagingKind,
+    name: String,
+    /// Its object, such as `RegistryUser/alice`.
+    object: String,
+    has_object: bool,
+}
+
+/// Deletes the orphans of a registry. One that cannot be deleted does not keep the others.
+pub(super) async fn delete_orphans(
+    operator: &Operator,
+    registry: &Registry,
+    admin_client: &AdminClient,
+) -> Result<(), ReconcileError> {
+    let kinds = ManagingKind::all();
+    let mut managed = Vec::new();
+    for kind in &kinds {
+        managed.extend(list_managed(operator, registry, admin_client, kind).await?);
+    }
+    if is_still_set_up(registry, &managed) {
+        return Ok(());
+    }
+
+    let mut result = Ok(());
+    for Managed { kind, name, object, .. } in managed.into_iter().filter(|managed| !managed.has_object) {
+        match (kind.delete)(admin_client, name.clone()).await {
+            Ok(()) => {
+                let note = format!("{}/{name} in the registry, since {object} no longer exists", kind.plural);
+                operator.publish_event(registry, EVENT_ACTION, EventType::Normal, "Deleted", &note).await;
+            }
+            Err(error) => {
+                let message = format!(
+                    "could not delete {}/{name}, although {object} no longer exists: {}",
+                    kind.plural, error.message
+                );
+                result = Err(ReconcileError::new("OrphanStays", message));
+            }
+        }
+    }
+    result
+}
+
+/// Whether a restored Registry cannot be expected to have its objects: it is a copy, or none of them was applied in this namespace yet.
+/// That ends when `spec.bootstrap` is removed. Pure.
+fn is_still_set_up(registry: &Registry, managed: &[Managed<'_>]) -> bool {
+    let Some(bootstrap) = &registry.spec.bootstrap else { return false };
+    !bootstrap.take_over || !managed.iter().any(|managed| managed.has_object)
+}
+
+async fn list_managed<'k>(
+    operator: &Operator,
+    registry: &Registry,
+    admin_client: &AdminClient,
+    kind: &'k ManagingKind,
+) -> Result<Vec<Managed<'k>>, ReconcileError> {
+    // The records are read first, so an object that is created meanwhile does not look deleted.
+    let records = admin_client.call(ListManagedBy { kind: ManagedKind(kind.plural) }).await?;
+    let Some(records) = records.map(|records| records.managed).filter(|records| !records.is_empty()) else {
+        return Ok(Vec::new());
+    };
+
+    let namespace = registry.namespace().unwrap_or_default();
+    let api = Api::<DynamicObject>::namespaced_with(operator.client.clone(), &namespace, &kind.resource);
+    let title = |object: DynamicObject| {
+        let is_of_registry = object.data["spec"]["registry"] == registry.name_any();
+        is_of_registry.then(|| format!("{}/{}", kind.resource.kind, object.name_any()))
+    };
+    let objects = list_summaries(&api, title).await;
+    let objects =
+        objects.map_err(|error| ReconcileError::api(&format!("list the {}", kind.resource.plural), &error))?;
+
+    let managed = records.into_iter().map(|(name, by)| Managed {
+        kind,
+        name,
+        has_object: objects.contains(&by.object),
+        object: by.object,
+    });
+    Ok(managed.collect())
+}
+
+/// When the orphans of a Registry are searched for.
+#[derive(Clone, Copy, Debug, Default)]
+struct Schedule {
+    generation: Option<i64>,
+    /// `None` until the Registry is ready.
+    due: Option<Instant>,
+}
+
+struct Context {
+    operator: Operator,
+    admin_clients: AdminClientCache,
+    schedules: PerObject<Schedule>,
+}
+
+type Watched = PartialObjectMeta<Registry>;
+
+/// Runs until the process is asked to stop.
+pub(super) async fn run(operator: &Operator, admin_clients: &AdminClientCache, namespace: Option<&String>) {
+    let errors = WatchErrors::new("registries", &operator.metrics);
+    let context =
+        Context { operator: operator.clone(), admin_clients: admin_clients.clone(), schedules: PerObject::default() };
+    let retry = |watched: Arc<Watched>, error: &ControllerError, _| {
+        let error = error_text(error);
+        tracing::warn!(
+            registry = watched.name_any(),
+            namespace = watched.namespace(),
+            error,
+            "could not search for orphans"
+        );
+        Action::requeue(APPLY_GRACE)
+    };
+
+    Controller::new(api::<Watched>(&operator.client, namespace), watcher::Config::default().page_size(WATCH_PAGE_SIZE))
+        .with_config(Config::default().concurrency(4))
+        .graceful_shutdown_on(shutdown::requested())
+        .run(reconcile, retry, Arc::new(context))
+        .for_each(|result| {
+            errors.report(result.err());
+            std::future::ready(())
+        })
+        .await;
+}
+
+async fn reconcile(watched: Arc<Watched>, context: Arc<Context>) -> Result<Action, ControllerError> {
+    let uid = watched.uid().unwrap_or_default();
+    let generation = watched.metadata.generation;
+    let schedule = context.schedules.with(&uid, now(), |schedule| *schedule);
+    let due = schedule.due.filter(|_| schedule.generation == generation);
+    if let Some(due) = due.filter(|due| now() < *due) {
+        return Ok(Action::requeue(due - now()));
+    }
+
+    // The watch reports the status with which a Registry becomes ready.
+    let registry = context.operator.read(&watched).await?;
+    let Some(registry) = registry.filter(|registry| registry.is_condition_true("Ready")) else {
+        return Ok(Action::await_change());
+    };
+
+    let wait = match due {
+        Some(_) => tokio::time::timeout(SEARCH_TIMEOUT, search(&context, &registry)).await.unwrap_or(APPLY_GRACE),
+        None => APPLY_GRACE,
+    };
+    context.schedules.with(&uid, now(), |schedule| *schedule = Schedule { generation, due: Some(now() + wait) });
+    Ok(Action::requeue(wait))
+}
+
+/// Deletes the orphans, and returns the time until the next search.
+async fn search(context: &Context, registry: &Registry) -> Duration {
+    let Context { operator, admin_clients, .. } = context;
+    let namespace = registry.namespace().unwrap_or_default();
+    let admin_client = match leader_lookup::connect(operator, admin_clients, &namespace, &registry.name_any()).await {
+        Ok(admin_client) => admin_client,
+        Err(Unavailable::Temporary(_)) => return APPLY_GRACE,
+        Err(Unavailable::Gone(_) | Unavailable::Unsupported(_)) => return SEARCH_INTERVAL,
+    };
+    if admin_client.level < RELEASE_0_3_LEVEL {
+        return SEARCH_INTERVAL;
+    }
+
+    let Err(error) = delete_orphans(operator, registry, &admin_client).await else { return SEARCH_INTERVAL };
+    if error.reason != "RegistryNotReady" {
+        operator.warn_once(registry, EVENT_ACTION, &[Problem::of_error(error.reason, &error.message)]).await;
+    }
+    APPLY_GRACE
+}
