@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::kubernetes::requests::scopes;
 use crate::registry::controller::{self, Reconciler};
 use crate::runtime::shutdown;
 use crate::{backups, resources as access};
@@ -12,11 +13,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until SIGTERM. An empty list of namespaces means all.
 pub async fn run(registries: Reconciler, namespaces: &[String]) {
-    let watched = if namespaces.is_empty() {
-        vec![None]
-    } else {
-        namespaces.iter().map(|namespace| Some(namespace.clone())).collect()
-    };
+    let watched = scopes(namespaces);
     registries.rollouts.expect_watches(watched.len());
     let controllers = watched.into_iter().map(|namespace| async {
         tokio::join!(

@@ -240,9 +240,11 @@ async fn run_operator(args: RunArgs) -> anyhow::Result<()> {
     let operator = Operator::new(client.clone(), metrics, reporter);
     let installed_apis = operator.installed_apis.clone();
     installed_apis.refresh(&client).await;
+    let watch: Vec<String> = args.watch.into_iter().filter(|namespace| !namespace.is_empty()).collect();
     let operator_config = OperatorConfig {
         image: args.image,
         namespace: args.namespace,
+        watched: watch.clone(),
         nodes: nodes.clone(),
         hostnames: args.nodes_hostnames,
         mirrors: args.nodes_mirrors,
@@ -250,7 +252,6 @@ async fn run_operator(args: RunArgs) -> anyhow::Result<()> {
         is_ipv6: args.address.contains(':'),
         is_openshift: args.openshift,
     };
-    let watch: Vec<String> = args.watch.into_iter().filter(|namespace| !namespace.is_empty()).collect();
     let uses_cluster = args.uses_cluster.filter(|cluster| !cluster.is_empty());
     let reporting_operator = operator.clone();
     let reporting = async {

@@ -305,6 +305,25 @@ impl RegistrySpec {
 }
 
 impl Registry {
+    /// Whether no operator has reported on it yet.
+    pub fn is_new(&self) -> bool {
+        self.status.as_ref().is_none_or(|status| status.conditions.is_empty())
+    }
+
+    /// What tells the restore of this Registry from that of an earlier one on the same volume. It is chosen when the Registry is new, since
+    /// another one would repeat the restore.
+    pub fn restore_id(&self) -> Option<String> {
+        if self.spec.bootstrap.is_none() || !self.spec.is_single() {
+            return None;
+        }
+        if self.is_new() { self.metadata.uid.clone() } else { self.status.as_ref()?.restore_id.clone() }
+    }
+
+    /// The namespace and the name, as `namespace/name`.
+    pub fn title(&self) -> String {
+        format!("{}/{}", self.namespace().unwrap_or_default(), self.name_any())
+    }
+
     /// The condition of this type, if the status has one.
     pub fn condition(&self, kind: &str) -> Option<&Condition> {
         self.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)

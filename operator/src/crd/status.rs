@@ -36,6 +36,18 @@ pub struct RegistryStatus {
     /// `shared://claimName`, or `claim`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
+    /// Whether no Pod has served clients from the storage yet. Until then, you can correct the name of its bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_unused: Option<bool>,
+    /// Permissions of clients without an account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymous: Option<Anonymous>,
+    /// The host names that this Registry holds. No other Registry is exposed under them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hostnames: Vec<String>,
+    /// On `storage.claim`, the ID under which the restore of `spec.bootstrap` is recorded on the volume, so that it happens once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_id: Option<String>,
     /// URLs of the registry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["purpose".into()]))]

@@ -192,6 +192,11 @@ pub fn upstreams_of<'s>(sets: &'s [DaemonSet], names: &Names) -> Vec<&'s str> {
     own.flat_map(|set| agent_settings(set).hosts.into_iter().skip(1)).collect()
 }
 
+/// Whether the nodes are already configured for a Registry.
+pub fn has_agents(sets: &[DaemonSet], names: &Names) -> bool {
+    sets.iter().any(|set| set.name_any() == daemon_set_name(names))
+}
+
 /// Finds another Registry that the nodes are configured for under a host name. The first Registry keeps the name until
 /// it gives it up, so that no Registry can take over the images of another.
 pub fn other_registry_with_host(sets: &[DaemonSet], names: &Names, host: &str) -> Option<String> {

@@ -16,7 +16,6 @@ use kube::runtime::{Config, watcher};
 
 use super::build::OperatorConfig;
 use super::history::History;
-use super::hostnames::HostnameRegistry;
 use super::rollout_queue::RolloutQueue;
 use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
@@ -51,13 +50,12 @@ pub struct Reconciler {
     pub rollouts: Arc<RolloutQueue>,
     pub(super) settings: OperatorConfig,
     pub(super) history: History,
-    pub(super) hostnames: HostnameRegistry,
 }
 
 impl Reconciler {
     pub fn new(operator: Operator, settings: OperatorConfig) -> Self {
         let rollouts = Arc::new(RolloutQueue::new(now()));
-        Self { operator, rollouts, settings, history: History::default(), hostnames: HostnameRegistry::default() }
+        Self { operator, rollouts, settings, history: History::default() }
     }
 }
 

@@ -1,62 +1,109 @@
-//! Finds Registries with the same host name: the oldest one keeps it. Pure except for the lock.
+//! Decides which Registry gets a host name that several want. Pure.
+//!
+//! A Registry holds the names in its status until it gives them up, so a newcomer can never take one away.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 
-/// A Registry that was not reconciled for this long no longer exists.
-const HOSTNAME_TTL: Duration = Duration::from_mins(5);
+use crate::crd::Registry;
 
-/// The host names of all Registries of this operator, by UID. Clones share them.
-#[derive(Clone, Debug, Default)]
-pub struct HostnameRegistry(Arc<Mutex<BTreeMap<String, RegisteredHost>>>);
-
+/// What a Registry wants, and what it holds.
 #[derive(Clone, Debug)]
-struct RegisteredHost {
-    host: String,
+pub struct Claimant {
     /// `namespace/name`.
     title: String,
-    /// When it was created, in seconds since the Unix epoch.
-    created: i64,
-    at: Instant,
+    wanted: Vec<String>,
+    held: Vec<String>,
+    has_proxy: bool,
+    created: Option<Timestamp>,
 }
 
-impl HostnameRegistry {
-    /// Records the host name of a Registry. Returns the UID and the name of an older Registry that had the same host
-    /// name when it was last reconciled.
-    pub fn register(&self, uid: &str, title: &str, host: &str, created: i64, now: Instant) -> Option<(String, String)> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, seen| now.saturating_duration_since(seen.at) < HOSTNAME_TTL);
-        all.insert(uid.to_owned(), RegisteredHost { host: host.into(), title: title.into(), created, at: now });
-        let others = all.iter().filter(|(other, seen)| other.as_str() != uid && seen.host == host);
-        let first = others.min_by_key(|(other, seen)| (seen.created, *other))?;
-        ((first.1.created, first.0.as_str()) < (created, uid)).then(|| (first.0.clone(), first.1.title.clone()))
+/// A host name of a Registry that another one has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TakenHost {
+    pub host: String,
+    /// The other Registry, as `namespace/name`.
+    pub holder: String,
+}
+
+impl Claimant {
+    pub fn of(registry: &Registry) -> Self {
+        Self {
+            title: registry.title(),
+            wanted: registry.spec.exposed_hosts(),
+            held: registry.status.as_ref().map(|status| status.hostnames.clone()).unwrap_or_default(),
+            has_proxy: registry.spec.exposure.has_proxy(),
+            created: registry.creation_timestamp().map(|time| time.0),
+        }
     }
 
-    pub fn forget(&self, uid: &str) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
+    /// Whether it holds every name that it wants, so that the other Registries do not matter.
+    pub fn holds_all(&self) -> bool {
+        self.wanted.iter().all(|host| self.held.contains(host))
+    }
+
+    /// The names that it wants, and that others hold or come first for.
+    pub fn taken_by(&self, all: &[Self]) -> Vec<TakenHost> {
+        let taken = |host: &String| {
+            let others = all.iter().filter(|other| other.title != self.title);
+            let rivals = others.filter(|other| other.wanted.contains(host) || other.held.contains(host));
+            let first = rivals.min_by_key(|rival| rival.rank(host))?;
+            (first.rank(host) < self.rank(host)).then(|| TakenHost { host: host.clone(), holder: first.title.clone() })
+        };
+        self.wanted.iter().filter(|host| !self.held.contains(host)).filter_map(taken).collect()
+    }
+
+    /// The lowest comes first: the holder, then one whose clients may already come through a proxy, then the oldest.
+    fn rank(&self, host: &String) -> (bool, bool, Option<Timestamp>, &str) {
+        (!self.held.contains(host), !self.has_proxy, self.created, &self.title)
     }
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
 
+    fn claimant(title: &str, created: i64, wanted: &[&str], held: &[&str]) -> Claimant {
+        let owned = |hosts: &[&str]| hosts.iter().map(ToString::to_string).collect();
+        let created = Timestamp::from_second(created).ok();
+        Claimant { title: title.into(), wanted: owned(wanted), held: owned(held), has_proxy: true, created }
+    }
+
+    /// The names that each Registry does not get.
+    fn taken(all: &[Claimant]) -> Vec<String> {
+        let hosts =
+            |one: &Claimant| one.taken_by(all).into_iter().map(|taken| taken.host).collect::<Vec<_>>().join(" ");
+        all.iter().map(hosts).collect()
+    }
+
     #[test]
-    fn the_newer_registry_with_a_host_name_finds_the_older_one() {
-        let (hosts, now) = (HostnameRegistry::default(), Instant::now());
-        let register = |uid: &str, title: &str, host: &str, created: i64, now: Instant| {
-            hosts.register(uid, title, host, created, now).map(|(_, title)| title)
-        };
-        assert_eq!(register("b", "ns/young", "r.example.com", 20, now), None, "the other one was not reconciled yet");
-        assert_eq!(register("a", "ns/old", "r.example.com", 10, now), None);
-        let register_young = |host: &str, now| register("b", "ns/young", host, 20, now);
-        assert_eq!(register_young("r.example.com", now).as_deref(), Some("ns/old"));
-        assert_eq!(register_young("s.example.com", now), None);
-        hosts.forget("a");
-        assert_eq!(register_young("r.example.com", now), None, "the other was deleted");
-        assert_eq!(register("c", "ns/twin", "r.example.com", 20, now).as_deref(), Some("ns/young"));
-        assert_eq!(register_young("r.example.com", now), None, "the UID decides between two of the same age");
-        assert_eq!(register("c", "ns/twin", "r.example.com", 20, now + HOSTNAME_TTL * 2), None);
+    fn the_holder_keeps_a_name_even_against_an_older_registry() {
+        let all = [claimant("a/old", 1, &["x"], &["y"]), claimant("b/young", 2, &["x"], &["x"])];
+        assert_eq!(taken(&all), ["x", ""]);
+        assert_eq!(all[0].taken_by(&all)[0].holder, "b/young");
+        assert!(all[1].holds_all() && !all[0].holds_all());
+    }
+
+    #[test]
+    fn of_two_that_ask_at_once_exactly_one_gets_a_name() {
+        assert_eq!(taken(&[claimant("a/r", 2, &["x"], &[]), claimant("b/r", 1, &["x"], &[])]), ["x", ""]);
+        assert_eq!(taken(&[claimant("a/r", 1, &["x"], &[]), claimant("b/r", 1, &["x"], &[])]), ["", "x"]);
+
+        let internal = Claimant { has_proxy: false, ..claimant("a/r", 1, &["x"], &[]) };
+        assert_eq!(taken(&[internal, claimant("b/r", 2, &["x"], &[])]), ["x", ""]);
+    }
+
+    #[test]
+    fn the_names_of_mirror_groups_count_too() {
+        let all =
+            [claimant("a/r", 1, &["x", "group"], &["x", "group"]), claimant("b/r", 2, &["y", "group", "x"], &["y"])];
+        assert_eq!(taken(&all), ["", "group x"]);
+    }
+
+    #[test]
+    fn a_name_is_free_only_once_its_holder_has_given_it_up() {
+        assert_eq!(taken(&[claimant("a/r", 1, &["y"], &["x"]), claimant("b/r", 2, &["x"], &[])]), ["", "x"]);
+        assert_eq!(taken(&[claimant("a/r", 1, &["y"], &["y"]), claimant("b/r", 2, &["x"], &[])]), ["", ""]);
     }
 }

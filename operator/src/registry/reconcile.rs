@@ -57,9 +57,7 @@ impl Reconciler {
         let names = Names { name: watched.name_any(), namespace: watched.namespace().unwrap_or_default() };
         let Some(registry) = self.operator.read(watched).await? else {
             self.operator.metrics.forget(&names.namespace, &names.name);
-            let uid = watched.uid().unwrap_or_default();
-            self.hostnames.forget(&uid);
-            self.rollouts.finish(&uid);
+            self.rollouts.finish(&watched.uid().unwrap_or_default());
             if let Some(namespace) = &self.settings.nodes {
                 objects::remove(&self.operator.client, namespace, &names).await.map_err(ControllerError::Nodes)?;
             }

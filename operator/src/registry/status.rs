@@ -23,6 +23,7 @@ use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
 use crate::registry::certificates::in_use::CertificateState;
+use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;
 use crate::registry::plan::{IndexState, NodeReply, Plan};
 use crate::registry::scanning::ScannersApplied;
@@ -66,10 +67,16 @@ pub struct Findings<'a> {
     pub is_changed: bool,
     /// What the update to the image of this release waits for.
     pub waits_for_turn: Option<String>,
-    /// An older Registry with the same host name.
-    pub same_host: Option<String>,
+    pub taken_hosts: Vec<TakenHost>,
     /// `None` means that there are no scanners, or that they were not reconciled.
     pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
+}
+
+impl Findings<'_> {
+    /// Whether the objects of the registry were built from its current spec.
+    fn is_applied(&self, registry: &Registry) -> bool {
+        !registry.spec.paused && self.validation_errors.is_empty() && self.certificates.is_ok() && self.failed.is_none()
+    }
 }
 
 /// Builds the status of a Registry. The facts about its bootstrap stay as they were read: see
@@ -102,6 +109,10 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
         version: found.view.map_or_else(|| in_use(pods.iter().copied().filter_map(image_tag)), version),
         index,
         storage: Some(registry.spec.storage.location()),
+        storage_unused: storage::is_unused(registry, observed, found).then_some(true),
+        anonymous: Some(ObservedState::of(registry, observed).anonymous(registry)),
+        hostnames: exposure::held_hosts(registry, found),
+        restore_id: registry.restore_id(),
         endpoints: endpoints(registry, observed, &names, found.has_trust),
         nodes: registry.spec.configures_nodes().then(|| nodes(observed, before.nodes.as_ref(), now)),
     }

@@ -57,6 +57,8 @@ pub struct Operator {
 pub enum ControllerError {
     #[error(transparent)]
     Observe(#[from] ReadError),
+    #[error("could not list the Registries, to check that the host name is free")]
+    Hostnames(#[source] kube::Error),
     #[error("could not write the status")]
     Status(#[source] kube::Error),
     #[error("could not read or delete objects in the namespace for nodes")]

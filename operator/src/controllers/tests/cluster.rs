@@ -109,6 +109,7 @@ impl Cluster {
         let settings = OperatorConfig {
             image: "roadstead:1".into(),
             namespace: "system".into(),
+            watched: Vec::new(),
             nodes: None,
             hostnames: Vec::new(),
             mirrors: Vec::new(),

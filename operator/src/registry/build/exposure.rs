@@ -9,15 +9,19 @@ use super::{BuildContext, PlanDecisions, ingress, route};
 pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Vec<Value> {
     let spec = &context.registry.spec;
     let name = context.names.registry();
+    // A proxy that gets one host name from two registries sends the clients of one to the other.
+    let mut hosts = spec.exposed_hosts();
+    hosts.retain(|host| !decisions.taken_hosts.contains(host));
+
     let mut objects = Vec::new();
-    objects.extend(ingress::build(context));
+    objects.extend(ingress::build(context, &hosts));
     objects.extend(ingress::traefik_transport(context, decisions.clients_trust.is_some()));
-    objects.extend(route::build(context, decisions.clients_trust.as_deref()));
-    if let Some(gateway) = &spec.exposure.gateway {
+    objects.extend(route::build(context, &hosts, decisions.clients_trust.as_deref()));
+    if let Some(gateway) = spec.exposure.gateway.as_ref().filter(|_| !hosts.is_empty()) {
         let Backend { service, port, .. } = Backend::of(context);
         let mut body = json!({
             "spec": {
-                "hostnames": spec.exposed_hosts(),
+                "hostnames": hosts,
                 "parentRefs": gateway.parent_refs,
                 "rules": [{ "backendRefs": [{ "name": service, "port": port }] }],
             }

@@ -17,9 +17,8 @@ pub(super) const OPENSHIFT_TIMEOUT: &str = "haproxy.router.openshift.io/timeout"
 const OPENSHIFT_TERMINATION: &str = "route.openshift.io/termination";
 const TRAEFIK_TRANSPORT: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
 
-pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
-    let spec = &context.registry.spec;
-    let ingress = spec.exposure.ingress.as_ref()?;
+pub(super) fn build(context: &BuildContext<'_>, hosts: &[String]) -> Option<Value> {
+    let ingress = context.registry.spec.exposure.ingress.as_ref().filter(|_| !hosts.is_empty())?;
     let annotations = annotations(context, ingress);
     let Backend { service, port_name, .. } = Backend::of(context);
     let backend = json!({ "service": { "name": service, "port": { "name": port_name } } });
@@ -29,7 +28,6 @@ pub(super) fn build(context: &BuildContext<'_>) -> Option<Value> {
     } else {
         json!({ "path": "/", "pathType": "Prefix", "backend": backend })
     };
-    let hosts = spec.exposed_hosts();
     let rules: Vec<_> = hosts.iter().map(|host| json!({ "host": host, "http": { "paths": [path] } })).collect();
     let mut body = json!({
         "spec": {

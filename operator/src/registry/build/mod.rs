@@ -48,6 +48,8 @@ pub struct OperatorConfig {
     pub image: String,
     /// The namespace of the operator.
     pub namespace: String,
+    /// The namespaces whose Registries it reconciles. Empty means all.
+    pub watched: Vec<String>,
     /// The namespace for the agents that configure Kubernetes nodes. `None` means that nodes are not configured.
     pub nodes: Option<String>,
     /// Host names that Registries may configure on Kubernetes nodes. `.example.com` allows all subdomains; with a
@@ -129,6 +131,8 @@ pub struct PlanDecisions {
     /// Whether the index is restored from the storage. If there are volumes with a cluster, their data is used instead,
     /// even if the Registry still has a `bootstrap`.
     pub restores: bool,
+    /// The host names that other Registries hold.
+    pub taken_hosts: Vec<String>,
 }
 
 /// Checksums of the Secrets that pods read at startup, so that a changed Secret causes a rollout. `None` means that

@@ -7,7 +7,7 @@ use super::ingress::{OPENSHIFT_TIMEOUT, RESPONSE_TIMEOUT_SECONDS};
 use crate::crd::exposure::Termination;
 
 /// `trust` has the CA certificates of the pods.
-pub(super) fn build(context: &BuildContext<'_>, trust: Option<&str>) -> Vec<Value> {
+pub(super) fn build(context: &BuildContext<'_>, hosts: &[String], trust: Option<&str>) -> Vec<Value> {
     let (spec, service) = (&context.registry.spec, context.names.registry());
     let Some(route) = &spec.exposure.route else { return Vec::new() };
     let mut tls = match route.termination {
@@ -26,5 +26,5 @@ pub(super) fn build(context: &BuildContext<'_>, trust: Option<&str>) -> Vec<Valu
         object["metadata"]["annotations"] = json!(annotations);
         object
     };
-    spec.exposed_hosts().into_iter().enumerate().map(build_one).collect()
+    spec.exposed_hosts().into_iter().enumerate().filter(|(_, host)| hosts.contains(host)).map(build_one).collect()
 }

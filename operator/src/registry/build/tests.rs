@@ -117,6 +117,7 @@ fn operator_config() -> OperatorConfig {
         certs_directories: vec!["/etc/containerd/certs.d".into()],
         image: "images.example.com/roadstead:1".into(),
         namespace: "roadstead-system".into(),
+        watched: Vec::new(),
         nodes: None,
         is_ipv6: false,
         is_openshift: false,
@@ -132,6 +133,7 @@ fn decisions(registry: &Registry) -> PlanDecisions {
         observed: ObservedState::default(),
         is_bootstrapped: true,
         restores: false,
+        taken_hosts: Vec::new(),
     }
 }
 

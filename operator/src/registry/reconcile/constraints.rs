@@ -1,15 +1,18 @@
 //! Determines what other Registries prevent: they share host names, Kubernetes nodes and the rollout of a release.
 
 use k8s_openapi::api::core::v1::Pod;
+use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
 
 use super::validated::Validated;
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
 use crate::kubernetes::pod_state::is_ready;
+use crate::kubernetes::requests::{api, list_summaries, scopes};
 use crate::nodes::{NodeMirror, objects};
 use crate::registry::build::OperatorConfig;
 use crate::registry::controller::{Reconciler, Watched};
+use crate::registry::hostnames::{Claimant, TakenHost};
 use crate::registry::observe::Observed;
 use crate::registry::plan::inputs;
 use crate::registry::rollout_queue::Candidate;
@@ -23,8 +26,7 @@ pub(super) struct Constraints {
     pub waits_for_turn: Option<String>,
     /// What the operator may configure on the Kubernetes nodes for this registry, or why it may configure nothing.
     pub nodes: Result<AllowedMirrors, String>,
-    /// An older Registry with the same host name.
-    pub same_host: Option<String>,
+    pub taken_hosts: Vec<TakenHost>,
     /// What to install for fields of the spec that need other custom resources.
     pub missing_kinds: Vec<String>,
 }
@@ -62,11 +64,13 @@ impl Reconciler {
             self.rollouts.finish(&uid);
             (settings, waits_for_turn) = settings_for();
         }
+
+        let taken_hosts = self.taken_hosts(registry).await.map_err(ControllerError::Hostnames)?;
         Ok(Constraints {
             settings,
             waits_for_turn,
-            nodes: self.allowed_on_nodes(registry).await?,
-            same_host: self.same_host(registry).await,
+            nodes: self.allowed_on_nodes(registry, &taken_hosts).await?,
+            taken_hosts,
             missing_kinds: self.operator.installed_apis.missing(registry),
         })
     }
@@ -90,7 +94,7 @@ impl Reconciler {
         }
         let candidate = Candidate {
             uid: &registry.uid().unwrap_or_default(),
-            name: &format!("{}/{}", registry.namespace().unwrap_or_default(), registry.name_any()),
+            name: &registry.title(),
             image: current_image.as_deref(),
             is_ready: registry.is_condition_true("Ready"),
             is_failing: observed.pods.iter().any(|pod| is_failing(pod, &settings.image)),
@@ -102,7 +106,11 @@ impl Reconciler {
         (settings, waits_for_turn)
     }
 
-    async fn allowed_on_nodes(&self, registry: &Registry) -> Result<Result<AllowedMirrors, String>, ControllerError> {
+    async fn allowed_on_nodes(
+        &self,
+        registry: &Registry,
+        taken_hosts: &[TakenHost],
+    ) -> Result<Result<AllowedMirrors, String>, ControllerError> {
         let mut allowed = AllowedMirrors::default();
         if !registry.spec.configures_nodes() {
             return Ok(Ok(allowed));
@@ -112,6 +120,13 @@ impl Reconciler {
             Err(why) => return Ok(Err(why)),
         };
         let sets = objects::daemon_sets(&self.operator.client, namespace).await.map_err(ControllerError::Nodes)?;
+        let taken = taken_hosts.iter().find(|taken| taken.host == registry.spec.hostname);
+        if let Some(TakenHost { host, holder }) = taken.filter(|_| !objects::has_agents(&sets, &Names::of(registry))) {
+            return Ok(Err(format!(
+                "the Registry {holder} already uses the host name {host}: set another spec.hostname"
+            )));
+        }
+
         let check_owner = |host: &str| match objects::other_registry_with_host(&sets, &Names::of(registry), host) {
             None => Ok(()),
             Some(other) => Err(format!(
@@ -144,18 +159,21 @@ impl Reconciler {
         api.get_metadata_opt(name).await.map_or(true, is_same)
     }
 
-    async fn same_host(&self, registry: &Registry) -> Option<String> {
-        let title = format!("{}/{}", registry.namespace().unwrap_or_default(), registry.name_any());
-        let created = registry.creation_timestamp().map_or(0, |created| created.0.as_second());
-        let own = registry.uid().unwrap_or_default();
-        loop {
-            let (uid, other) = self.hostnames.register(&own, &title, &registry.spec.hostname, created, now())?;
-            // It may have been deleted since it was reconciled.
-            if self.exists(&uid, &other).await {
-                return Some(other);
-            }
-            self.hostnames.forget(&uid);
+    /// The host names of a Registry that others have. The API server is only asked while the Registry lacks one.
+    async fn taken_hosts(&self, registry: &Registry) -> kube::Result<Vec<TakenHost>> {
+        let own = Claimant::of(registry);
+        if own.holds_all() {
+            return Ok(Vec::new());
         }
+
+        let claimant = |DeserializeGuard(parsed): DeserializeGuard<Registry>| {
+            parsed.ok().filter(|other| other.metadata.deletion_timestamp.is_none()).as_ref().map(Claimant::of)
+        };
+        let mut all = Vec::new();
+        for namespace in scopes(&self.settings.watched) {
+            all.extend(list_summaries(&api(&self.operator.client, namespace.as_ref()), claimant).await?);
+        }
+        Ok(own.taken_by(&all))
     }
 }
 

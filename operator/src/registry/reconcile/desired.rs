@@ -44,7 +44,11 @@ impl Desired {
             is_bootstrapped: false,
             restores: registry.spec.is_single(),
             set_volume: inputs::stateful_set(registry, observed).as_ref().and_then(inputs::volume_template),
-            keys: secret_refs::checksums(registry, &observed.secrets),
+            keys: CredentialChecksums {
+                generated_key: encryption_key.map(|key| key.checksum.clone()),
+                ..secret_refs::checksums(registry, &observed.secrets)
+            },
+            taken_hosts: constraints.taken_hosts.iter().map(|taken| taken.host.clone()).collect(),
             observed: ObservedState::of(registry, observed),
         };
         let view = if registry.spec.is_single() {

@@ -46,7 +46,7 @@ impl Desired {
             recent_problems: Vec::new(),
             is_changed: outcome.is_changed,
             waits_for_turn: constraints.waits_for_turn.clone(),
-            same_host: constraints.same_host.clone(),
+            taken_hosts: constraints.taken_hosts.clone(),
             scanners: outcome.scanners,
         }
     }

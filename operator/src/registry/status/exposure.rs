@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
+use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;
 use crate::registry::observe::warning_events::has_address;
 use crate::runtime::problem::Problem;
@@ -16,7 +17,7 @@ const EXPOSURE_GRACE: Duration = Duration::from_mins(2);
 /// The annotation that selected a controller before IngressClasses existed.
 const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
-pub(super) fn problems(registry: &Registry, observed: &Observed, same_host: Option<&str>) -> Vec<Problem> {
+pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[TakenHost]) -> Vec<Problem> {
     let name = Names::of(registry).registry();
     let live = |kind: &str| observed.json(kind, &name);
     let mut problems = Vec::new();
@@ -26,14 +27,43 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, same_host: Opti
     problems.extend(live("HTTPRoute").and_then(|route| rejected_route(&name, &route)));
     let openshift_routes = observed.objects.iter().filter(|((kind, _), _)| kind.kind == "Route");
     problems.extend(openshift_routes.filter_map(|((_, name), route)| unadmitted_route(name, &route.data)).take(1));
-    problems.extend(same_host.map(|other| {
-        let host = &registry.spec.hostname;
+    problems.extend(live("Ingress").and_then(|ingress| missing_transport(registry, &ingress, observed)));
+    problems.extend(taken_hosts.iter().map(|TakenHost { host, holder }| {
+        let field = if *host == registry.spec.hostname { "spec.hostname" } else { "host in spec.mirrors" };
         let message = format!(
             "the Registry {other} already uses the host name {host}: clients reach only one of the two; set another spec.hostname"
         );
         Problem::new("HostnameTaken", message)
     }));
     problems
+}
+
+/// The host names that a Registry holds from now on. While its objects are not updated, it also keeps the names that they have.
+pub(super) fn held_hosts(registry: &Registry, found: &Findings<'_>) -> Vec<String> {
+    let mut hosts = registry.spec.exposed_hosts();
+    hosts.retain(|host| found.taken_hosts.iter().all(|taken| taken.host != *host));
+    if !found.is_applied(registry) {
+        hosts.extend(registry.status.iter().flat_map(|status| status.hostnames.clone()));
+    }
+
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
+/// An Ingress of Traefik in a cluster without its custom resources. Traefik then cannot verify the pods, and answers 500.
+fn missing_transport(registry: &Registry, ingress: &Value, observed: &Observed) -> Option<Problem> {
+    let has_transport = observed.object("ServersTransport", &Names::of(registry).registry()).is_some();
+    if has_transport || !registry.spec.exposure.needs_traefik_transport() {
+        return None;
+    }
+
+    let named = ingress.pointer("/spec/ingressClassName").and_then(Value::as_str);
+    let mut classes = observed.ingress_classes.iter().flatten();
+    let class = classes.find(|class| named.map_or(class.is_default, |named| class.name == named))?;
+    let message = "Traefik needs the resource ServersTransport (traefik.io/v1alpha1) to connect to the pods: install the CRDs of Traefik, \
+                   or set spec.exposure.plainHttp";
+    class.is_traefik.then(|| Problem::new("KindMissing", message).with_grace_period(TRANSPORT_GRACE))
 }
 
 fn missing_address(name: &str, service: &Value, event: Option<&String>) -> Option<Problem> {

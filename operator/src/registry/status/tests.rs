@@ -40,7 +40,7 @@ impl Default for Findings<'_> {
             recent_problems: Vec::new(),
             is_changed: false,
             waits_for_turn: None,
-            same_host: None,
+            taken_hosts: Vec::new(),
             scanners: None,
         }
     }

@@ -133,7 +133,10 @@ fn problems_of_the_exposure_are_reported_with_a_solution() {
         assert_eq!(reasons.join(" "), reason, "{what}");
         assert!(all.iter().all(|problem| problem.message.contains(word)), "{what}: {all:?}");
     }
-    let found = Findings { same_host: Some("other/r".into()), ..Findings::default() };
+    let found = Findings {
+        taken_hosts: vec![TakenHost { host: "r.example.com".into(), holder: "other/r".into() }],
+        ..Findings::default()
+    };
     let all = problems::problems(&registry(&json!({})), &Observed::default(), &found);
     assert!(all[0].reason == "HostnameTaken" && all[0].message.contains("the Registry other/r"), "{all:?}");
 }
@@ -218,4 +221,36 @@ fn the_status_contains_no_secrets() {
     let status = status(&registry(&json!({ "nodes": { "trust": true } })), &observed, &found, &now());
     let text = serde_json::to_string(&status.redacted(&Redact::default())).unwrap();
     assert!(!text.contains("marked") && text.contains("(hidden)"), "{text}");
+}
+
+#[test]
+fn a_feature_that_does_not_work_is_a_problem() {
+    let login_problems = [("r-0".to_owned(), "bind the ClusterRole system:auth-delegator".to_owned())].into();
+    let (reason, message) =
+        reason_and_message(&registry(&json!({})), &Observed { login_problems, ..Observed::default() }, "Healthy");
+    assert!(reason == "LoginsFail" && message.contains("system:auth-delegator"), "{reason}: {message}");
+
+    let exposed = registry(&json!({ "exposure": { "ingress": { "className": "front" } } }));
+    let ingress = json!({ "kind": "Ingress", "metadata": { "name": "r" }, "spec": { "ingressClassName": "front" } });
+    for (is_traefik, expected) in [(true, "KindMissing"), (false, "Fine")] {
+        let ingress_classes = Some(vec![IngressClassInfo { name: "front".into(), is_default: false, is_traefik }]);
+        let observed = with(Observed { ingress_classes, ..Observed::default() }, &ingress);
+        assert_eq!(reason_and_message(&exposed, &observed, "Degraded").0, expected);
+    }
+
+    let mirroring = registry(&json!({ "nodes": { "trust": true, "mirrors": ["docker.io"] } }));
+    let found = Findings { are_mirrors_closed: true, ..Findings::default() };
+    assert_eq!(condition(&mirroring, &Observed::default(), &found, "NodesTrust"), "False MirrorsClosed");
+}
+
+#[test]
+fn a_registry_holds_its_old_host_name_until_its_objects_are_updated() {
+    let hosts = |paused: bool| {
+        let mut renamed = registry(&json!({ "paused": paused }));
+        renamed.status =
+            Some(RegistryStatus { hostnames: vec!["old.example.com".into()], ..RegistryStatus::default() });
+        status(&renamed, &Observed::default(), &Findings::default(), &now()).hostnames
+    };
+    assert_eq!(hosts(true), ["old.example.com", "r.example.com"]);
+    assert_eq!(hosts(false), ["r.example.com"]);
 }
