@@ -183,9 +183,9 @@ pub struct Access {
     /// Authenticates users against an LDAP directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ldap: Option<Box<Ldap>>,
-    /// A Secret with the keys that encrypt secrets in the index and its archive, such as the keys that sign tokens: 32 random bytes in
-    /// base64, as from `openssl rand -base64 32`. To replace the key, put a new one in front of it, separated by a comma. Keep a copy
-    /// outside of the cluster.
+    /// A Secret with your own keys to encrypt the secrets in the index and its archive, instead of the key that the operator generates in
+    /// the Secret `NAME-encryption-key`: 32 random bytes in base64, as from `openssl rand -base64 32`. To replace the key, put a new one in
+    /// front of it, separated by a comma. Keep a copy outside of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption_keys: Option<SecretKey>,
     /// A Secret with the OAuth client ID and client secret that the web pages use at each OpenID provider. For the issuer `google`, its key

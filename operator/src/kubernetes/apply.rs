@@ -84,11 +84,10 @@ impl Applier {
         observed: &Live<'_>,
         installed_apis: &InstalledApis,
     ) -> Result<Vec<Change>, ApplyError> {
-        let names = &Names::of(registry);
         let mut changes = Vec::new();
         for kind in KINDS.into_iter().filter(|kind| installed_apis.has(*kind)) {
             for object in wanted.iter().filter(|object| object.kind == kind) {
-                changes.extend(self.apply_object(names, object, observed).await?);
+                changes.extend(self.apply_object(registry, object, observed).await?);
             }
         }
         for ((kind, name), live) in observed.objects {
@@ -123,11 +122,11 @@ impl Applier {
 
     async fn apply_object(
         &self,
-        names: &Names,
+        registry: &Registry,
         object: &Object,
         observed: &Live<'_>,
     ) -> Result<Option<Change>, ApplyError> {
-        let ours = object.value.pointer("/metadata/ownerReferences/0/uid").and_then(Value::as_str);
+        let ours = registry.metadata.uid.as_deref();
         let (live, owner) = if object.kind.kind == "Secret" {
             let live = observed.secrets.get(&object.name);
             (live.map(to_json), live.and_then(owner))
@@ -139,12 +138,12 @@ impl Applier {
         let is_foreign = if live.is_some() {
             owner.is_some() && owner != ours
         } else {
-            self.is_foreign(names, object, observed).await?
+            self.is_foreign(registry, object, observed).await?
         };
         if is_foreign {
             return Err(ApplyError::Foreign { kind: object.kind.kind, name: object.name.clone() });
         }
-        self.put(&names.namespace, object, live).await
+        self.put(&Names::of(registry).namespace, object, live).await
     }
 
     /// Applies an object if the live one differs.
@@ -200,8 +199,9 @@ impl Applier {
     }
 
     /// Whether an object of this name exists without the operator's labels, and belongs to another owner.
-    async fn is_foreign(&self, names: &Names, object: &Object, observed: &Live<'_>) -> Result<bool, ApplyError> {
-        let ours = object.value.pointer("/metadata/ownerReferences/0/uid").and_then(Value::as_str);
+    async fn is_foreign(&self, registry: &Registry, object: &Object, observed: &Live<'_>) -> Result<bool, ApplyError> {
+        let names = Names::of(registry);
+        let ours = registry.metadata.uid.as_deref();
         let Some(live) = self.get(&names.namespace, object).await? else { return Ok(false) };
         // The Registry `a` with plain HTTP and the Registry `a-http` both need the Service `a-http`.
         if let Some(registry) = live.labels().get(REGISTRY_LABEL).filter(|registry| **registry != names.name) {
@@ -259,7 +259,7 @@ fn without_blocking(object: &Value) -> Value {
 }
 
 /// The UID of the controller that owns an object.
-fn owner(object: &impl ResourceExt) -> Option<&str> {
+pub fn owner(object: &impl ResourceExt) -> Option<&str> {
     let controller = object.owner_references().iter().find(|owner| owner.controller == Some(true));
     controller.map(|owner| owner.uid.as_str())
 }

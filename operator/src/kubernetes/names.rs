@@ -19,6 +19,10 @@ pub const MEMBER_LEFT_ANNOTATION: &str = "roadstead.dev/member-left";
 pub const TEMPLATE_ANNOTATION: &str = "roadstead.dev/template";
 /// The annotation on pods with a checksum of the credentials that they were started with.
 pub const KEYS_ANNOTATION: &str = "roadstead.dev/keys";
+/// The annotation on pods with a checksum of the generated encryption key that they were started with.
+pub const ENCRYPTION_KEY_ANNOTATION: &str = "roadstead.dev/encryption-key";
+/// The key in the Secret with the generated encryption key.
+pub const ENCRYPTION_KEY_FILE: &str = "key";
 /// The label on a pull secret with its RegistryRobot. An annotation identifies the robot exactly.
 pub const ROBOT_LABEL: &str = "roadstead.dev/robot";
 /// The label on the Pods and the pull secret of a RegistryPreload, with its UID.
@@ -140,6 +144,11 @@ impl Names {
     /// The name of the Secret with the certificate that clients see.
     pub fn tls_of(&self, registry: &Registry) -> String {
         registry.spec.tls.secret_name.clone().unwrap_or_else(|| self.tls())
+    }
+
+    /// The name of the Secret with the generated key that encrypts secrets in the index.
+    pub fn encryption_key(&self) -> String {
+        format!("{}-encryption-key", self.name)
     }
 
     /// The name of the Secret with the token that creates the first administrator.

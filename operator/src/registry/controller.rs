@@ -87,13 +87,11 @@ pub async fn run(reconciler: Reconciler, namespace: Option<String>) {
         .owns(api::<Deployment>(&client, watched_namespace), labeled.clone())
         .owns(api::<Service>(&client, watched_namespace), labeled.clone())
         .owns(api::<ConfigMap>(&client, watched_namespace), labeled.clone())
-        .owns(api::<Secret>(&client, watched_namespace), labeled.clone())
+        // Some Secrets have no owner, since they outlive the Registry.
+        .watches(api::<PartialObjectMeta<Secret>>(&client, watched_namespace), labeled.clone(), labeled_registry)
         .owns(api::<NetworkPolicy>(&client, watched_namespace), labeled.clone())
         .owns(api::<PodDisruptionBudget>(&client, watched_namespace), labeled.clone())
-        .watches(api::<PartialObjectMeta<Pod>>(&client, watched_namespace), labeled, |pod| {
-            let name = pod.labels().get(REGISTRY_LABEL).cloned();
-            Some(ObjectRef::new(&name?).within(&pod.namespace()?))
-        })
+        .watches(api::<PartialObjectMeta<Pod>>(&client, watched_namespace), labeled, labeled_registry)
         .reconcile_all_on(reconciler.rollouts.freed())
         .graceful_shutdown_on(shutdown::requested())
         .run(reconcile, error_policy, Arc::new(reconciler))
@@ -102,6 +100,13 @@ pub async fn run(reconciler: Reconciler, namespace: Option<String>) {
             std::future::ready(())
         });
     tokio::select! { () = reconciliations => {}, () = metrics_cleanup => {}, () = startup => {} }
+}
+
+/// The Registry that the label of an object names.
+#[allow(clippy::needless_pass_by_value, reason = "the controller passes the object")]
+fn labeled_registry(object: impl ResourceExt) -> Option<ObjectRef<Watched>> {
+    let name = object.labels().get(REGISTRY_LABEL)?;
+    Some(ObjectRef::new(name).within(&object.namespace()?))
 }
 
 async fn reconcile(watched: Arc<Watched>, reconciler: Arc<Reconciler>) -> Result<Action, ControllerError> {

@@ -4,6 +4,7 @@ pub mod admin_client;
 pub mod build;
 pub mod certificates;
 pub mod controller;
+mod encryption_key;
 pub mod execute;
 pub mod first_admin;
 pub mod history;

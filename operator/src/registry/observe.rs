@@ -203,7 +203,9 @@ async fn secrets(client: &Client, registry: &Registry, names: &Names) -> Result<
     let mut secrets: BTreeMap<String, Secret> = labeled.into_iter().map(|secret| (secret.name_any(), secret)).collect();
     let references = secret_refs::references(&registry.spec);
     let cert_manager_secret = registry.spec.tls.cert_manager.is_some().then(|| names.tls());
-    for name in references.iter().map(|reference| reference.name).chain(&cert_manager_secret) {
+    // A key that was put back from a copy may lack the label.
+    let unlabeled_key = Some(names.encryption_key()).filter(|name| !secrets.contains_key(name));
+    for name in references.iter().map(|reference| reference.name).chain(&cert_manager_secret).chain(&unlabeled_key) {
         secrets.extend(secret(client, names, name).await?.map(|secret| (name.clone(), secret)));
     }
     Ok(secrets)

@@ -106,7 +106,11 @@ pub fn checksums(registry: &Registry, secrets: &BTreeMap<String, Secret>) -> Cre
     };
     let all = [Purpose::StorageCredentials, Purpose::S3Ca, Purpose::EncryptionKeys];
     let ldap = [Purpose::LdapPassword, Purpose::LdapCa];
-    CredentialChecksums { index: checksum(&all), clients: checksum(&[all.as_slice(), &ldap].concat()) }
+    CredentialChecksums {
+        index: checksum(&all),
+        clients: checksum(&[all.as_slice(), &ldap].concat()),
+        generated_key: None,
+    }
 }
 
 #[cfg(test)]

@@ -7,10 +7,11 @@ use super::cache::CacheDisk;
 use super::revision::Revision;
 use super::{BuildContext, mirrors, storage, variable};
 use crate::crd::identities::Ldap;
-use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, PEER_PORT, PLAIN_HTTP_PORT};
+use crate::kubernetes::names::{ADMIN_PORT, CLIENT_PORT, Component, ENCRYPTION_KEY_FILE, PEER_PORT, PLAIN_HTTP_PORT};
 
 pub(super) const DATA_DIR: &str = "/var/lib/roadstead";
 pub(super) const PEERS_DIR: &str = roadstead_config::OPERATOR_PEERS_DIR;
+pub(super) const ENCRYPTION_DIR: &str = "/etc/roadstead/encryption";
 pub(super) const LDAP_CA_DIR: &str = "/etc/roadstead/directory";
 pub(super) const LOGIN_CLIENTS_DIR: &str = "/etc/roadstead/login-clients";
 pub(super) const TLS_DIR: &str = "/etc/roadstead/tls";
@@ -71,6 +72,9 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
     set("server.data", DATA_DIR);
     set("server.admin_listen", &format!("{any_address}:{ADMIN_PORT}"));
     set("log.format", "json");
+    if revision > Revision::Fourth {
+        set("access.encryption_key_file", &format!("{ENCRYPTION_DIR}/{ENCRYPTION_KEY_FILE}"));
+    }
     if has_peer_port(component, revision) {
         set("server.peer_listen", &format!("{any_address}:{PEER_PORT}"));
         let host = format!("$(POD_NAME).{}.{}.svc", context.names.index(), context.names.namespace);

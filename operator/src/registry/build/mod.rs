@@ -142,6 +142,8 @@ pub struct CredentialChecksums {
     pub index: Option<String>,
     /// For the pods that serve clients.
     pub clients: Option<String>,
+    /// Of the generated encryption key, which all pods read.
+    pub generated_key: Option<String>,
 }
 
 impl CredentialChecksums {
@@ -221,6 +223,14 @@ impl BuildContext<'_> {
     fn object(&self, kind: &str, name: &str, body: Value) -> Value {
         object(self.registry, kind, name, body)
     }
+}
+
+/// Removes the owner of an object, so that it outlives the Registry, like the volumes whose data depend on it.
+pub fn outliving(mut object: Object) -> Object {
+    if let Some(metadata) = object.value["metadata"].as_object_mut() {
+        metadata.remove("ownerReferences");
+    }
+    object
 }
 
 /// Builds an object with the common metadata. Its owner reference makes Kubernetes delete it with the Registry.

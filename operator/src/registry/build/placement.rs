@@ -44,7 +44,7 @@ pub(super) fn place(
     };
     let has_anti_affinity = match revision {
         Revision::First => component == Component::Index && pods.affinity.is_none(),
-        Revision::Second | Revision::Third | Revision::Current => {
+        Revision::Second | Revision::Third | Revision::Fourth | Revision::Current => {
             component != Component::All
                 && pods.affinity.as_ref().is_none_or(|affinity| affinity.pod_anti_affinity.is_none())
         }

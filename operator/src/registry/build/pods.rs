@@ -5,12 +5,13 @@ use roadstead_types::digest::sha256_hex;
 use serde_json::{Value, json};
 
 use super::cache::CacheDisk;
-use super::environment::{self, DATA_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_DIR, TLS_DIR};
+use super::environment::{self, DATA_DIR, ENCRYPTION_DIR, LDAP_CA_DIR, LOGIN_CLIENTS_DIR, PEERS_DIR, TLS_DIR};
 use super::revision::Revision;
 use super::{BuildContext, mirrors, placement, storage};
 use crate::crd::pods::Pods;
 use crate::kubernetes::names::{
-    ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, KEYS_ANNOTATION, PEER_PORT, PLAIN_HTTP_PORT, TEMPLATE_ANNOTATION,
+    ADMIN_PORT, CLIENT_PORT, CONTAINER, Component, ENCRYPTION_KEY_ANNOTATION, ENCRYPTION_KEY_FILE, KEYS_ANNOTATION,
+    PEER_PORT, PLAIN_HTTP_PORT, TEMPLATE_ANNOTATION,
 };
 
 /// The user ID in the container image.
@@ -35,6 +36,9 @@ fn template_of_revision(context: &BuildContext<'_>, component: Component, revisi
     storage::add_identity(&mut template["metadata"], &context.registry.spec.storage);
     if let Some(keys) = context.keys.for_component(component) {
         template["metadata"]["annotations"][KEYS_ANNOTATION] = json!(keys);
+    }
+    if let Some(key) = context.keys.generated_key.as_ref().filter(|_| revision > Revision::Fourth) {
+        template["metadata"]["annotations"][ENCRYPTION_KEY_ANNOTATION] = json!(key);
     }
     template["metadata"]["annotations"][TEMPLATE_ANNOTATION] = json!(hash(&template));
     template
@@ -147,7 +151,7 @@ fn container(
 fn pre_stop_seconds(component: Component, revision: Revision) -> i64 {
     match (component, revision) {
         (Component::Index, _) => 1,
-        (Component::Registry, Revision::Third | Revision::Current) => 10,
+        (Component::Registry, Revision::Third | Revision::Fourth | Revision::Current) => 10,
         _ => 5,
     }
 }
@@ -184,6 +188,10 @@ fn volumes(context: &BuildContext<'_>, component: Component, revision: Revision)
     }
     if environment::has_peer_certificate(component, revision) {
         add(read_only(PEERS_DIR, secret_volume("peers", &context.names.peers(component))));
+    }
+    if revision > Revision::Fourth {
+        let secret = context.names.encryption_key();
+        add(read_only(ENCRYPTION_DIR, secret_file("encryption", &secret, ENCRYPTION_KEY_FILE, ENCRYPTION_KEY_FILE)));
     }
     if let Some(disk) = CacheDisk::of(context, component, revision) {
         add((disk.volume(), CacheDisk::mount()));

@@ -13,10 +13,12 @@ pub(super) enum Revision {
     /// Pods that serve clients have a disk for the cache, and registry pods serve longer after their deletion.
     Third,
     /// A single pod has a port for the operator. Scanners request their disk, and know several sources of their databases.
+    Fourth,
+    /// Pods have the generated encryption key.
     Current,
 }
 
 impl Revision {
     /// Earlier forms that existing pods may still have.
-    pub const EARLIER: [Self; 3] = [Self::First, Self::Second, Self::Third];
+    pub const EARLIER: [Self; 4] = [Self::First, Self::Second, Self::Third, Self::Fourth];
 }

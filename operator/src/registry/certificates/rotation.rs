@@ -16,6 +16,7 @@ use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::object::Object;
 use crate::nodes::objects::ReportResult;
+use crate::registry::build::outliving;
 use crate::registry::certificates::ca_rotation::{
     CLIENTS_CA_LIFETIME_DAYS, CertificateAuthority, MAX_CLOCK_SKEW_SECONDS, PEERS_CA_LIFETIME_DAYS,
     REQUESTED_CLIENT_TRUST_SECONDS, RotationFacts, RotationStep, SECONDS_PER_DAY,
@@ -123,8 +124,9 @@ fn published_trust(names: &Names, observed: &Observed) -> Option<String> {
 /// The Secrets that may be written even if the spec is invalid: those that belong to this Registry and whose CA exists.
 pub fn renewable(registry: &Registry, observed: &Observed, objects: &[Object]) -> Vec<Object> {
     let names = Names::of(registry);
-    let is_owned = |secret: &Secret| {
-        secret.owner_references().iter().any(|owner| registry.uid().is_some_and(|uid| owner.uid == uid))
+    let is_owned = |secret: &Secret| match secret.owner_references() {
+        [] => secret.name_any() == names.clients_ca(),
+        owners => owners.iter().any(|owner| registry.uid().is_some_and(|uid| owner.uid == uid)),
     };
     let is_renewable = |name: &str| {
         let authority = if [names.clients_ca(), names.tls()].iter().any(|client_secret| client_secret == name) {
@@ -212,7 +214,9 @@ fn rotate_ca(
         }
         RotationStep::Wait(why) => certificates.waiting = Some(format!("{name}: {why}")),
     }
-    certificates.objects.push(secrets::ca_secret(registry, name, &authority).map_err(|error| error.to_string())?);
+    // Clients have copies of their CA, which must also work with a Registry that is created again.
+    let secret = secrets::ca_secret(registry, name, &authority).map_err(|error| error.to_string())?;
+    certificates.objects.push(if is_for_clients { outliving(secret) } else { secret });
     for wanted in wanted {
         let live = observed.secrets.get(&wanted.secret);
         certificates.objects.push(secrets::certificate_secret(registry, wanted, &authority, live, now).map_err(sign)?);

@@ -38,6 +38,7 @@ impl Desired {
         now: Timestamp,
     ) -> Self {
         let (observed, certificates, settings) = (&validated.observed, &validated.certificates, &constraints.settings);
+        let encryption_key = validated.encryption_key.as_ref();
         let mut decisions = PlanDecisions {
             index_pods: registry.spec.index.replicas.max(1) as u32,
             clients_trust: certificates.clients_trust.clone(),
@@ -64,6 +65,7 @@ impl Desired {
             view
         };
         let mut objects = certificates.objects.clone();
+        objects.extend(encryption_key.and_then(|key| key.new_secret.clone()));
         objects.extend(build(registry, settings, &decisions));
         let plan = if registry.spec.is_single() { plan::plan_single(&view) } else { plan::plan(&view) };
         Self { validated, constraints, dialer: index.dialer, objects, view, plan }
