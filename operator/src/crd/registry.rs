@@ -174,9 +174,11 @@ fn eighty() -> i32 {
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Access {
-    /// Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`.
-    #[serde(default)]
-    pub anonymous: Anonymous,
+    /// Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. A new Registry
+    /// has `Nothing`. If you remove the field, clients that could pull still can, but they can do no more. `status.anonymous` has the value
+    /// in force.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymous: Option<Anonymous>,
     /// Accepts tokens of the ServiceAccounts of this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<Kubernetes>,
@@ -227,11 +229,20 @@ pub struct NetworkPolicy {
     /// Creates a NetworkPolicy for each group of Pods.
     #[serde(default = "yes")]
     pub enabled: bool,
+    /// Namespaces whose Pods may read the port for health and metrics, which has no login. The operator and the namespace of the Registry
+    /// always may. Defaults to `monitoring` and `openshift-user-workload-monitoring`. A Registry whose port is open to all namespaces stays
+    /// so until you set this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 100),
+        inner(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))
+    )]
+    pub metrics_namespaces: Option<Vec<String>>,
 }
 
 impl Default for NetworkPolicy {
     fn default() -> Self {
-        Self { enabled: yes() }
+        Self { enabled: yes(), metrics_namespaces: None }
     }
 }
 

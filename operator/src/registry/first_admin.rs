@@ -49,7 +49,7 @@ pub enum FirstAdminError {
 /// Whether a new token is needed: clients must log in, and the Secret has no valid token. Pure.
 fn is_due(registry: &Registry, secret: Option<&Secret>, now: Timestamp) -> bool {
     let expires = secret.and_then(|secret| secret.annotations().get(EXPIRES_ANNOTATION)?.parse::<Timestamp>().ok());
-    registry.spec.access.anonymous != Anonymous::Delete && expires.is_none_or(|expires| expires <= now)
+    registry.spec.access.anonymous != Some(Anonymous::Delete) && expires.is_none_or(|expires| expires <= now)
 }
 
 /// Writes a new token into the Secret if necessary. Returns the change.

@@ -22,6 +22,7 @@ use crate::kubernetes::names::{CONTAINER, Component, Names};
 use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
+use crate::registry::build::ObservedState;
 use crate::registry::certificates::in_use::CertificateState;
 use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;

@@ -90,7 +90,7 @@ pub(super) fn build(context: &BuildContext<'_>, component: Component, revision: 
         if revision != Revision::First {
             set("server.public_url", &context.public_urls().join(","));
         }
-        set("access.anonymous", spec.access.anonymous.config_value());
+        set("access.anonymous", context.observed.anonymous(context.registry).config_value());
         for (key, value) in spec.access.ldap.iter().flat_map(|ldap| ldap_keys(ldap)) {
             set(key, &escape_dollars(&value));
         }

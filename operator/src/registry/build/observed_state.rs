@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::template_hash;
+use super::variable::variable_name;
+use super::{network_policy, template_hash};
 use crate::crd::Registry;
+use crate::crd::registry::Anonymous;
+use crate::kubernetes::apply::owner;
 use crate::kubernetes::names::{Component, Names, TEMPLATE_ANNOTATION};
+use crate::kubernetes::object::to_json;
 use crate::registry::observe::Observed;
 
 /// The annotation on an HTTPRoute whose Gateway rejected `timeouts`.
@@ -24,6 +28,10 @@ pub struct ObservedState {
     pub(super) timeouts: Timeouts,
     /// Whether the ServersTransport exists, which it can only where Traefik is installed.
     pub(super) has_traefik_transport: bool,
+    /// What clients without an account may do so far.
+    anonymous: Anonymous,
+    /// Whether a NetworkPolicy opens the admin port to all namespaces.
+    pub(super) has_open_admin_port: bool,
 }
 
 /// Whether the HTTPRoute can disable the request timeout.
@@ -53,13 +61,49 @@ impl ObservedState {
             templates.extend(template.map(|template| (workload, template)));
         }
         let has_traefik_transport = observed.object("ServersTransport", &names.registry()).is_some();
-        Self { templates, timeouts: timeouts(registry, observed), has_traefik_transport }
+        Self {
+            templates,
+            timeouts: timeouts(registry, observed),
+            has_traefik_transport,
+            anonymous: anonymous_so_far(registry, observed).unwrap_or_default(),
+            has_open_admin_port: has_open_admin_port(registry, observed),
+        }
+    }
+
+    /// What clients without an account may do. A spec that does not say so stops no pull, and allows no more than pulls.
+    pub fn anonymous(&self, registry: &Registry) -> Anonymous {
+        registry.spec.access.anonymous.unwrap_or(self.anonymous.min(Anonymous::Pull))
     }
 
     /// The template hash of a workload.
     pub(super) fn template(&self, workload: &str) -> Option<&str> {
         self.templates.get(workload).map(String::as_str)
     }
+}
+
+/// An object, unless it is left over from a deleted Registry of the same name.
+fn own_object(registry: &Registry, observed: &Observed, kind: &str, name: &str) -> Option<Value> {
+    let object = observed.object(kind, name)?;
+    let is_own = owner(object).is_none_or(|owner| Some(owner) == registry.metadata.uid.as_deref());
+    is_own.then(|| to_json(object))
+}
+
+/// The setting of the pods that serve clients. The status has it while their workload is being recreated.
+fn anonymous_so_far(registry: &Registry, observed: &Observed) -> Option<Anonymous> {
+    let kind = if registry.spec.is_single() { "StatefulSet" } else { "Deployment" };
+    let Some(workload) = own_object(registry, observed, kind, &Names::of(registry).registry()) else {
+        return registry.status.as_ref()?.anonymous;
+    };
+
+    let name = variable_name("access.anonymous");
+    let variables = workload.pointer("/spec/template/spec/containers/0/env")?.as_array()?;
+    let variable = variables.iter().find(|variable| variable["name"] == name)?;
+    serde_json::from_value(variable["value"].clone()).ok()
+}
+
+fn has_open_admin_port(registry: &Registry, observed: &Observed) -> bool {
+    let policy = own_object(registry, observed, "NetworkPolicy", &Names::of(registry).registry());
+    policy.is_some_and(|policy| policy.pointer("/spec/ingress/0/from/0") == Some(&network_policy::all_namespaces()))
 }
 
 fn timeouts(registry: &Registry, observed: &Observed) -> Timeouts {

@@ -86,7 +86,9 @@ fn an_upgrade_of_the_operator_restarts_no_pods() {
         (s3, vec![("r-index", "b856a62ae0688604"), ("r", "23ed2cdac486af36")]),
         (claim, vec![("r", "2cbd3ce539a19520")]),
     ] {
-        let registry = registry();
+        let mut registry = registry();
+        // The API server has stored the default of these releases.
+        registry.spec.access.anonymous = Some(crate::crd::registry::Anonymous::Pull);
         let hashes = |registry: &Registry, image: &str| {
             let decisions = PlanDecisions { observed: observed_state(registry, &templates), ..decisions(registry) };
             let objects = build(registry, &OperatorConfig { image: image.into(), ..operator_config() }, &decisions);
