@@ -48,14 +48,22 @@ use super::tls::Tls;
     validation = Rule::new("size(self.metadata.name) <= 40").message("the name may have at most 40 characters: the names of pods and Secrets are derived from it"),
     validation = Rule::new("!self.metadata.name.endsWith('-index') && !self.metadata.name.endsWith('-metrics')").message("the name may not end in -index or -metrics: it could collide with the objects of another Registry"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message("the name must start with a letter and contain no dots: it is also the name of a Service"),
-    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(self.spec.storage.claim) || (has(self.status) && has(self.status.index) && has(self.status.index.bootstrapped) && self.status.index.bootstrapped)").message("bootstrap can be removed once the registry has been restored from it: wait until status.index.bootstrapped is true")
+    validation = Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(self.spec.storage.claim) || (has(self.status) && has(self.status.index) && has(self.status.index.bootstrapped) && self.status.index.bootstrapped)").message("bootstrap can be removed once the registry has been restored from it: wait until status.index.bootstrapped is true"),
+    validation = fixed_location("s3", "bucket"),
+    validation = fixed_location("s3", "prefix"),
+    validation = fixed_location("azure", "account"),
+    validation = fixed_location("azure", "container"),
+    validation = fixed_location("azure", "prefix"),
+    validation = fixed_location("gcs", "bucket"),
+    validation = fixed_location("gcs", "prefix"),
+    validation = fixed_location("shared", "claimName")
 )]
 #[x_kube(
     validation = Rule::new("!has(self.storage.claim) || self.replicas == 1").message("storage.claim supports a single pod: set replicas to 1, or use another storage").field_path(".replicas"),
     validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use another storage").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use another storage"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("a registry on storage.claim has no cache: remove cache"),
-    validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim) || (has(self.bootstrap.backup) && self.bootstrap.takeOver)").message("on storage.claim, a backup replaces the index on the volume: set bootstrap.backup and bootstrap.takeOver"),
+    validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim) || self.bootstrap.takeOver").message("on storage.claim, a restore replaces the index on the volume: set bootstrap.takeOver"),
     validation = Rule::new("!has(self.exposure.route) || self.exposure.route.termination in ['Passthrough', 'passthrough'] || !(has(self.tls.secretName) || has(self.tls.certManager))").message("with Reencrypt, clients see the certificate of the router instead of yours: use Passthrough, or remove tls"),
     validation = Rule::new("!has(self.nodes) || !has(self.nodes.mirrors) || size(self.nodes.mirrors) == 0 || self.nodes.trust").message("nodes.mirrors needs nodes.trust: set it to true, or remove nodes.mirrors").field_path(".nodes.mirrors"),
     validation = Rule::new("has(oldSelf.bootstrap) || !has(self.bootstrap)").message("bootstrap is only read when the Registry is created: it cannot be added later"),

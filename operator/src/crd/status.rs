@@ -15,7 +15,7 @@ pub struct RegistryStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions of the registry: `Ready`, `Progressing`, `Degraded`, `QuorumAvailable`, `Spread`, `StorageReachable`,
-    /// `CertificatesValid`, `NodesTrust`, `Scanning`, `Paused`, `Healthy`, `Reconciling`, `Stalled`.
+    /// `CertificatesValid`, `NodesTrust`, `Scanning`, `Restored`, `Paused`, `Healthy`, `Reconciling`, `Stalled`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

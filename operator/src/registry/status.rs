@@ -6,6 +6,7 @@ pub mod conditions;
 mod exposure;
 mod health;
 pub mod problems;
+mod restore;
 pub mod scanning;
 pub mod spread;
 mod storage;

@@ -46,6 +46,7 @@ pub fn stalls_after(reason: &str) -> Duration {
         | "IngressClassMissing"
         | "KindMissing"
         | "HostnameTaken"
+        | "NothingRestored"
         | "NodesNotAllowed"
         | "MirrorsRefused"
         | "RegistryMissing"

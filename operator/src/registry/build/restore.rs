@@ -2,7 +2,7 @@
 //! and the others join it as empty nodes. The container is not part of the template hash, so its removal after the
 //! restore restarts no index pods.
 //!
-//! A single pod has its backups on the same volume as its index. So it replaces that index, unless that backup was the last one.
+//! A single pod has its backups on the same volume as its index. So it replaces that index, once for each Registry.
 
 use serde_json::{Value, json};
 
@@ -27,6 +27,10 @@ pub(super) fn container(context: &BuildContext<'_>, index_container: &Value) -> 
     let mut container = json!({ "name": "restore", "args": args, "terminationMessagePolicy": "FallbackToLogsOnError" });
     for field in ["image", "imagePullPolicy", "command", "env", "resources", "securityContext", "volumeMounts"] {
         container[field] = index_container[field].clone();
+    }
+    // A variable instead of an argument, since `spec.image` may be a release without it.
+    if let Some(id) = context.registry.restore_id() {
+        container["env"].as_array_mut()?.push(json!({ "name": "RESTORE_ONCE_ID", "value": id }));
     }
     Some(container)
 }

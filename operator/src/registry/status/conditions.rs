@@ -65,6 +65,7 @@ pub fn all(
         conditions.push(nodes(observed, found));
     }
     conditions.extend(scanning::condition(registry, observed, found));
+    conditions.extend(restore::condition(registry, found, context.ready > 0));
     conditions.push(if registry.spec.paused {
         ConditionDraft::new(
             "Paused",

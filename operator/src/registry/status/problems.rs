@@ -65,6 +65,11 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
         Problem::without_numbers("MirrorsRefused", "", why, format!("spec.mirrors is not in force: {why}"))
             .with_grace_period(ELECTION_GRACE)
     }));
+    problems.extend(observed.login_problems.values().next().map(|why| {
+        Problem::without_numbers("LoginsFail", "", why, format!("spec.access does not work: {why}"))
+            .with_grace_period(ELECTION_GRACE)
+    }));
+    problems.extend(restore::why_skipped(registry, found).map(|why| Problem::new("NothingRestored", why)));
     problems.extend(found.missing_kinds.iter().map(|why| Problem::new("KindMissing", why)));
     let killed = observed.pods.iter().filter_map(|pod| Some((pod.name_any(), killed_for_memory(pod, observed.at)?)));
     problems.extend(killed.take(1).map(|(pod, why)| Problem::of_reason("OOMKilled", format!("{pod}: {why}"))));

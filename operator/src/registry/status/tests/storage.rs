@@ -76,3 +76,39 @@ fn an_image_that_does_not_check_a_shared_volume_is_reported() {
         assert_eq!(all.iter().any(|problem| problem.reason == "ImageTooOld"), is_old, "{version}");
     }
 }
+
+#[test]
+fn the_storage_counts_as_unused_until_a_pod_of_the_current_spec_has_served_from_it() {
+    let mut deployment = workload("Deployment", 1, &json!([]));
+    deployment["spec"]["template"] = json!({ "metadata": { "annotations": { "roadstead.dev/template": "current" } } });
+    let pod_of = |template: &str, waits: Option<&str>| {
+        let mut pod = pod(Component::Registry, waits);
+        pod.annotations_mut().insert("roadstead.dev/template".into(), template.into());
+        pod
+    };
+
+    let mut registry = registry(&json!({ "storage": { "s3": { "bucket": "b" } } }));
+    for (what, pod, is_unused) in [
+        ("no pod is ready", pod_of("current", Some("CrashLoopBackOff")), Some(true)),
+        ("a pod of the previous bucket is ready", pod_of("previous", None), Some(true)),
+        ("a pod serves", pod_of("current", None), None),
+        ("the bucket fails later", pod_of("current", Some("CrashLoopBackOff")), None),
+    ] {
+        let status = status(&registry, &observed(&[pod], &deployment), &Findings::default(), &now());
+        assert_eq!(status.storage_unused, is_unused, "{what}");
+        registry.status = Some(status);
+    }
+}
+
+#[test]
+fn a_registry_that_has_skipped_its_restore_says_so_and_is_not_healthy() {
+    let restored = registry(&json!({ "storage": { "s3": { "bucket": "b" } }, "bootstrap": { "backup": "nightly" } }));
+    for (skips_backup, expected) in [(false, "True Restored"), (true, "False NothingRestored")] {
+        let view = IndexState { is_bootstrapped: true, skips_backup, ..IndexState::default() };
+        let found = Findings { view: Some(&view), ..Findings::default() };
+        assert_eq!(condition(&restored, &Observed::default(), &found, "Restored"), expected);
+
+        let problems = problems::problems(&restored, &Observed::default(), &found);
+        assert_eq!(problems.iter().any(|problem| problem.reason == "NothingRestored"), skips_backup);
+    }
+}
