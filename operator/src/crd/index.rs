@@ -13,7 +13,7 @@ use super::pods::Pods;
 #[serde(rename_all = "camelCase")]
 pub struct Index {
     /// Number of index nodes: 1, 3 or 5. Three nodes tolerate the loss of one node, five nodes the loss of two. The operator adds and
-    /// removes them one at a time.
+    /// removes them one at a time. On `storage.claim`, there is always one.
     #[serde(default = "three")]
     pub replicas: i32,
     /// The volume of each index node.

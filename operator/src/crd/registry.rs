@@ -1,7 +1,7 @@
 //! `Registry`: the custom resource that describes a registry.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{CustomResource, KubeSchema};
+use kube::{CustomResource, KubeSchema, ResourceExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use super::nodes::Nodes;
 use super::pods::Pods;
 use super::scanning::Scanning;
 use super::status::RegistryStatus;
-use super::storage::Storage;
+use super::storage::{Storage, fixed_location};
 use super::tls::Tls;
 
 /// A replicated OCI image registry on object storage.
@@ -59,8 +59,9 @@ use super::tls::Tls;
     validation = fixed_location("shared", "claimName")
 )]
 #[x_kube(
-    validation = Rule::new("!has(self.storage.claim) || self.replicas == 1").message("storage.claim supports a single pod: set replicas to 1, or use another storage").field_path(".replicas"),
-    validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1").message("storage.claim supports a single pod: set index.replicas to 1, or use another storage").field_path(".index.replicas"),
+    // The API server fills in the defaults before it checks the rules.
+    validation = Rule::new("!has(self.storage.claim) || self.replicas == 1 || self.replicas == (oldSelf.hasValue() ? oldSelf.value().replicas : 2)").optional_old_self(true).message("storage.claim supports a single pod: set replicas to 1, or use another storage").field_path(".replicas"),
+    validation = Rule::new("!has(self.storage.claim) || self.index.replicas == 1 || self.index.replicas == (oldSelf.hasValue() ? oldSelf.value().index.replicas : 3)").optional_old_self(true).message("storage.claim supports a single pod: set index.replicas to 1, or use another storage").field_path(".index.replicas"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.autoscaling)").message("storage.claim supports a single pod: remove autoscaling, or use another storage"),
     validation = Rule::new("!has(self.storage.claim) || !has(self.cache)").message("a registry on storage.claim has no cache: remove cache"),
     validation = Rule::new("!has(self.bootstrap) || !has(self.storage.claim) || self.bootstrap.takeOver").message("on storage.claim, a restore replaces the index on the volume: set bootstrap.takeOver"),
@@ -85,7 +86,7 @@ pub struct RegistrySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1))]
     pub image: Option<String>,
-    /// Number of Pods that serve clients. They are stateless. `kubectl scale` changes this field.
+    /// Number of Pods that serve clients. They are stateless. `kubectl scale` changes this field. On `storage.claim`, there is always one.
     #[serde(default = "two")]
     #[schemars(range(min = 1, max = 500))]
     pub replicas: i32,
@@ -142,6 +143,7 @@ pub struct RegistrySpec {
     #[serde(default)]
     pub network_policy: NetworkPolicy,
     /// Restores the registry from a backup or an archive in its storage instead of starting empty. Only read when the Registry is created.
+    /// On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
     /// Stops all changes by the operator. It continues to update the status.
@@ -205,11 +207,11 @@ pub struct Access {
 }
 
 /// Permissions of clients without an account.
-#[derive(JsonSchema, Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq)]
+#[derive(JsonSchema, Clone, Copy, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Anonymous {
+    #[default]
     #[serde(alias = "nothing")]
     Nothing,
-    #[default]
     #[serde(alias = "pull")]
     Pull,
     #[serde(alias = "push")]
@@ -266,7 +268,7 @@ pub(super) fn yes() -> bool {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Bootstrap {
-    /// Name of a backup in the storage. On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name.
+    /// Name of a backup in the storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub backup: Option<String>,

@@ -3,6 +3,7 @@
 mod clouds;
 
 use kube::KubeSchema;
+use kube::core::Rule;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,28 @@ pub struct Storage {
     /// A single Pod that stores everything on one volume, also its backups. It serves nothing while it restarts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Volume>,
+}
+
+/// The rule of a Registry for a field that says where its objects are: it can be corrected only until the storage has worked.
+pub(super) fn fixed_location(kind: &str, field: &str) -> Rule {
+    let has_kind = |registry: &str| format!("has({registry}.spec.storage.{kind})");
+    let value = |registry: &str| {
+        let path = format!("{registry}.spec.storage.{kind}.{field}");
+        format!("(has({path}) ? {path} : '')")
+    };
+    let is_unused = "has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused";
+
+    let rule = format!(
+        "!{} || !{} || {} == {} || ({is_unused})",
+        has_kind("self"),
+        has_kind("oldSelf"),
+        value("self"),
+        value("oldSelf")
+    );
+    let noun = field.trim_end_matches("Name");
+    let message =
+        format!("the {noun} cannot be changed once the registry has used it: the index refers to the objects there");
+    Rule::new(rule).message(message.as_str()).field_path(format!(".spec.storage.{kind}.{field}"))
 }
 
 /// The one field of [`Storage`] that is set.
@@ -129,10 +152,7 @@ pub struct StorageSecret<'a> {
 }
 
 /// A volume that all Pods mount.
-#[derive(KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
-#[x_kube(
-    validation = Rule::new("self.claimName == oldSelf.claimName").message("the claim cannot be changed: the index refers to the objects on its volume").field_path(".claimName")
-)]
+#[derive(JsonSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct SharedVolume {
     /// Name of a PersistentVolumeClaim with the access mode `ReadWriteMany`, in the namespace of the Registry. Each registry needs a volume
@@ -144,8 +164,6 @@ pub struct SharedVolume {
 /// A bucket of an S3-compatible service.
 #[derive(KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
 #[x_kube(
-    validation = Rule::new("self.bucket == oldSelf.bucket").message("the bucket cannot be changed: the index refers to the objects in it").field_path(".bucket"),
-    validation = Rule::new("(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')").message("the prefix cannot be changed: the index refers to the objects under it"),
     validation = Rule::new("self.pathStyle || self.bucket.matches('^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$') || (oldSelf.hasValue() && oldSelf.value().bucket == self.bucket)").optional_old_self(true).message("the bucket name must have 3 to 63 lower case letters, digits, hyphens and dots: for any other name, set pathStyle to true").field_path(".bucket")
 )]
 #[serde(rename_all = "camelCase")]

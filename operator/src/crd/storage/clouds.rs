@@ -3,19 +3,13 @@
 //! The rules for names: <https://learn.microsoft.com/azure/azure-resource-manager/management/resource-name-rules#microsoftstorage> and
 //! <https://cloud.google.com/storage/docs/buckets#naming>.
 
-use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::WorkloadIdentity;
 
 /// A container of Azure Blob Storage.
-#[derive(KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
-#[x_kube(
-    validation = Rule::new("self.account == oldSelf.account").message("the account cannot be changed: the index refers to the objects in it").field_path(".account"),
-    validation = Rule::new("self.container == oldSelf.container").message("the container cannot be changed: the index refers to the objects in it").field_path(".container"),
-    validation = Rule::new("(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')").message("the prefix cannot be changed: the index refers to the objects under it")
-)]
+#[derive(JsonSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Azure {
     /// Name of the storage account.
@@ -59,11 +53,7 @@ fn account_key() -> String {
 }
 
 /// A bucket of Google Cloud Storage.
-#[derive(KubeSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
-#[x_kube(
-    validation = Rule::new("self.bucket == oldSelf.bucket").message("the bucket cannot be changed: the index refers to the objects in it").field_path(".bucket"),
-    validation = Rule::new("(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')").message("the prefix cannot be changed: the index refers to the objects under it")
-)]
+#[derive(JsonSchema, Clone, Debug, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Gcs {
     /// Name of the bucket. Each registry needs a bucket, or a `prefix` in a bucket, of its own.

@@ -1,10 +1,33 @@
 //! The problems of a registry's storage: what its pods report, the claim of a shared volume, and an image that is too old for it. Pure.
 
+use kube::ResourceExt;
+
+use super::Findings;
+use super::conditions::{pods_of_clients, workload};
 use crate::crd::Registry;
 use crate::crd::storage::StorageType;
-use crate::kubernetes::pod_state::why_not_running;
+use crate::kubernetes::names::TEMPLATE_ANNOTATION;
+use crate::kubernetes::pod_state::{is_ready, why_not_running};
+use crate::registry::build::template_hash;
 use crate::registry::observe::Observed;
 use crate::registry::plan::{IndexState, Pod};
+
+/// Whether it is certain that no pod has served clients from the storage that the spec names, so that its name may be corrected. Pods of
+/// an earlier spec do not count: if they worked, the user must be able to go back to it.
+pub(super) fn is_unused(registry: &Registry, observed: &Observed, found: &Findings<'_>) -> bool {
+    let was_unused =
+        registry.is_new() || registry.status.as_ref().is_some_and(|status| status.storage_unused == Some(true));
+    if !was_unused || registry.spec.is_single() {
+        return false;
+    }
+
+    let workload = workload(registry, observed).filter(|_| found.is_applied(registry) && !found.is_changed);
+    let Some(template) = workload.as_ref().and_then(template_hash) else { return true };
+    !pods_of_clients(registry, observed).into_iter().any(|pod| {
+        let is_current = pod.annotations().get(TEMPLATE_ANNOTATION).is_some_and(|own| own == template);
+        is_current && is_ready(pod) && observed.stores.get(&pod.name_any()).is_none_or(|store| store == "ok")
+    })
+}
 
 /// A pod that cannot use the object storage, and why. The others wait for the object `OWNER`, and only the index node that could not
 /// write it knows the cause.
