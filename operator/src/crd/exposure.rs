@@ -23,7 +23,16 @@ pub struct Exposure {
     pub plain_http: Option<PlainHttp>,
 }
 
+/// The annotation of a Service that tells Traefik how to connect to its Pods.
+pub const TRAEFIK_TRANSPORT_ANNOTATION: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
+
 impl Exposure {
+    /// Whether Traefik, if it serves the Ingress, needs a ServersTransport of the operator.
+    pub fn needs_traefik_transport(&self) -> bool {
+        let has_own = self.service.annotations.contains_key(TRAEFIK_TRANSPORT_ANNOTATION);
+        self.ingress.is_some() && self.plain_http.is_none() && !has_own
+    }
+
     /// Whether clients outside of the cluster come through a proxy.
     pub fn has_proxy(&self) -> bool {
         self.ingress.is_some() || self.gateway.is_some() || self.route.is_some()

@@ -41,6 +41,16 @@ impl InstalledApis {
         !kind.optional || installed.as_ref().is_some_and(|installed| installed.contains(&kind))
     }
 
+    /// Whether a kind that a Registry needs or may need was missing at the last refresh.
+    pub fn lacks_any_for(&self, registry: &Registry) -> bool {
+        let lacks_transport = registry.spec.exposure.needs_traefik_transport() && !self.has_traefik_transport();
+        lacks_transport || !self.missing(registry).is_empty()
+    }
+
+    pub fn has_traefik_transport(&self) -> bool {
+        Kind::named("ServersTransport").is_some_and(|kind| self.has(kind))
+    }
+
     /// Fields of a Registry that need a missing API, each with what to install. Objects that are only created if their
     /// API exists, such as a ServiceMonitor, are not included.
     pub fn missing(&self, registry: &Registry) -> Vec<String> {

@@ -9,6 +9,7 @@ pub mod execute;
 pub mod first_admin;
 pub mod history;
 pub mod hostnames;
+mod mirror_access;
 pub mod observe;
 pub mod plan;
 pub mod quick_check;

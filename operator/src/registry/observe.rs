@@ -58,6 +58,8 @@ pub struct Observed {
     pub stores: BTreeMap<String, String>,
     /// Why the mirrors of the spec are not in force, by pod.
     pub mirror_problems: BTreeMap<String, String>,
+    /// Why logins through Kubernetes or LDAP fail, by pod.
+    pub login_problems: BTreeMap<String, String>,
     /// The reports of the agents, by Kubernetes node.
     pub reports: Vec<(String, ReportResult)>,
     /// The agents that do not have the mirrors or the peers of the spec yet.
@@ -116,31 +118,33 @@ impl Observed {
         self.pods.iter().filter(move |pod| selector.iter().all(|(name, value)| pod.labels().get(name) == Some(value)))
     }
 
-    /// Adds the reports of the pods: the certificates that they have loaded, the state of the object storage, and refused mirrors.
-    pub async fn with_pod_reports(self) -> Self {
+    /// Adds the reports of the pods: the certificates that they have loaded, the state of the object storage, and other problems.
+    pub async fn with_pod_reports(mut self) -> Self {
         let requests = self.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).filter_map(|pod| {
             let address: IpAddr = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
             let name = pod.name_any();
             Some(async move {
                 let get = |path| pod_metrics::get(SocketAddr::new(address, ADMIN_PORT), path, POD_TIMEOUT);
                 let (metrics, ready) = tokio::join!(get("/metrics"), get("/readyz"));
-                let (metrics, ready) = (metrics.unwrap_or_default(), ready.unwrap_or_default());
-                let store = pod_metrics::storage_state(&ready, &metrics);
-                (name, pod_metrics::loaded_certificates(&metrics), store, pod_metrics::mirrors_problem(&ready))
+                (name, metrics.unwrap_or_default(), ready.unwrap_or_default())
             })
         });
         let mut responses = futures::stream::iter(requests.collect::<Vec<_>>()).buffer_unordered(MAX_CONCURRENT_PODS);
+
         let deadline = tokio::time::Instant::now() + ALL_PODS_TIMEOUT;
-        let (mut loaded, mut stores, mut mirror_problems) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        while let Ok(Some((name, certificates, store, mirrors))) =
-            tokio::time::timeout_at(deadline, responses.next()).await
-        {
-            stores.extend(store.map(|store| (name.clone(), store)));
-            mirror_problems.extend(mirrors.map(|why| (name.clone(), why)));
-            loaded.insert(name, certificates);
+        while let Ok(Some((pod, metrics, ready))) = tokio::time::timeout_at(deadline, responses.next()).await {
+            self.add_report(&pod, &metrics, &ready);
         }
-        drop(responses);
-        Self { loaded, stores, mirror_problems, ..self }
+        self
+    }
+
+    /// Adds what a pod says in `/metrics` and `/readyz`.
+    fn add_report(&mut self, pod: &str, metrics: &str, ready: &str) {
+        let of_pod = |text: String| (pod.to_owned(), text);
+        self.loaded.insert(pod.to_owned(), pod_metrics::loaded_certificates(metrics));
+        self.stores.extend(pod_metrics::storage_state(ready, metrics).map(of_pod));
+        self.mirror_problems.extend(pod_metrics::problem(ready, "mirrors").map(of_pod));
+        self.login_problems.extend(pod_metrics::problem(ready, "logins").map(of_pod));
     }
 }
 
@@ -177,7 +181,7 @@ pub async fn registry(
     let classes = storage_classes(client, &claims).await;
     let mut observed = Observed { objects, pods, scanners, claims, secrets, lost, classes, at, ..Observed::default() };
     observed.shared_claim = shared_claim(client, registry, &names).await?.map(Box::new);
-    warning_events::read_causes(client, registry, &mut observed).await;
+    warning_events::read_causes(client, registry, installed_apis, &mut observed).await;
     Ok(observed.with_pod_reports().await)
 }
 

@@ -73,7 +73,13 @@ impl Reconciler {
 
     async fn observe(&self, registry: &Registry) -> Result<Observed, ControllerError> {
         let client = &self.operator.client;
-        let observed = observe::registry(client, registry, &self.operator.installed_apis).await?;
+        let installed_apis = &self.operator.installed_apis;
+        // The Registry must not become healthy without an object whose kind was installed a moment ago.
+        if installed_apis.lacks_any_for(registry) && !is_settled(registry) {
+            installed_apis.refresh(client).await;
+        }
+
+        let observed = observe::registry(client, registry, installed_apis).await?;
         let agents = match &self.settings.nodes {
             Some(namespace) if registry.spec.configures_nodes() => {
                 objects::agents(client, namespace, &Names::of(registry)).await.map_err(ControllerError::Nodes)?
@@ -85,6 +91,12 @@ impl Reconciler {
         let outdated_agents = objects::count_outdated(&agents, upstreams, peers);
         Ok(Observed { reports: objects::reports(agents), outdated_agents, ..observed })
     }
+}
+
+/// Whether the last reconciliation found the current spec healthy.
+fn is_settled(registry: &Registry) -> bool {
+    let healthy = registry.condition("Healthy").filter(|healthy| healthy.status == "True");
+    healthy.is_some_and(|healthy| healthy.observed_generation == registry.metadata.generation)
 }
 
 async fn read_index(registry: &Registry, validated: &Validated) -> IndexNodes {

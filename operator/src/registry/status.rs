@@ -59,6 +59,8 @@ pub struct Findings<'a> {
     pub has_trust: bool,
     /// Whether the operator may configure the Kubernetes nodes for this registry, or why not.
     pub may_configure_nodes: Result<(), String>,
+    /// Whether the Kubernetes nodes are directed to mirrors from which they may not pull.
+    pub are_mirrors_closed: bool,
     /// What to install for fields of the spec that need other custom resources.
     pub missing_kinds: Vec<String>,
     /// The problems, the most severe first.

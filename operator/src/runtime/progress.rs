@@ -49,6 +49,7 @@ pub fn stalls_after(reason: &str) -> Duration {
         | "NothingRestored"
         | "NodesNotAllowed"
         | "MirrorsRefused"
+        | "MirrorsClosed"
         | "RegistryMissing"
         | "NotSupported"
         | "ForeignSecret"

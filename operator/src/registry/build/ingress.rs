@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::BuildContext;
 use super::services::Backend;
-use crate::crd::exposure::{Ingress, ServiceType};
+use crate::crd::exposure::{Ingress, ServiceType, TRAEFIK_TRANSPORT_ANNOTATION};
 
 /// The timeout for the start of a response, in seconds. The last request of a push is answered only when the object
 /// storage has all data.
@@ -15,7 +15,6 @@ pub(super) const RESPONSE_TIMEOUT_SECONDS: u32 = 600;
 
 pub(super) const OPENSHIFT_TIMEOUT: &str = "haproxy.router.openshift.io/timeout";
 const OPENSHIFT_TERMINATION: &str = "route.openshift.io/termination";
-const TRAEFIK_TRANSPORT: &str = "traefik.ingress.kubernetes.io/service.serverstransport";
 
 pub(super) fn build(context: &BuildContext<'_>, hosts: &[String]) -> Option<Value> {
     let ingress = context.registry.spec.exposure.ingress.as_ref().filter(|_| !hosts.is_empty())?;
@@ -91,7 +90,7 @@ fn annotations(context: &BuildContext<'_>, ingress: &Ingress) -> BTreeMap<String
 /// Builds what tells Traefik the name and the CA of the pods. Without it, Traefik expects a public certificate for the IP address of a pod:
 /// <https://doc.traefik.io/traefik/reference/routing-configuration/kubernetes/crd/http/serverstransport/>.
 pub(super) fn traefik_transport(context: &BuildContext<'_>, has_private_ca: bool) -> Option<Value> {
-    if !wants_traefik_transport(context) {
+    if !context.registry.spec.exposure.needs_traefik_transport() {
         return None;
     }
     let mut spec = json!({ "serverName": context.registry.spec.hostname });
@@ -102,12 +101,6 @@ pub(super) fn traefik_transport(context: &BuildContext<'_>, has_private_ca: bool
     Some(context.object("ServersTransport", &context.names.registry(), json!({ "spec": spec })))
 }
 
-fn wants_traefik_transport(context: &BuildContext<'_>) -> bool {
-    let exposure = &context.registry.spec.exposure;
-    let has_own = exposure.service.annotations.contains_key(TRAEFIK_TRANSPORT);
-    exposure.ingress.is_some() && exposure.plain_http.is_none() && !has_own
-}
-
 /// The annotations of the Service for clients, from which Traefik and the controller of GCE read how to connect to it.
 pub(super) fn service_annotations(context: &BuildContext<'_>) -> BTreeMap<String, String> {
     let exposure = &context.registry.spec.exposure;
@@ -115,11 +108,11 @@ pub(super) fn service_annotations(context: &BuildContext<'_>) -> BTreeMap<String
     if exposure.ingress.is_some() {
         annotations.insert("cloud.google.com/app-protocols".to_owned(), json!({ "https": "HTTPS" }).to_string());
     }
-    if context.observed.has_traefik_transport && wants_traefik_transport(context) {
+    if context.observed.has_traefik_transport && exposure.needs_traefik_transport() {
         // Traefik joins the words of both names with single hyphens: `Normalize` in its pkg/provider/configuration.go.
         let words = context.names.namespace.split('-').chain(context.names.name.split('-'));
         let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
-        annotations.insert(TRAEFIK_TRANSPORT.to_owned(), format!("{name}@kubernetescrd"));
+        annotations.insert(TRAEFIK_TRANSPORT_ANNOTATION.to_owned(), format!("{name}@kubernetescrd"));
     }
     annotations.extend(exposure.service.annotations.clone());
     annotations

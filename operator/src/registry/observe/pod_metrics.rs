@@ -64,9 +64,9 @@ pub fn storage_state(ready: &str, metrics: &str) -> Option<String> {
     Some(if is_read_only { READ_ONLY.into() } else { state })
 }
 
-/// Why the mirrors of a pod are not in force, from its `/readyz`.
-pub fn mirrors_problem(ready: &str) -> Option<String> {
-    Some(stable_text(serde_json::from_str::<serde_json::Value>(ready).ok()?.get("mirrors")?.as_str()?))
+/// A field of the `/readyz` of a pod that is only present with a problem.
+pub fn problem(ready: &str, field: &str) -> Option<String> {
+    Some(stable_text(serde_json::from_str::<serde_json::Value>(ready).ok()?.get(field)?.as_str()?))
 }
 
 /// Whether the object storage has rejected every write since the pod started.

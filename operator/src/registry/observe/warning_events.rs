@@ -10,6 +10,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
 use crate::crd::Registry;
+use crate::kubernetes::api_discovery::InstalledApis;
 use crate::kubernetes::names::Names;
 use crate::kubernetes::object::to_json;
 use crate::kubernetes::pod_state::is_ready;
@@ -23,16 +24,24 @@ const MAX_EVENTS: u32 = 50;
 /// How long Kubernetes may take to create an object before its events are read.
 const CREATION_GRACE: SignedDuration = SignedDuration::from_secs(20);
 const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
+/// <https://doc.traefik.io/traefik/reference/install-configuration/providers/kubernetes/kubernetes-ingress/#ingressclass>
+const TRAEFIK_CONTROLLER: &str = "traefik.io/ingress-controller";
 
 /// An IngressClass of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IngressClassInfo {
     pub name: String,
     pub is_default: bool,
+    pub is_traefik: bool,
 }
 
 /// Reads why objects are not created or do not start.
-pub async fn read_causes(client: &Client, registry: &Registry, observed: &mut Observed) {
+pub async fn read_causes(
+    client: &Client,
+    registry: &Registry,
+    installed_apis: &InstalledApis,
+    observed: &mut Observed,
+) {
     let namespace = registry.namespace().unwrap_or_default();
     let events = Api::<Event>::namespaced(client.clone(), &namespace);
     for (kind, name) in incomplete_objects(registry, observed).into_iter().take(MAX_OBJECTS) {
@@ -43,7 +52,9 @@ pub async fn read_causes(client: &Client, registry: &Registry, observed: &mut Ob
         }
     }
     let ingress = observed.json("Ingress", &Names::of(registry).registry());
-    if ingress.is_some_and(|ingress| !has_address(&ingress)) {
+    let may_lack_transport =
+        registry.spec.exposure.needs_traefik_transport() && !installed_apis.has_traefik_transport();
+    if ingress.is_some_and(|ingress| may_lack_transport || !has_address(&ingress)) {
         let classes = Api::<IngressClass>::all(client.clone()).list(&ListParams::default()).await;
         observed.ingress_classes = classes.ok().map(|classes| classes.iter().map(class).collect());
     }
@@ -51,7 +62,8 @@ pub async fn read_causes(client: &Client, registry: &Registry, observed: &mut Ob
 
 fn class(class: &IngressClass) -> IngressClassInfo {
     let is_default = class.annotations().get(DEFAULT_CLASS_ANNOTATION).is_some_and(|value| value == "true");
-    IngressClassInfo { name: class.name_any(), is_default }
+    let is_traefik = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()) == Some(TRAEFIK_CONTROLLER);
+    IngressClassInfo { name: class.name_any(), is_default, is_traefik }
 }
 
 /// Whether a Service or an Ingress has an external address.

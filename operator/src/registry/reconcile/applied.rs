@@ -18,9 +18,9 @@ use crate::registry::build::ObservedState;
 use crate::registry::certificates::rotation;
 use crate::registry::controller::{EVENT_ACTION, Reconciler};
 use crate::registry::execute::{Executor, StepError};
-use crate::registry::first_admin;
 use crate::registry::plan::Step;
 use crate::registry::scanning::{Scanners, ScannersApplied};
+use crate::registry::{first_admin, mirror_access};
 use crate::runtime::clock::now;
 use crate::runtime::reconcile_error::ReconcileError;
 
@@ -39,6 +39,7 @@ pub(super) struct Outcome {
     /// Why the step is not possible yet.
     pub step_postponed: Option<String>,
     pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
+    pub are_mirrors_closed: bool,
 }
 
 impl Outcome {
@@ -66,6 +67,7 @@ impl Reconciler {
             outcome.add(self.apply_node_trust(registry, desired).await);
             outcome.add(Ok(self.offer_first_admin(registry, desired).await));
             outcome.scanners = Box::pin(self.reconcile_scanners(registry, desired)).await;
+            outcome.are_mirrors_closed = are_mirrors_closed(registry, desired).await;
             let step = desired.plan.step.as_ref().filter(|_| outcome.failed.is_none());
             if let Some(step) = step {
                 self.execute(registry, desired, step, &mut outcome).await;
@@ -207,4 +209,13 @@ impl Reconciler {
             self.operator.publish_event(registry, EVENT_ACTION, EventType::Normal, "Certificates", note).await;
         }
     }
+}
+
+/// While the index does not answer, other conditions say so, and the last answer stands.
+async fn are_mirrors_closed(registry: &Registry, desired: &Desired) -> bool {
+    let were_closed = registry.condition("NodesTrust").is_some_and(|nodes| nodes.reason == "MirrorsClosed");
+    let Some(admin_client) = desired.admin_client(registry) else { return were_closed };
+
+    let anonymous = ObservedState::of(registry, &desired.validated.observed).anonymous(registry);
+    mirror_access::is_closed_to_nodes(registry, anonymous, &admin_client).await.unwrap_or(were_closed)
 }

@@ -48,6 +48,7 @@ impl Desired {
             waits_for_turn: constraints.waits_for_turn.clone(),
             taken_hosts: constraints.taken_hosts.clone(),
             scanners: outcome.scanners,
+            are_mirrors_closed: outcome.are_mirrors_closed,
         }
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::advice::why_pod_waits;
 use super::spread::spread;
-use super::{ConditionDraft, Findings, scanning, storage};
+use super::{ConditionDraft, Findings, restore, scanning, storage};
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
 use crate::nodes::objects;
@@ -187,6 +187,12 @@ fn nodes(observed: &Observed, found: &Findings<'_>) -> ConditionDraft {
     if let Err(why) = &found.may_configure_nodes {
         return ConditionDraft::new(kind, "False", "NotAllowed", why);
     }
+    if found.are_mirrors_closed {
+        let message = "nodes go around spec.nodes.mirrors, since they pull from mirrors without a login: create a RegistryPolicy that lets the \
+                       subject anonymous pull the repositories of the mirrors";
+        return ConditionDraft::new(kind, "False", "MirrorsClosed", message);
+    }
+
     let status = objects::status(&observed.reports);
     match status.failing.first() {
         Some(node) => ConditionDraft::new(

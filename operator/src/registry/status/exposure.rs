@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::Findings;
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
 use crate::registry::hostnames::TakenHost;
@@ -14,6 +15,8 @@ use crate::runtime::problem::Problem;
 
 /// How long a cloud provider may take to create a load balancer.
 const EXPOSURE_GRACE: Duration = Duration::from_mins(2);
+/// How long the operator may take to create a ServersTransport whose kind exists.
+const TRANSPORT_GRACE: Duration = Duration::from_secs(10);
 /// The annotation that selected a controller before IngressClasses existed.
 const LEGACY_CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
@@ -31,7 +34,7 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[
     problems.extend(taken_hosts.iter().map(|TakenHost { host, holder }| {
         let field = if *host == registry.spec.hostname { "spec.hostname" } else { "host in spec.mirrors" };
         let message = format!(
-            "the Registry {other} already uses the host name {host}: clients reach only one of the two; set another spec.hostname"
+            "the Registry {holder} already uses the host name {host}, so this one gets no Ingress or route for it: set another {field}"
         );
         Problem::new("HostnameTaken", message)
     }));

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::advice::{for_rejected_pods, why_pod_waits};
 use super::conditions::{pods_of_clients, quorum, workload};
-use super::{Findings, exposure, storage};
+use super::{Findings, exposure, restore, storage};
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::pod_state::{is_ready, killed_for_memory};

@@ -42,6 +42,7 @@ impl Default for Findings<'_> {
             waits_for_turn: None,
             taken_hosts: Vec::new(),
             scanners: None,
+            are_mirrors_closed: false,
         }
     }
 }
@@ -377,7 +378,7 @@ fn an_index_without_a_leader_is_a_problem() {
 
 #[test]
 fn a_mirror_that_the_index_refuses_is_reported() {
-    let why = crate::registry::observe::pod_metrics::mirrors_problem(r#"{"ready":true,"mirrors":"it is taken"}"#);
+    let why = crate::registry::observe::pod_metrics::problem(r#"{"ready":true,"mirrors":"it is taken"}"#, "mirrors");
     let observed = Observed { mirror_problems: [("r-0".to_owned(), why.unwrap())].into(), ..Observed::default() };
     assert_eq!(condition(&registry(&json!({})), &observed, &Findings::default(), "Degraded"), "True MirrorsRefused");
 }

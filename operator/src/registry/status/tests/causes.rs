@@ -73,7 +73,8 @@ fn problems_of_the_exposure_are_reported_with_a_solution() {
     let service = |address: Value| json!({ "kind": "Service", "metadata": { "name": "r" }, "spec": { "type": "LoadBalancer" }, "status": { "loadBalancer": address } });
     let ingress = |class: Option<&str>, annotations: Value| json!({ "kind": "Ingress", "metadata": { "name": "r", "annotations": annotations }, "spec": { "ingressClassName": class } });
     let classes = |names: &[&str], default: &str| {
-        let class = |name: &&str| IngressClassInfo { name: (*name).into(), is_default: *name == default };
+        let class =
+            |name: &&str| IngressClassInfo { name: (*name).into(), is_default: *name == default, is_traefik: false };
         Observed { ingress_classes: Some(names.iter().map(class).collect()), ..Observed::default() }
     };
     let route = |status: Value| json!({ "kind": "HTTPRoute", "metadata": { "name": "r" }, "status": status });
