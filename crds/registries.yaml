@@ -60,15 +60,16 @@ spec:
             description: A replicated OCI image registry on object storage.
             properties:
               access:
-                default:
-                  anonymous: Pull
+                default: {}
                 description: |-
                   Who may use the registry: anonymous access, ServiceAccount tokens and LDAP. Accounts and policies are managed with RegistryUser,
                   RegistryRobot and RegistryPolicy.
                 properties:
                   anonymous:
-                    default: Pull
-                    description: "Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`."
+                    description: |-
+                      Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. A new Registry
+                      has `Nothing`. If you remove the field, clients that could pull still can, but they can do no more. `status.anonymous` has the value
+                      in force.
                     enum:
                     - Nothing
                     - Pull
@@ -81,9 +82,9 @@ spec:
                     type: string
                   encryptionKeys:
                     description: |-
-                      A Secret with the keys that encrypt secrets in the index and its archive, such as the keys that sign tokens: 32 random bytes in
-                      base64, as from `openssl rand -base64 32`. To replace the key, put a new one in front of it, separated by a comma. Keep a copy
-                      outside of the cluster.
+                      A Secret with your own keys to encrypt the secrets in the index and its archive, instead of the key that the operator generates in
+                      the Secret `NAME-encryption-key`: 32 random bytes in base64, as from `openssl rand -base64 32`. To replace the key, put a new one in
+                      front of it, separated by a comma. Keep a copy outside of the cluster.
                     properties:
                       key:
                         default: password
@@ -248,9 +249,9 @@ spec:
                 - message: minReplicas must not be larger than maxReplicas
                   rule: self.minReplicas <= self.maxReplicas
               bootstrap:
-                description: >-
-                  Restores the registry from a backup or an archive in its storage instead of
-                  starting empty. Only read when the Registry is created.
+                description: |-
+                  Restores the registry from a backup or an archive in its storage instead of starting empty. Only read when the Registry is created.
+                  On `storage.claim`, it replaces the index on the volume of an earlier Registry of this name.
                 properties:
                   archive:
                     description: >-
@@ -264,9 +265,7 @@ spec:
                         type: integer
                     type: object
                   backup:
-                    description: >-
-                      Name of a backup in the storage. On `storage.claim`, it replaces the index on
-                      the volume of an earlier Registry of this name.
+                    description: Name of a backup in the storage.
                     maxLength: 128
                     minLength: 1
                     type: string
@@ -1201,7 +1200,7 @@ spec:
                     default: 3
                     description: |-
                       Number of index nodes: 1, 3 or 5. Three nodes tolerate the loss of one node, five nodes the loss of two. The operator adds and
-                      removes them one at a time.
+                      removes them one at a time. On `storage.claim`, there is always one.
                     format: int32
                     type: integer
                   volume:
@@ -1387,6 +1386,18 @@ spec:
                     default: true
                     description: Creates a NetworkPolicy for each group of Pods.
                     type: boolean
+                  metricsNamespaces:
+                    description: |-
+                      Namespaces whose Pods may read the port for health and metrics, which has no login. The operator and the namespace of the Registry
+                      always may. Defaults to `monitoring` and `openshift-user-workload-monitoring`. A Registry whose port is open to all namespaces stays
+                      so until you set this field.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 100
+                    type: array
                 type: object
               nodes:
                 description: >-
@@ -2396,7 +2407,7 @@ spec:
                 default: 2
                 description: >-
                   Number of Pods that serve clients. They are stateless. `kubectl scale` changes
-                  this field.
+                  this field. On `storage.claim`, there is always one.
                 format: int32
                 maximum: 500
                 minimum: 1
@@ -3468,15 +3479,6 @@ spec:
                     - account
                     - container
                     type: object
-                    x-kubernetes-validations:
-                    - fieldPath: .account
-                      message: "the account cannot be changed: the index refers to the objects in it"
-                      rule: self.account == oldSelf.account
-                    - fieldPath: .container
-                      message: "the container cannot be changed: the index refers to the objects in it"
-                      rule: self.container == oldSelf.container
-                    - message: "the prefix cannot be changed: the index refers to the objects under it"
-                      rule: "(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')"
                   claim:
                     description: >-
                       A single Pod that stores everything on one volume, also its backups. It serves
@@ -3554,12 +3556,6 @@ spec:
                     required:
                     - bucket
                     type: object
-                    x-kubernetes-validations:
-                    - fieldPath: .bucket
-                      message: "the bucket cannot be changed: the index refers to the objects in it"
-                      rule: self.bucket == oldSelf.bucket
-                    - message: "the prefix cannot be changed: the index refers to the objects under it"
-                      rule: "(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')"
                   s3:
                     description: A bucket of an S3-compatible service.
                     properties:
@@ -3642,11 +3638,6 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - fieldPath: .bucket
-                      message: "the bucket cannot be changed: the index refers to the objects in it"
-                      rule: self.bucket == oldSelf.bucket
-                    - message: "the prefix cannot be changed: the index refers to the objects under it"
-                      rule: "(has(self.prefix) ? self.prefix : '') == (has(oldSelf.prefix) ? oldSelf.prefix : '')"
-                    - fieldPath: .bucket
                       message: "the bucket name must have 3 to 63 lower case letters, digits, hyphens and dots: for any other name, set pathStyle to true"
                       optionalOldSelf: true
                       rule: >-
@@ -3666,10 +3657,6 @@ spec:
                     required:
                     - claimName
                     type: object
-                    x-kubernetes-validations:
-                    - fieldPath: .claimName
-                      message: "the claim cannot be changed: the index refers to the objects on its volume"
-                      rule: self.claimName == oldSelf.claimName
                 type: object
                 x-kubernetes-validations:
                 - message: >-
@@ -3726,16 +3713,18 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .replicas
               message: "storage.claim supports a single pod: set replicas to 1, or use another storage"
-              rule: "!has(self.storage.claim) || self.replicas == 1"
+              optionalOldSelf: true
+              rule: "!has(self.storage.claim) || self.replicas == 1 || self.replicas == (oldSelf.hasValue() ? oldSelf.value().replicas : 2)"
             - fieldPath: .index.replicas
               message: "storage.claim supports a single pod: set index.replicas to 1, or use another storage"
-              rule: "!has(self.storage.claim) || self.index.replicas == 1"
+              optionalOldSelf: true
+              rule: "!has(self.storage.claim) || self.index.replicas == 1 || self.index.replicas == (oldSelf.hasValue() ? oldSelf.value().index.replicas : 3)"
             - message: "storage.claim supports a single pod: remove autoscaling, or use another storage"
               rule: "!has(self.storage.claim) || !has(self.autoscaling)"
             - message: "a registry on storage.claim has no cache: remove cache"
               rule: "!has(self.storage.claim) || !has(self.cache)"
-            - message: "on storage.claim, a backup replaces the index on the volume: set bootstrap.backup and bootstrap.takeOver"
-              rule: "!has(self.bootstrap) || !has(self.storage.claim) || (has(self.bootstrap.backup) && self.bootstrap.takeOver)"
+            - message: "on storage.claim, a restore replaces the index on the volume: set bootstrap.takeOver"
+              rule: "!has(self.bootstrap) || !has(self.storage.claim) || self.bootstrap.takeOver"
             - message: "with Reencrypt, clients see the certificate of the router instead of yours: use Passthrough, or remove tls"
               rule: "!has(self.exposure.route) || self.exposure.route.termination in ['Passthrough', 'passthrough'] || !(has(self.tls.secretName) || has(self.tls.certManager))"
             - fieldPath: .nodes.mirrors
@@ -3756,10 +3745,22 @@ spec:
               observedGeneration: -1
             description: The observed state of a Registry.
             properties:
+              anonymous:
+                description: Permissions of clients without an account.
+                enum:
+                - Nothing
+                - Pull
+                - Push
+                - Delete
+                - nothing
+                - pull
+                - push
+                - delete
+                type: string
               conditions:
                 description: |-
                   Conditions of the registry: `Ready`, `Progressing`, `Degraded`, `QuorumAvailable`, `Spread`, `StorageReachable`,
-                  `CertificatesValid`, `NodesTrust`, `Scanning`, `Paused`, `Healthy`, `Reconciling`, `Stalled`.
+                  `CertificatesValid`, `NodesTrust`, `Scanning`, `Restored`, `Paused`, `Healthy`, `Reconciling`, `Stalled`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -3833,6 +3834,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - purpose
                 x-kubernetes-list-type: map
+              hostnames:
+                description: >-
+                  The host names that this Registry holds. No other Registry is exposed under
+                  them.
+                items:
+                  type: string
+                type: array
               index:
                 description: State of the index. Absent for a registry on `storage.claim`.
                 properties:
@@ -3926,6 +3934,11 @@ spec:
                 description: Number of Pods that serve clients, for the scale subresource.
                 format: int32
                 type: integer
+              restoreId:
+                description: >-
+                  On `storage.claim`, the ID under which the restore of `spec.bootstrap` is
+                  recorded on the volume, so that it happens once.
+                type: string
               selector:
                 description: Label selector of these Pods, for the scale subresource.
                 type: string
@@ -3934,6 +3947,11 @@ spec:
                   Where image layers are stored: `s3://bucket/prefix`, `azure://account/container/prefix`, `gs://bucket/prefix`,
                   `shared://claimName`, or `claim`.
                 type: string
+              storageUnused:
+                description: >-
+                  Whether no Pod has served clients from the storage yet. Until then, you can
+                  correct the name of its bucket.
+                type: boolean
               version:
                 description: >-
                   Version of the index nodes; on `storage.claim`, the tag of the image. While an
@@ -3956,6 +3974,30 @@ spec:
             has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) ||
             has(self.spec.storage.claim) || (has(self.status) && has(self.status.index) &&
             has(self.status.index.bootstrapped) && self.status.index.bootstrapped)
+        - fieldPath: .spec.storage.s3.bucket
+          message: "the bucket cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.s3) || !has(oldSelf.spec.storage.s3) || (has(self.spec.storage.s3.bucket) ? self.spec.storage.s3.bucket : '') == (has(oldSelf.spec.storage.s3.bucket) ? oldSelf.spec.storage.s3.bucket : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.s3.prefix
+          message: "the prefix cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.s3) || !has(oldSelf.spec.storage.s3) || (has(self.spec.storage.s3.prefix) ? self.spec.storage.s3.prefix : '') == (has(oldSelf.spec.storage.s3.prefix) ? oldSelf.spec.storage.s3.prefix : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.azure.account
+          message: "the account cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.azure) || !has(oldSelf.spec.storage.azure) || (has(self.spec.storage.azure.account) ? self.spec.storage.azure.account : '') == (has(oldSelf.spec.storage.azure.account) ? oldSelf.spec.storage.azure.account : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.azure.container
+          message: "the container cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.azure) || !has(oldSelf.spec.storage.azure) || (has(self.spec.storage.azure.container) ? self.spec.storage.azure.container : '') == (has(oldSelf.spec.storage.azure.container) ? oldSelf.spec.storage.azure.container : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.azure.prefix
+          message: "the prefix cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.azure) || !has(oldSelf.spec.storage.azure) || (has(self.spec.storage.azure.prefix) ? self.spec.storage.azure.prefix : '') == (has(oldSelf.spec.storage.azure.prefix) ? oldSelf.spec.storage.azure.prefix : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.gcs.bucket
+          message: "the bucket cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.gcs) || !has(oldSelf.spec.storage.gcs) || (has(self.spec.storage.gcs.bucket) ? self.spec.storage.gcs.bucket : '') == (has(oldSelf.spec.storage.gcs.bucket) ? oldSelf.spec.storage.gcs.bucket : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.gcs.prefix
+          message: "the prefix cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.gcs) || !has(oldSelf.spec.storage.gcs) || (has(self.spec.storage.gcs.prefix) ? self.spec.storage.gcs.prefix : '') == (has(oldSelf.spec.storage.gcs.prefix) ? oldSelf.spec.storage.gcs.prefix : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
+        - fieldPath: .spec.storage.shared.claimName
+          message: "the claim cannot be changed once the registry has used it: the index refers to the objects there"
+          rule: "!has(self.spec.storage.shared) || !has(oldSelf.spec.storage.shared) || (has(self.spec.storage.shared.claimName) ? self.spec.storage.shared.claimName : '') == (has(oldSelf.spec.storage.shared.claimName) ? oldSelf.spec.storage.shared.claimName : '') || (has(oldSelf.status) && has(oldSelf.status.storageUnused) && oldSelf.status.storageUnused)"
     served: true
     storage: true
     subresources:

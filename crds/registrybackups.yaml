@@ -242,6 +242,8 @@ spec:
           rule: size(self.metadata.name) <= 51
         - message: "the name must not contain dots: in the names of backups, a dot separates the name from the time"
           rule: "!self.metadata.name.contains('.')"
+    selectableFields:
+    - jsonPath: .spec.registry
     served: true
     storage: true
     subresources:

@@ -182,6 +182,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              epoch:
+                description: >-
+                  The epoch of the index in which this object was last applied. A restore begins
+                  a new one, and Secrets are then applied again.
+                type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -195,6 +200,30 @@ spec:
                   The last value of `roadstead.dev/confirm` or `roadstead.dev/resend` that was
                   acted on.
                 type: string
+              usage:
+                description: "Of a quota: how much its fullest share uses."
+                properties:
+                  bytes:
+                    description: The bytes of its blobs and manifests.
+                    format: int64
+                    type: integer
+                  percent:
+                    description: How much of the nearer limit that is.
+                    format: int64
+                    type: integer
+                  share:
+                    description: The repositories of the share.
+                    type: string
+                  tags:
+                    description: Its number of tags.
+                    format: int64
+                    type: integer
+                required:
+                - bytes
+                - percent
+                - share
+                - tags
+                type: object
             type: object
         required:
         - spec
@@ -203,6 +232,8 @@ spec:
         x-kubernetes-validations:
         - message: "the name may have at most 64 characters: it is also the name of the exception in the registry"
           rule: size(self.metadata.name) <= 64
+    selectableFields:
+    - jsonPath: .spec.registry
     served: true
     storage: true
     subresources:

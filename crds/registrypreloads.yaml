@@ -263,6 +263,8 @@ spec:
         x-kubernetes-validations:
         - message: "the name may have at most 40 characters: it is a part of the name of the preload's robot"
           rule: size(self.metadata.name) <= 40
+    selectableFields:
+    - jsonPath: .spec.registry
     served: true
     storage: true
     subresources:

@@ -178,6 +178,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              epoch:
+                description: >-
+                  The epoch of the index in which this object was last applied. A restore begins
+                  a new one, and Secrets are then applied again.
+                type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -193,6 +198,8 @@ spec:
         x-kubernetes-validations:
         - message: "the name of an account has at most 64 characters: set spec.username to a shorter name"
           rule: has(self.spec.username) || size(self.metadata.name) <= 64
+    selectableFields:
+    - jsonPath: .spec.registry
     served: true
     storage: true
     subresources:

@@ -259,6 +259,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              epoch:
+                description: >-
+                  The epoch of the index in which this object was last applied. A restore begins
+                  a new one, and Secrets are then applied again.
+                type: string
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -317,6 +322,8 @@ spec:
         x-kubernetes-validations:
         - message: "the name may have at most 63 characters: it is used as the value of a label"
           rule: size(self.metadata.name) <= 63
+    selectableFields:
+    - jsonPath: .spec.registry
     served: true
     storage: true
     subresources:
