@@ -20,8 +20,6 @@ metadata:
   namespace: images
 spec:
   hostname: registry.example.com
-  # Everyone who reaches it may push.
-  access: {anonymous: Push}
   # The nodes pull registry.example.com/… from it, without DNS.
   nodes: {trust: true}
   index:
@@ -36,6 +34,35 @@ spec:
       region: us-east-1
       pathStyle: true
       credentials: {secretName: bucket}
+---
+# `make demo` generates the password.
+apiVersion: roadstead.dev/v1alpha1
+kind: RegistryUser
+metadata:
+  name: admin
+  namespace: images
+spec:
+  registry: images
+  administrator: true
+  passwordSecret: {name: admin}
+---
+# The Pods of the namespace pull with this account, which their ServiceAccount names.
+apiVersion: roadstead.dev/v1alpha1
+kind: RegistryRobot
+metadata:
+  name: pods
+  namespace: images
+spec:
+  registry: images
+  grants: [{repositories: "**", role: pull}]
+  pullSecret: {name: pull}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: default
+  namespace: images
+imagePullSecrets: [{name: pull}]
 ---
 # Both workers pull each image of these repositories as soon as its tag is set.
 apiVersion: roadstead.dev/v1alpha1

@@ -92,8 +92,6 @@ annotations:
         namespace: images
       spec:
         hostname: registry.example.com
-        access:
-          anonymous: Push
         storage:
           s3:
             bucket: images

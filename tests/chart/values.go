@@ -190,10 +190,13 @@ func notes(c *chart, r *report) {
 			continue
 		}
 		notes := stringAt(objects[0], "text")
-		for _, step := range []string{"kubectl apply", "kind: Registry", "configmap images-ca", "docker push", "crane copy", "helm test"} {
+		for _, step := range []string{"kubectl apply", "kind: Registry", "kind: RegistryUser", "configmap images-ca", "docker login", "docker push", "crane copy", "helm test"} {
 			if !strings.Contains(notes, step) {
 				r.errorf("%s: %q is missing in:\n%s", name, step, notes)
 			}
+		}
+		if strings.Contains(notes, "anonymous") {
+			r.errorf("%s: the notes open the registry:\n%s", name, notes)
 		}
 		example(r, name, notes, strings.Contains(values, "imagePullSecrets"))
 	}
