@@ -38,7 +38,8 @@ use_released_operator() { # DIRECTORY_OF_THE_RELEASE
     chart_source=$1/chart image=${image%:*}:${1##*/} chart
 }
 
-# Creates a Registry. Standard input is added to `spec`, so indent each line by two spaces. $anonymous is the access of anonymous clients.
+# Creates a Registry. Standard input is added to `spec`, so indent each line by two spaces. $anonymous is the access of anonymous
+# clients, or `default` to leave the field out.
 registry() { # NAME HOST
     write_registry "$@"
     k apply -f "$work/$1.yaml" >/dev/null
@@ -54,7 +55,7 @@ metadata:
   name: $1
 spec:
   hostname: $2
-  access: { anonymous: ${anonymous:-Delete} }
+  access: { $([ "${anonymous:-}" = default ] || echo "anonymous: ${anonymous:-Delete}") }
   exposure: { service: { type: NodePort } }
   storage:
     s3:
@@ -126,6 +127,8 @@ open_proxy() { # NAME [SERVICE]
 }
 save_ca() { k get configmap "$1-ca" -o 'jsonpath={.data.ca\.crt}' >"$work/$1.crt"; }
 crane() { DOCKER_CONFIG=$work/docker HTTPS_PROXY=http://127.0.0.1:$proxy SSL_CERT_FILE=$ca "$tools/crane" "$@"; }
+# Prints the HTTP status of a request through the proxy.
+status_of() { curl --silent --output /dev/null --write-out '%{http_code}' --proxy "http://127.0.0.1:$proxy" --noproxy '' --cacert "$ca" "$@"; } # URL CURL_FLAG…
 # Runs the command line client against HOST, with the credentials in ROADSTEAD_USER and ROADSTEAD_PASSWORD.
 cli() { # HOST COMMAND…
     local host=$1
