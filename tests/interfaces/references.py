@@ -50,7 +50,7 @@ def default_of(value: object) -> str:
 
 def settings(structs: dict[str, str], struct: str, prefix: str, defaults: dict[str, Any]) -> Iterator[tuple[str, str]]:
     for comment, name, kind in SETTING.findall(structs[struct]):
-        if kind in structs:
+        if SETTING.search(structs.get(kind, "")):
             yield from settings(structs, kind, f"{prefix}{name}.", defaults.get(name, {}))
             continue
         # A default that is no fixed value is the last line of the comment.

@@ -37,6 +37,9 @@ pub struct StatusBody {
     /// The gates from before feature level 12 that admit an image in which Trivy finds no package.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lenient_gates: Vec<String>,
+    /// The webhooks whose secrets are encrypted with a key that the registry no longer has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub webhooks_without_key: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<NamedMirror>,
 }
@@ -95,5 +98,9 @@ pub struct BackupBody {
     /// Absent: it is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
+    /// It was written completely, and the store is not known to have lost it.
     pub complete: bool,
+    /// Why the store does not confirm that it still has the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }

@@ -13,12 +13,14 @@ pub struct Access {
     /// first administrator is created, and nothing from then on. The key is required on an address other than loopback, and with
     /// `server.public_url`.
     pub anonymous: Option<AnonymousAccess>,
-    /// The index stores the private keys that sign bearer tokens, and the secrets of webhooks. These keys encrypt them. Each is 32 random
-    /// bytes in base64, as from `openssl rand -base64 32`. All processes need the same keys; index nodes only for webhooks. The first key
-    /// encrypts, and all decrypt. To replace a key, put the new one first, apply each webhook again, and remove the old key after two days.
-    /// Keep the keys apart from the data and its backups. Preferably set them in the environment, as `ROADSTEAD_ACCESS_ENCRYPTION_KEYS`.
-    /// Needs feature level 6. An unencrypted signing key is replaced with the first token after the restart, and stays valid for one more
-    /// hour. If you lose the keys, the registry creates a new signing key within a minute, and webhooks need their `url` and secrets again.
+    /// A file with the key that [encrypts secrets](../how-to/encrypt-secrets.md) in the index, its archive and backups: 32 random bytes in
+    /// base64. A single process creates the file if it is missing. All processes of a cluster need the same key. It always decrypts. It
+    /// encrypts if `access.encryption_keys` is empty and feature level 13 is in force.
+    /// Default: `encryption.key` in `server.data`.
+    pub encryption_key_file: Option<PathBuf>,
+    /// Keys that take precedence over that of `access.encryption_key_file`. Each is 32 random bytes in base64, as from
+    /// `openssl rand -base64 32`. The first key encrypts, and all decrypt. All processes need the same keys. Preferably set them in the
+    /// environment, as `ROADSTEAD_ACCESS_ENCRYPTION_KEYS`. Needs feature level 6.
     pub encryption_keys: EncryptionKeys,
     pub kubernetes: Kubernetes,
     pub ldap: Ldap,
@@ -31,19 +33,37 @@ pub struct Access {
 /// Keys of 32 random bytes, in base64.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct EncryptionKeys(#[serde(deserialize_with = "super::list")] Vec<String>);
+pub struct EncryptionKeys {
+    #[serde(deserialize_with = "super::list")]
+    listed: Vec<String>,
+    /// The key of `access.encryption_key_file`, once a process has read it.
+    #[serde(skip)]
+    of_file: Option<[u8; 32]>,
+}
 
 impl EncryptionKeys {
-    /// The decoded keys. `None` if one of them is not valid.
+    /// The decoded keys of `access.encryption_keys`. `None` if one of them is not valid.
     pub fn decode(&self) -> Option<Vec<[u8; 32]>> {
-        self.0.iter().map(|key| BASE64_STANDARD.decode(key).ok()?.try_into().ok()).collect()
+        self.listed.iter().map(|key| Self::decode_key(key)).collect()
+    }
+
+    pub fn decode_key(text: &str) -> Option<[u8; 32]> {
+        BASE64_STANDARD.decode(text).ok()?.try_into().ok()
+    }
+
+    pub const fn of_file(&self) -> Option<[u8; 32]> {
+        self.of_file
+    }
+
+    pub const fn set_file_key(&mut self, key: [u8; 32]) {
+        self.of_file = Some(key);
     }
 }
 
 /// Omits the keys.
 impl std::fmt::Debug for EncryptionKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} keys", self.0.len())
+        write!(f, "{} keys", self.listed.len())
     }
 }
 

@@ -16,6 +16,14 @@ const MAX_INLINE_BYTES: u64 = 4 * MIB;
 /// The longest duration: about ten years, far below the overflow of clocks.
 const MAX_CONFIGURED_SECONDS: u64 = 10 * 366 * 24 * 3600;
 
+/// A store that contains the data directory is no separate place: it has the live index, too.
+fn is_key_file_in_store(config: &Config) -> bool {
+    let store = config.store_directory();
+    config.storage.kind == StorageKind::Directory
+        && config.encryption_key_file().starts_with(store)
+        && !config.server.data.starts_with(store)
+}
+
 /// Returns a sentence for each violated rule; empty if the configuration is valid.
 pub fn check(config: &Config) -> Vec<String> {
     let mut problems = Vec::new();
@@ -40,6 +48,10 @@ pub fn check(config: &Config) -> Vec<String> {
     rule(
         config.access.encryption_keys.decode().is_none(),
         "access.encryption_keys contains an invalid key; create one with `openssl rand -base64 32`",
+    );
+    rule(
+        is_key_file_in_store(config),
+        "access.encryption_key_file is in storage.directory, so each copy of the store would have the key; keep the file elsewhere",
     );
     rule(
         server.listen == server.admin_listen && server.listen.port() != 0,

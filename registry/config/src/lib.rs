@@ -407,6 +407,11 @@ impl Config {
         self.server.role != Role::All || (self.cluster.name.is_some() && self.cluster.certificate.is_some())
     }
 
+    /// The file with the key that encrypts secrets.
+    pub fn encryption_key_file(&self) -> PathBuf {
+        self.access.encryption_key_file.clone().unwrap_or_else(|| self.server.data.join("encryption.key"))
+    }
+
     /// The directory of the directory store.
     pub fn store_directory(&self) -> &Path {
         self.storage.directory.as_ref().unwrap_or(&self.server.data)

@@ -3,7 +3,7 @@
 //! Used by [`super::Index`] in processes that have a node, and by [`super::rpc_server`], which serves it to other
 //! processes.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -63,6 +63,7 @@ struct Inner {
     gap: UseGap,
     archive_error: Mutex<Option<String>>,
     raise_error: Mutex<Option<String>>,
+    encryption_keys: OnceLock<Vec<String>>,
     /// Whether this node is permanently the only voter.
     alone: bool,
     wall: WallClock,
@@ -96,6 +97,7 @@ impl LocalIndex {
             gap: UseGap::open(space.directory()),
             archive_error: Mutex::default(),
             raise_error: Mutex::default(),
+            encryption_keys: OnceLock::new(),
             space,
             alone,
             wall,
@@ -133,8 +135,14 @@ impl LocalIndex {
             lacks_reserve: !self.space().has_reserve(),
             archive_error: self.inner.archive_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             raise_error: self.inner.raise_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            encryption_keys: self.inner.encryption_keys.get().cloned(),
             matched,
         }
+    }
+
+    /// Sets the IDs of the encryption keys that the status names. A process keeps its keys until it ends.
+    pub fn report_encryption_keys(&self, ids: Vec<String>) {
+        self.inner.encryption_keys.get_or_init(|| ids);
     }
 
     /// Sets what the status says about the archive.

@@ -103,6 +103,10 @@ const RISKS_BELOW: &[(u32, &str)] = &[
         "10,000 exceptions leave no room for the waiver of a gate, and VEX statements about packages are skipped",
     ),
     (DRAFT_LEVEL, "a client with the role admin can move and delete write-once tags without an explicit override"),
+    (
+        DRAFT_LEVEL,
+        "without access.encryption_keys, the store has the secrets of webhooks and the key that signs tokens",
+    ),
     (DRAFT_LEVEL, "a HEAD request can keep a layer downloadable for hours after its permanent deletion"),
     (DRAFT_LEVEL, "a promotion leaves a new signature behind if the target has its tag `sha256-….sig` already"),
     (DRAFT_LEVEL, "a deny rule misses an LDAP user or group whose name it spells in another case"),

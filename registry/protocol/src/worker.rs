@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::delivery::RecordDeliveries;
 use crate::retention::{ApplyRetention, ExceededLimit};
 use crate::statistics::PullCount;
+use crate::webhook::StoredSecrets;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -35,6 +36,12 @@ pub enum WorkerCommand {
     AddCacheTraffic(CacheTraffic),
     /// The same for its pulls.
     AddPullCounts(Vec<PullCount>),
+    /// Replaces the plain secrets of a webhook by their encrypted form, unless the webhook has changed since `revision`.
+    EncryptWebhook {
+        name: String,
+        revision: u64,
+        secrets: StoredSecrets,
+    },
 }
 
 /// The bytes that downloads got through caches, and those that were read from the store for them.

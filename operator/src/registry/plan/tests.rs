@@ -72,6 +72,7 @@ pub(crate) fn empty_node(id: u64, ordinal: u32) -> NodeStatus {
         lacks_reserve: false,
         archive_error: None,
         raise_error: None,
+        encryption_keys: None,
         matched: Vec::new(),
     }
 }

@@ -50,6 +50,7 @@ fn print_status(status: StatusBody) {
         backups,
         authorless,
         lenient_gates,
+        webhooks_without_key,
         mirrors,
     } = status;
     print_line(&format!("cluster    {cluster}, version {version}, feature level {level}"));
@@ -73,7 +74,8 @@ fn print_status(status: StatusBody) {
         ));
     }
     if let Some(CacheBody { sent_bytes, fetched_bytes, hit_percent }) = cache {
-        let (sent, fetched) = (size(sent_bytes), size(fetched_bytes));
+        let sent = size(sent_bytes);
+        let fetched = size(fetched_bytes);
         print_line(&format!(
             "cache      {hit_percent} % hits since yesterday: {sent} sent, {fetched} read from the store"
         ));
@@ -103,6 +105,14 @@ fn print_status(status: StatusBody) {
         ));
         print_line("To end that, apply them again at level 12. To keep it, set `vulnerabilities.noPackages: Allow`.");
     }
+    if !webhooks_without_key.is_empty() {
+        println!();
+        print_line(&format!(
+            "These webhooks send nothing, because the key of their secrets is missing: {}",
+            webhooks_without_key.join(", ")
+        ));
+        print_line("Apply each of them again with its url and its secrets, or bring back that key.");
+    }
     if !mirrors.is_empty() {
         println!();
         Mirrors::print_list(&mirrors);
@@ -112,9 +122,9 @@ fn print_status(status: StatusBody) {
     }
     println!();
     let backup = |backup: BackupBody| {
-        let BackupBody { name, created, expires, complete } = backup;
-        let state = if complete { "complete" } else { "incomplete" };
-        [name, created, expires.unwrap_or_else(|| "never".to_owned()), state.to_owned()]
+        let BackupBody { name, created, expires, complete, problem } = backup;
+        let state = problem.unwrap_or_else(|| if complete { "complete" } else { "incomplete" }.to_owned());
+        [name, created, expires.unwrap_or_else(|| "never".to_owned()), state]
     };
     print_rows(["BACKUP", "CREATED", "EXPIRES", "STATE"], backups.into_iter().map(backup));
 }

@@ -46,6 +46,8 @@ use roadstead_types::time::Time;
 const MAX_CACHED_CREDENTIALS: u64 = 20_000;
 /// How long a caller is assumed to keep a permission that the index has confirmed.
 pub(crate) const CONFIRMED_PERMISSION_TTL: Duration = Duration::from_secs(5);
+/// How long a verified signature is remembered. A token that was forged with a copy of a key must end with that key, whatever it claims.
+const VERIFIED_BEARER_TTL: Duration = Duration::from_mins(5);
 /// Passwords that are hashed at once, each with 19 MiB and a core, and how many requests can wait for that: of one
 /// source, and of all.
 const MAX_CONCURRENT_HASHES: usize = 2;
@@ -64,7 +66,7 @@ pub enum AuthError {
     TooMany,
     #[error("too many passwords are waiting to be checked; try again in a few seconds")]
     Busy,
-    #[error("could not decrypt the key that signs tokens; set access.encryption_keys, or wait a minute for a new key")]
+    #[error("could not decrypt the key that signs tokens; give all processes the same encryption key")]
     UnreadableKey,
     #[error(transparent)]
     Index(#[from] IndexError),
@@ -177,7 +179,7 @@ impl Authenticator {
                 .time_to_idle(throttle::WRONG_PASSWORD_TTL)
                 .build(),
             tokens: Cache::new(MAX_CACHED_CREDENTIALS),
-            bearers: Cache::new(MAX_CACHED_CREDENTIALS),
+            bearers: Cache::builder().max_capacity(MAX_CACHED_CREDENTIALS).time_to_live(VERIFIED_BEARER_TTL).build(),
             confirmed_permissions: Cache::new(MAX_CACHED_CREDENTIALS),
             keys: Mutex::default(),
             cipher: SecretCipher::new(&access.encryption_keys),
@@ -338,7 +340,8 @@ impl Authenticator {
         }
         let updated = TokenCredentials { last_used: Some(now), ..credentials.clone() };
         self.tokens.insert(id.to_owned(), Arc::new(updated));
-        let (index, id) = (index.clone(), id.to_owned());
+        let index = index.clone();
+        let id = id.to_owned();
         tokio::spawn(async move {
             if let Err(error) = submit(&index, AccessChange::RecordTokenUse { tokens: vec![(id, now)] }).await {
                 tracing::debug!(%error, "could not record the use of a token");

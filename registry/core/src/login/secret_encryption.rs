@@ -1,22 +1,28 @@
-//! Encrypts secrets before they are stored in the index, so that a copy of the index or of its archive does not reveal them. The key comes
-//! from the configuration (`access.encryption_keys`) and is never stored with the data.
+//! Encrypts secrets before they are stored in the index, so that a copy of the index or of its archive does not reveal them. The keys come
+//! from `access.encryption_keys` and `access.encryption_key_file`, and are never written to the store.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
 use roadstead_config::EncryptionKeys;
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
 use roadstead_types::digest::sha256_hex;
 use roadstead_types::random::{self, RandomError};
 
-/// The configured keys, each with its ID.
+/// The keys of a process. All of them decrypt.
 #[derive(Default)]
-pub struct SecretCipher(Vec<(String, LessSafeKey)>);
+pub struct SecretCipher {
+    /// Each with its ID. The first one encrypts.
+    keys: Vec<(String, LessSafeKey)>,
+    /// The feature level from which on every process that can run understands what that key encrypts.
+    encrypts_from: u32,
+}
 
 /// Omits the keys.
 impl std::fmt::Debug for SecretCipher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("SecretCipher").field(&self.0.len()).finish()
+        f.debug_tuple("SecretCipher").field(&self.keys.len()).finish()
     }
 }
 
@@ -31,7 +37,9 @@ pub struct EncryptedSecret {
 impl SecretCipher {
     /// The configuration was checked, so all keys are valid.
     pub fn new(keys: &EncryptionKeys) -> Self {
-        Self::of_keys(keys.decode().unwrap_or_default())
+        let listed = keys.decode().unwrap_or_default();
+        let encrypts_from = if listed.is_empty() { DRAFT_LEVEL } else { CHANGES_LEVEL };
+        Self { encrypts_from, ..Self::of_keys(listed.into_iter().chain(keys.of_file())) }
     }
 
     /// A cipher with one key that follows from another secret, if there is one.
@@ -45,23 +53,37 @@ impl SecretCipher {
             let id = sha256_hex(&[b"roadstead key id ".as_slice(), &key].concat()).chars().take(16).collect();
             Some((id, cipher(&key)?))
         };
-        Self(keys.into_iter().filter_map(named).collect())
+        Self { keys: keys.into_iter().filter_map(named).collect(), encrypts_from: 0 }
     }
 
     pub const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
+    }
+
+    /// The IDs of the keys. The first one encrypts.
+    pub fn key_ids(&self) -> Vec<String> {
+        self.keys.iter().map(|(id, _)| id.clone()).collect()
+    }
+
+    pub fn has_key(&self, key_id: &str) -> bool {
+        self.keys.iter().any(|(id, _)| id == key_id)
+    }
+
+    /// Whether secrets are encrypted while this feature level is in force.
+    pub const fn encrypts_at(&self, level: u32) -> bool {
+        !self.is_empty() && level >= self.encrypts_from
     }
 
     /// Encrypts a secret with the first key. `context` must be the same when it is decrypted, so that a secret cannot take the place of
-    /// another one. `None` without keys.
-    pub fn encrypt(&self, context: &str, secret: &[u8]) -> Result<Option<EncryptedSecret>, RandomError> {
-        let Some((id, key)) = self.0.first() else { return Ok(None) };
+    /// another one. `None` if nothing is encrypted at this feature level.
+    pub fn encrypt(&self, level: u32, context: &str, secret: &[u8]) -> Result<Option<EncryptedSecret>, RandomError> {
+        let Some((id, key)) = self.keys.first().filter(|_| self.encrypts_at(level)) else { return Ok(None) };
         Ok(seal(key, context, secret)?.map(|bytes| EncryptedSecret { key_id: id.clone(), bytes }))
     }
 
     /// Decrypts a secret. `None` if its key is not configured here, or the secret was changed.
     pub fn decrypt(&self, context: &str, key_id: &str, bytes: &[u8]) -> Option<Bytes> {
-        let (_, key) = self.0.iter().find(|(id, _)| id == key_id)?;
+        let (_, key) = self.keys.iter().find(|(id, _)| id == key_id)?;
         open(key, context, bytes)
     }
 }
@@ -113,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_secret_can_be_read_with_its_key_and_context_only() {
-        let encrypted = cipher(&[1]).encrypt("key:a", b"secret").unwrap().unwrap();
+        let encrypted = cipher(&[1]).encrypt(DRAFT_LEVEL, "key:a", b"secret").unwrap().unwrap();
         assert!(!encrypted.bytes.windows(6).any(|window| window == b"secret"));
         let EncryptedSecret { key_id, bytes } = &encrypted;
         // The key was replaced, and the old one still decrypts.
@@ -124,6 +146,6 @@ mod tests {
         *changed.last_mut().unwrap() ^= 1;
         assert_eq!(cipher(&[1]).decrypt("key:a", key_id, &changed), None);
         assert_eq!(cipher(&[1]).decrypt("key:a", key_id, b"short"), None);
-        assert_eq!(cipher(&[]).encrypt("key:a", b"secret").unwrap(), None);
+        assert_eq!(cipher(&[]).encrypt(DRAFT_LEVEL, "key:a", b"secret").unwrap(), None);
     }
 }

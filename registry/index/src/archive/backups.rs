@@ -21,7 +21,7 @@ use crate::raft::log_reader::applied_position;
 use crate::{Index, IndexError};
 use roadstead_protocol::command::{Command, ForgetBackup, PinBackup, Refusal, StoredSnapshot};
 use roadstead_protocol::query::{ListBackups, PinnedBackup};
-use roadstead_store::Store;
+use roadstead_store::{Store, StoreError};
 use roadstead_types::object_key::{DAY_MILLIS, utc_day};
 use roadstead_types::time::Time;
 
@@ -81,8 +81,8 @@ impl From<IndexError> for BackupError {
     }
 }
 
-impl From<roadstead_store::StoreError> for BackupError {
-    fn from(error: roadstead_store::StoreError) -> Self {
+impl From<StoreError> for BackupError {
+    fn from(error: StoreError) -> Self {
         Self::Archive(error.into())
     }
 }
@@ -121,7 +121,8 @@ impl Backups {
 
     /// Writes the snapshot of a backup in the background. [`Self::writing`] lists the backup until it is finished.
     pub fn write_in_background(&self, started: StartedBackup) {
-        let (backups, name) = (self.clone(), started.name.clone());
+        let backups = self.clone();
+        let name = started.name.clone();
         let mut writing = self.lock_writing();
         writing.retain(|_, task| !task.is_finished());
         let task = tokio::spawn(async move {
@@ -315,6 +316,12 @@ impl Backups {
         }
         Ok(())
     }
+}
+
+/// Whether the store has both objects of a backup whose pin is complete: its snapshot and its completion marker.
+pub async fn is_in_store(store: &dyn Store, cluster: &str, pin: &PinnedBackup) -> Result<bool, StoreError> {
+    let listing = Listing::of(object_io::list(store, &backup_prefix(cluster, pin.epoch, &pin.name)).await?);
+    Ok(listing.complete.iter().any(|found| pin.snapshot == Some(StoredSnapshot::from(found))))
 }
 
 /// The date and the seconds since midnight in UTC, such as `20261225-66981`.

@@ -22,6 +22,7 @@ use crate::archive::owner::{self, OwnerError, StoreOwner};
 use crate::db::records::Transaction;
 use crate::metrics::IndexMetrics;
 use crate::raft::restore::{VolumeError, VolumeRestore, index_files, remove_interrupted_restore};
+pub use crate::state::encrypted::EncryptedRecords;
 use crate::state::query::Query;
 use crate::{fail_points, state};
 use later_states::LaterStates;
@@ -75,6 +76,7 @@ pub struct RestoreSummary {
     /// The number of blobs whose objects are gone.
     pub damaged: usize,
     pub revocations: KeptRevocations,
+    pub encrypted: EncryptedRecords,
 }
 
 /// Why a restore failed.
@@ -207,8 +209,9 @@ impl Restore {
         // The archive of the new epoch starts with a snapshot of the restored state, so that it can be restored again at once.
         let view = volume.view();
         let time = GetStatus.answer(&view).map_err(VolumeError::from)?.time;
-        let (index, term) = (volume.position.index, volume.position.term);
-        let name = SnapshotName { position: index, term, id: new_snapshot_id(time)? };
+        let encrypted = EncryptedRecords::read(&view).map_err(VolumeError::from)?;
+        let id = new_snapshot_id(time)?;
+        let name = SnapshotName { position: volume.position.index, term: volume.position.term, id };
         let prefix = layout::snapshots_prefix(&new.id, epoch);
         snapshots::write(self.store.as_ref(), &prefix, &new.id, name, view).await?;
         fail_points::pass("index::restore::after_snapshot");
@@ -228,6 +231,7 @@ impl Restore {
             node,
             damaged: lost.pushed.len(),
             revocations,
+            encrypted,
         })
     }
 

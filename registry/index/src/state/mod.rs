@@ -19,6 +19,7 @@ mod dedup;
 mod deleted;
 mod deleted_parts;
 mod deliveries;
+pub mod encrypted;
 mod events;
 mod expiry;
 mod gates;

@@ -94,6 +94,9 @@ pub fn apply(
         WorkerCommand::RecordUseGap { until } => Ok(knowledge::record_gap(transaction, entry.time.min(*until))?),
         WorkerCommand::RecordDeliveries(record) if is_stored_name(&record.name) => stored::record(transaction, record),
         WorkerCommand::RecordDeliveries(record) => webhooks::record(transaction, record),
+        WorkerCommand::EncryptWebhook { name, revision, secrets } => {
+            webhooks::encrypt(transaction, name, *revision, secrets)
+        }
         WorkerCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
         WorkerCommand::AddPullCounts(counts) => statistics::add_pulls(transaction, entry.time, counts),
     }

@@ -7,7 +7,7 @@ use super::{CommandError, Entry, deliveries};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
-use roadstead_protocol::webhook::{ListWebhooks, Webhook, WebhookRecord};
+use roadstead_protocol::webhook::{ListWebhooks, StoredSecrets, Webhook, WebhookRecord};
 
 const MAX_WEBHOOKS: usize = 100;
 
@@ -64,6 +64,20 @@ pub fn resend(
     record.state.resend =
         Some(if record.state.resend.is_some_and(|earlier| earlier != resend) { Resend::All } else { resend });
     restart(transaction, entry, name, record.webhook.clone(), Some(record))
+}
+
+/// The secrets mean the same afterwards, so the revision, the author and the deliveries stay as they are.
+pub fn encrypt(
+    transaction: &mut Transaction<'_>,
+    name: &str,
+    revision: u64,
+    secrets: &StoredSecrets,
+) -> Result<Outcome, CommandError> {
+    let unchanged = get(transaction, name)?.filter(|record| record.revision == revision);
+    let mut record = unchanged.ok_or(Refusal::Outdated)?;
+    record.webhook.secrets = secrets.clone();
+    transaction.save(Table::Webhooks, &deliveries::key(name), &record);
+    Ok(Outcome::Done)
 }
 
 pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &str) -> Result<Outcome, CommandError> {

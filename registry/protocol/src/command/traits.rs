@@ -350,6 +350,9 @@ fn of_worker(command: &WorkerCommand) -> Traits {
                 1024 * (record.failed.len() + record.attempts.len())
                     + 256 * (record.resent.len() + record.state.progress.waiting.len()),
             ),
+        WorkerCommand::EncryptWebhook { secrets, .. } => {
+            row("encrypt_webhook", DRAFT_LEVEL, Index).with_content(secrets.bytes.len())
+        }
         WorkerCommand::AddCacheTraffic(_) => row("add_cache_traffic", RELEASE_0_3_LEVEL, Registry),
         WorkerCommand::AddPullCounts(counts) => {
             row("add_pull_counts", RELEASE_0_3_LEVEL, Registry).with_content(512 * counts.len()).adding_data()

@@ -168,6 +168,9 @@ pub struct NodeStatus {
     /// Why it has not raised the feature level yet, if it is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raise_error: Option<String>,
+    /// The IDs of its keys for secrets. The first one encrypts. `None` if it does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption_keys: Option<Vec<String>>,
     /// The replication progress of each member, if this node is the leader.
     #[serde(default)]
     pub matched: Vec<(u64, u64)>,

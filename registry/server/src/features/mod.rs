@@ -6,6 +6,7 @@ pub(crate) mod accounts;
 pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod cluster;
+pub(crate) mod encryption;
 pub(crate) mod events;
 mod exceptions;
 mod free_space;
@@ -99,12 +100,14 @@ impl Workers {
 
     /// The work ends when `stop` is cancelled.
     pub fn start(self, index: Index, config: &Config, stop: &CancellationToken) -> JoinHandle<()> {
-        let (config, stop) = (config.clone(), stop.clone());
+        let config = config.clone();
+        let stop = stop.clone();
         tokio::spawn(async move {
             let work = async {
                 tokio::join!(
                     retention::worker::run(&index, &self.retention, &config.retention),
                     webhooks::worker::run(&index, &self.webhooks, &config),
+                    webhooks::plain_secrets::encrypt(&index, &config),
                     repeat(&index, GAUGE_INTERVAL, self.retention.clone()),
                     repeat(&index, GAUGE_INTERVAL, self.webhooks.clone()),
                     repeat(&index, GAUGE_INTERVAL, self.scans.clone()),

@@ -4,6 +4,7 @@ use anyhow::Context;
 use clap::Subcommand;
 
 use super::certificate_files;
+use crate::features::encryption::key_file;
 use roadstead_client::{ConfigArgs, Failure};
 use roadstead_config::show::show;
 use roadstead_config::warnings::warnings;
@@ -20,8 +21,12 @@ pub(crate) enum ConfigCommand {
 pub(crate) fn run(verb: ConfigCommand) -> Result<(), Failure> {
     match verb {
         ConfigCommand::Check(args) => {
-            let config = args.load()?;
+            let mut config = args.load()?;
             let mut findings = certificate_files::check_files(&config);
+            // The default file is in the data directory, which only the user of the registry can read.
+            if config.access.encryption_key_file.is_some() {
+                findings.problems.extend(key_file::load(&mut config).err().map(|error| format!("{error:#}")));
+            }
             if let Err(error) = roadstead_store::cloud::check_credentials(&config.storage) {
                 findings.problems.push(format!("{:#}", anyhow::Error::from(error)));
             }

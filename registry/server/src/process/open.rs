@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::readiness::Readiness;
 use super::shared_directory::SharingCheck;
 use crate::features::Workers;
+use crate::features::encryption::{agreement, key_file};
 use crate::process::admin_socket::AdminSocket;
 use roadstead_client::peers;
 use roadstead_config::Config;
@@ -26,6 +27,7 @@ use roadstead_core::app::request_metrics::HttpMetrics;
 use roadstead_core::data_dir;
 use roadstead_core::listener::drain::Drain;
 use roadstead_core::login::authenticate::Authenticator;
+use roadstead_core::login::secret_encryption::SecretCipher;
 use roadstead_core::reclaim::{ReclaimMetrics, Reclaimer, gc_settings};
 use roadstead_index::Index;
 use roadstead_index::archive::{self, ArchiveMetrics, Archiver};
@@ -33,6 +35,8 @@ use roadstead_index::client::IndexOptions;
 use roadstead_index::level_raise::LevelRaise;
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::remote::{RemoteIndex, RemoteOptions};
+use roadstead_protocol::access::messages::ListKeys;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::rpc::identity::TlsIdentity;
 use roadstead_store::Store;
 use roadstead_store::cache::CacheMetrics;
@@ -40,6 +44,8 @@ use roadstead_store::instrumented::StoreMetrics;
 
 /// How long the start waits for the raise of the feature level.
 const RAISE_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the start of a process without an encryption key waits to learn whether its cluster has one.
+const KEY_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Everything that a command needs to run the registry.
 pub(super) struct OpenRegistry {
@@ -127,12 +133,14 @@ impl StoreParts {
 }
 
 /// Opens a registry whose index is in this process. Missing files are created.
-pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain) -> anyhow::Result<OpenRegistry> {
+pub(super) async fn open_local(mut config: Config, registry: &Registry, drain: Drain) -> anyhow::Result<OpenRegistry> {
     let claim = data_dir::lock_data_dir(&config.server.data)?;
     let metrics = HttpMetrics::register(registry).context("could not set up the metrics of requests")?;
     let index_metrics = IndexMetrics::register(registry).context("could not set up the metrics of the index")?;
     let parts = StoreParts::open(&config, registry).await?;
     store_owner::refuse_lost_index(&config, parts.store.as_ref()).await?;
+    key_file::load_or_create(&mut config)?;
+
     let options =
         IndexOptions { directory: config.server.data.join("index"), min_free_bytes: config.server.min_free_bytes };
     let index = match Index::open(&options, index_metrics).await {
@@ -145,6 +153,9 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
     index.set_gc_settings(gc_settings(&config)).await.context("could not apply the retention settings")?;
     index.log_available_level().await.context("could not read the feature level")?;
 
+    if let Some(local) = index.local() {
+        local.report_encryption_keys(SecretCipher::new(&config.access.encryption_keys).key_ids());
+    }
     let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
     let store = Arc::clone(&parts.store);
     let work = Some(parts.into_work(&config, &index));
@@ -154,7 +165,7 @@ pub(super) async fn open_local(config: Config, registry: &Registry, drain: Drain
 
 /// Opens a registry whose index is in other processes, and waits until an index node answers.
 pub(super) async fn open_remote(
-    config: Config,
+    mut config: Config,
     registry: &Registry,
     identity: Arc<TlsIdentity>,
     readiness: &Arc<Readiness>,
@@ -162,6 +173,7 @@ pub(super) async fn open_remote(
 ) -> anyhow::Result<OpenRegistry> {
     let metrics = HttpMetrics::register(registry).context("could not set up the metrics of requests")?;
     let index_metrics = IndexMetrics::register(registry).context("could not set up the metrics of the index")?;
+    key_file::load(&mut config)?;
     let StoreParts { store, .. } = StoreParts::open(&config, registry).await?;
     let dialer = peers::dialer(&config, identity);
     let sharing = SharingCheck::new(&config, store.as_ref(), &dialer, readiness);
@@ -174,6 +186,7 @@ pub(super) async fn open_remote(
     };
     let (remote, cluster) = RemoteIndex::connect(options, index_metrics).await;
     let index = Index::with_remote(remote, cluster).with_read_only(config.storage.read_only);
+    refuse_missing_key(&config, &index).await?;
     store_owner::wait_for_store(store.as_ref(), &index, &config, readiness).await?;
     index.watch_store(Arc::clone(&store));
     if let Some(sharing) = sharing {
@@ -182,6 +195,31 @@ pub(super) async fn open_remote(
     }
     let app = app(config, registry, index, store, metrics, drain).await?;
     Ok(OpenRegistry { app, work: None, socket: None, _claim: None })
+}
+
+/// A process without a key must not be the one that stores the first plain secret of a cluster that encrypts them.
+async fn refuse_missing_key(config: &Config, index: &Index) -> anyhow::Result<()> {
+    if !SecretCipher::new(&config.access.encryption_keys).is_empty() {
+        return Ok(());
+    }
+
+    let is_encrypted = async {
+        let statuses = index.node_statuses().await;
+        let with_key = agreement::keys_of_nodes(&statuses).filter(|(_, keys)| !keys.is_empty()).count();
+        anyhow::Ok(
+            with_key == statuses.len()
+                && index.level().await? >= DRAFT_LEVEL
+                && index.query(ListKeys).await?.iter().all(|key| key.encrypted_with.is_some()),
+        )
+    };
+    // A process must also start without a quorum. The status then names the missing key.
+    let is_encrypted = matches!(tokio::time::timeout(KEY_CHECK_TIMEOUT, is_encrypted).await, Ok(Ok(true)));
+    anyhow::ensure!(
+        !is_encrypted,
+        "could not join the cluster: it encrypts secrets, and this process has no key; give it the access.encryption_key_file or the \
+         access.encryption_keys of the index nodes"
+    );
+    Ok(())
 }
 
 async fn app(
@@ -196,7 +234,8 @@ async fn app(
     let audit = audit(&config)?;
     let cache_metrics = CacheMetrics::register(registry).context("could not set up the metrics of the cache")?;
     let cache = roadstead_store::open::open_cache(&config, Arc::clone(&store), cache_metrics).await;
-    let (pulls, pull_counts) = (PullRecorder::default(), PullCounter::default());
+    let pulls = PullRecorder::default();
+    let pull_counts = PullCounter::default();
     Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls, pull_counts, drain }))
 }
 

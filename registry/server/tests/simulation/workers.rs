@@ -68,7 +68,7 @@ fn start_receiver(seed: u64) -> Arc<Mutex<Vec<EventCursor>>> {
 
 async fn define(index: &Index) {
     let secrets = Secrets { url: "https://receiver.example.com".into(), secret: "secret".into(), authorization: None };
-    let secrets = secrets.store(&SecretCipher::default(), "hook").unwrap();
+    let secrets = secrets.store(&SecretCipher::default(), 0, "hook").unwrap();
     let webhook = document::read::<WebhookBody>(WEBHOOK).unwrap().parse(String::new(), secrets, String::new()).unwrap();
     let retention = document::read::<RetentionBody>(RETENTION).unwrap().parse(false).unwrap();
     for change in [

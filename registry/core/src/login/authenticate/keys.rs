@@ -1,29 +1,29 @@
 //! The keys that sign the registry's own bearer tokens. The index stores them, and this process caches them.
 
-use std::mem;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use super::{AuthError, Authenticator, submit};
 use crate::login::secret_encryption::EncryptedSecret;
+use crate::workers::log_failure;
+use roadstead_config::telemetry::LogDedup;
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::access::messages::{AccessChange, ListKeys, RETIRED_KEY_RETENTION_MS, SigningKey};
-use roadstead_protocol::command::Refusal;
 use roadstead_types::time::Time;
 
 /// How long a key signs new tokens, in milliseconds.
 const SIGNING_KEY_ROTATION_MS: u64 = 24 * 3_600_000;
-/// The same for a key that this process cannot decrypt, so that processes with different configurations do not replace keys all the time.
-const UNREADABLE_KEY_ROTATION_MS: u64 = 60_000;
+/// How often a process looks whether the keys have changed, and how long that may hold up requests that need a key.
+const SIGNING_KEY_POLL_INTERVAL: Duration = Duration::from_secs(5);
+const SIGNING_KEY_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The shortest time between two queries for the unknown keys of bearer tokens.
 const SIGNING_KEY_QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct SigningKeyCache {
     keys: Vec<SigningKey>,
+    /// When a request last caused a query.
     queried_at: Option<Instant>,
-    /// Whether this process has tried to replace a key that is stored without encryption.
-    is_encryption_checked: bool,
 }
 
 impl Authenticator {
@@ -45,6 +45,12 @@ impl Authenticator {
     }
 
     async fn query_keys(&self, index: &Index) -> Result<(), AuthError> {
+        self.load_keys(index).await?;
+        self.keys().queried_at = Some(Instant::now());
+        Ok(())
+    }
+
+    async fn load_keys(&self, index: &Index) -> Result<(), AuthError> {
         let mut keys = index.query(ListKeys).await?;
         for key in &mut keys {
             if let Some(key_id) = &key.encrypted_with {
@@ -52,8 +58,7 @@ impl Authenticator {
                 key.private = self.cipher.decrypt(&key.id, key_id, &key.private).unwrap_or_default();
             }
         }
-        let mut cache = self.keys();
-        (cache.keys, cache.queried_at) = (keys, Some(Instant::now()));
+        self.keys().keys = keys;
         Ok(())
     }
 
@@ -61,29 +66,48 @@ impl Authenticator {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The key that signs new tokens. The first call replaces one that was stored before encryption was configured.
-    pub async fn signing_key(&self, index: &Index) -> Result<SigningKey, AuthError> {
-        let key = self.newest_key(index).await?;
-        if key.encrypted_with.is_some()
-            || self.cipher.is_empty()
-            || mem::replace(&mut self.keys().is_encryption_checked, true)
-        {
-            return Ok(key);
+    /// Follows the keys in the index, so that a replaced key ends on all processes at the same time. Replaces a key that is stored without
+    /// encryption, or with a key that is gone. Never returns.
+    pub async fn maintain_signing_keys(&self, index: &Index) {
+        let log = LogDedup::new();
+        loop {
+            // Requests report an index that does not answer.
+            let polled = tokio::time::timeout(SIGNING_KEY_POLL_TIMEOUT, self.poll_keys(index)).await;
+            if let Ok(Err(error)) = polled {
+                log_failure(&log, "signing keys", error);
+            }
+            tokio::time::sleep(SIGNING_KEY_POLL_INTERVAL).await;
         }
-        let replaced = async {
-            let _guard = self.key_query.lock().await;
-            // Less than the age of this key, so that only the first of several processes replaces it.
-            self.add_key(index, index.time().0.saturating_sub(key.created.0) / 2).await?;
-            self.query_keys(index).await
-        };
-        if let Err(error) = replaced.await {
-            tracing::warn!(%error, "could not replace the unencrypted key that signs tokens; it expires within a day");
-        }
-        self.newest_key(index).await
     }
 
-    /// The newest key that this process can read. Creates one if that is older than a day.
-    async fn newest_key(&self, index: &Index) -> Result<SigningKey, AuthError> {
+    async fn poll_keys(&self, index: &Index) -> Result<(), AuthError> {
+        let guard = self.key_query.lock().await;
+        self.load_keys(index).await?;
+
+        let is_plain = self.keys().keys.first().is_some_and(|key| key.encrypted_with.is_none());
+        if is_plain && self.cipher.encrypts_at(index.level().await?) {
+            self.add_key(index, self.half_age_of_newest_key(index)).await?;
+            self.load_keys(index).await?;
+        }
+        drop(guard);
+
+        if self.is_newest_key_unreadable() {
+            self.signing_key(index).await?;
+        }
+        Ok(())
+    }
+
+    /// As `unless_younger`, it lets only the first of several processes replace that key.
+    fn half_age_of_newest_key(&self, index: &Index) -> u64 {
+        self.keys().keys.first().map_or(0, |key| index.time().0.saturating_sub(key.created.0) / 2)
+    }
+
+    fn is_newest_key_unreadable(&self) -> bool {
+        self.keys().keys.first().is_some_and(|key| key.private.is_empty())
+    }
+
+    /// The key that signs new tokens: the newest one that this process can read. Creates one if that is older than a day.
+    pub async fn signing_key(&self, index: &Index) -> Result<SigningKey, AuthError> {
         let newest = || self.keys().keys.iter().find(|key| !key.private.is_empty()).cloned();
         // Another process may have replaced the newest key that this one can read. Tokens must be accepted for their whole lifetime.
         let is_accepted = |key: &SigningKey| {
@@ -102,31 +126,37 @@ impl Authenticator {
             let last = newest().and_then(|key| valid_key(&self.keys().keys, &key.id, index.time()).cloned());
             return last.ok_or(error);
         }
-        if fresh().is_none() {
-            // If other processes encrypt keys and this one cannot decrypt them, it needs one of its own.
-            let is_unreadable = self.keys().keys.first().is_some_and(|key| key.private.is_empty());
-            let unless_younger = if is_unreadable { UNREADABLE_KEY_ROTATION_MS } else { SIGNING_KEY_ROTATION_MS };
-            self.add_key(index, unless_younger).await?;
+
+        if fresh().is_none() && !self.is_newest_key_unreadable() {
+            self.add_key(index, SIGNING_KEY_ROTATION_MS).await?;
             self.query_keys(index).await?;
         }
+
+        // A process that cannot decrypt the newest key needs one of its own at once. It then keeps that for as long as it is accepted,
+        // so processes with different encryption keys take turns only twice an hour.
+        for unless_younger in [self.half_age_of_newest_key(index), 0] {
+            if fresh().is_none() && self.is_newest_key_unreadable() {
+                tracing::warn!(
+                    "replacing the key that signs tokens: its encryption key was lost, or only other processes have it"
+                );
+                self.add_key(index, unless_younger).await?;
+                self.query_keys(index).await?;
+            }
+        }
+
         // If the clock here runs ahead of the index, even the new key seems too old. It is used all the same.
         newest().ok_or(AuthError::UnreadableKey)
     }
 
-    /// Adds a key that signs new tokens, encrypted if the configuration has a key for that.
+    /// Adds a key that signs new tokens, encrypted if this process has a key for that.
     async fn add_key(&self, index: &Index, unless_younger: u64) -> Result<(), AuthError> {
-        let key = new_key(index.time())?;
-        let put = |key| submit(index, AccessChange::PutKey { key, unless_younger });
-        if let Some(EncryptedSecret { key_id, bytes }) = self.cipher.encrypt(&key.id, &key.private)? {
-            let encrypted = SigningKey { private: bytes, encrypted_with: Some(key_id), ..key.clone() };
-            match put(encrypted).await {
-                Err(IndexError::Refused { refusal: refusal @ Refusal::LevelNotInForce { .. }, .. }) => {
-                    tracing::warn!(%refusal, "the key that signs tokens is stored without encryption");
-                }
-                result => return Ok(result?),
-            }
+        let mut key = new_key(index.time())?;
+        let level = index.level().await?;
+        if let Some(EncryptedSecret { key_id, bytes }) = self.cipher.encrypt(level, &key.id, &key.private)? {
+            key.private = bytes;
+            key.encrypted_with = Some(key_id);
         }
-        Ok(put(key).await?)
+        Ok(submit(index, AccessChange::PutKey { key, unless_younger }).await?)
     }
 }
 

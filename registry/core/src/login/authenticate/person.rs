@@ -2,7 +2,7 @@
 //! loses the tokens, even without a browser.
 //!
 //! The latest session has the refresh token, encrypted with the secret of that session. The index keeps this secret for the tokens,
-//! encrypted with `access.encryption_keys`, or else with the client secret, without which the refresh token is useless anyway.
+//! encrypted with the key of the registry, or else with the client secret, without which the refresh token is useless anyway.
 
 use super::renewal::RenewedFor;
 use super::session::GROUPS_TTL_MS;
@@ -28,20 +28,22 @@ impl Authenticator {
         identity: &SessionIdentity,
     ) -> Result<Option<SealedSession>, AuthError> {
         let (Some(vouched), None) = (&identity.issuer_version, &identity.proof) else { return Ok(None) };
-        if index.level().await? < DRAFT_LEVEL {
+        let level = index.level().await?;
+        if level < DRAFT_LEVEL {
             return Ok(None);
         }
 
         let of_client = self.page_clients.cipher(&vouched.issuer).await?;
         let cipher = if self.cipher.is_empty() { &of_client } else { &self.cipher };
-        let encrypted = cipher.encrypt(&context(&secret.id), secret.text().as_bytes())?;
+        let encrypted = cipher.encrypt(level, &context(&secret.id), secret.text().as_bytes())?;
         Ok(Some(encrypted.map(|it| SealedSession { key_id: it.key_id, bytes: it.bytes }).unwrap_or_default()))
     }
 
     /// The secret of a login. `None` if it has no refresh token, or its key is gone.
     async fn unseal(&self, login: &LoginView) -> Option<SessionSecret> {
         let session = login.session.as_ref().filter(|session| session.refresh.is_some())?;
-        let (SealedSession { key_id, bytes }, context) = (&login.sealed, context(&session.id));
+        let SealedSession { key_id, bytes } = &login.sealed;
+        let context = context(&session.id);
         let text = if let Some(text) = self.cipher.decrypt(&context, key_id, bytes) {
             text
         } else {

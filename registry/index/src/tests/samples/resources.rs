@@ -225,3 +225,10 @@ fn counts_of_pulls_and_attempts_of_all_released_versions_can_be_read() {
     let attempt = Attempt { event: failure.event, time: TIME, milliseconds: 12, response, error: Some(failure.error) };
     check("delivery-attempts", &RecordDeliveries { attempts: vec![attempt], ..deliveries(0) });
 }
+
+#[test]
+fn encryptions_of_webhooks_of_all_released_versions_can_be_read() {
+    let secrets = StoredSecrets { bytes: Bytes::from_static(b"sealed"), encrypted_with: Some("key".into()) };
+    let encrypt = WorkerCommand::EncryptWebhook { name: "hook".into(), revision: 7, secrets };
+    check("command-encrypt-webhook", &Command::Worker(Box::new(encrypt)));
+}

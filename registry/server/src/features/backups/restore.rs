@@ -1,6 +1,7 @@
 //! `roadstead restore`: restores the index from the archive or a backup into the configured data directory.
 
 mod last_restore;
+mod missing_keys;
 pub(crate) mod recommended_command;
 mod revocations;
 
@@ -11,6 +12,7 @@ use clap::{ArgGroup, Args};
 
 use self::last_restore::LastRestore;
 use super::cli::{list_backups, open_store};
+use crate::features::encryption::key_file;
 use roadstead_client::{ConfigArgs, Failure, block_on};
 use roadstead_config::{Config, Role, StorageKind, telemetry};
 use roadstead_core::data_dir;
@@ -72,7 +74,7 @@ pub(crate) fn run(arguments: RestoreArgs) -> Result<(), Failure> {
     Ok(block_on(restore(arguments, config))?)
 }
 
-async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
+async fn restore(arguments: RestoreArgs, mut config: Config) -> anyhow::Result<()> {
     if config.server.role == Role::Registry {
         bail!(
             "could not restore: a process of role registry has no index; run this command where an index node will run"
@@ -93,6 +95,8 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("nothing to restore: the data directory already contains an index");
         return Ok(());
     }
+    key_file::load(&mut config)?;
+
     // Open the store before the old index is moved: if the store is unavailable, the index stays in place.
     let (store, cluster) = open_store(&config, arguments.from_cluster, "--from-cluster").await?;
     let mut once = arguments.once.then(|| LastRestore::new(&config.server.data, arguments.once_id.as_deref()));
@@ -142,6 +146,7 @@ async fn restore(arguments: RestoreArgs, config: Config) -> anyhow::Result<()> {
         println!("the previous index is in {} now; delete it when you no longer need it", aside.display());
     }
     print_result(&restored, arguments.take_over, began.elapsed().as_secs_f64());
+    missing_keys::print(&restored.encrypted, &config);
     if restore.wanted == RestoreTarget::Newest && !config.archive.enabled {
         println!(
             "this configuration archives nothing (archive.enabled): the index lacks everything that was pushed after position {}",
@@ -161,7 +166,8 @@ async fn refuse_copy_in_place(config: &Config, store: &dyn Store, directory: &Pa
     if cluster_of(directory) != Some((cluster, epoch)) {
         return Ok(());
     }
-    let (data, storage) = (config.server.data.display(), config.store_directory().display());
+    let data = config.server.data.display();
+    let storage = config.store_directory().display();
     let with_storage = match config.storage.kind {
         StorageKind::Directory if config.storage.directory.is_none() => format!(" --set storage.directory={storage}"),
         _ => String::new(),

@@ -11,11 +11,14 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
+use crate::features::encryption::agreement::{self, HOW_TO_CREATE_KEY, HOW_TO_SHARE_KEY};
 use roadstead_client::admin::{AdminClient, find_member};
 use roadstead_client::{ConfigArgs, Failure, block_on};
 use roadstead_config::Config;
 use roadstead_index::raft::membership::{NOT_CAUGHT_UP, PROMOTION_MAX_LAG};
-use roadstead_protocol::rpc::messages::{BootstrapCluster, JoinCluster, JoinReply, Member, MembershipChange};
+use roadstead_protocol::rpc::messages::{
+    BootstrapCluster, JoinCluster, JoinReply, Member, MembershipChange, NodeStatus,
+};
 use roadstead_protocol::rpc::paths::{
     ACCEPT_TIME_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, JOIN_PATH, RAISE_LEVEL_PATH, TAKE_SNAPSHOT_PATH,
     TRANSFER_LEADERSHIP_PATH,
@@ -252,6 +255,10 @@ async fn init(admin: &AdminClient, cluster: Option<String>, output: Output) -> a
             }
         }
     }
+    if statuses.iter().filter_map(|(_, status)| status.as_ref().ok()).all(|status| status.members.is_empty()) {
+        check_encryption_keys(&statuses)?;
+    }
+
     let mut members = Vec::new();
     for name in &admin.names {
         let joined: JoinReply = admin
@@ -265,6 +272,22 @@ async fn init(admin: &AdminClient, cluster: Option<String>, output: Output) -> a
     let text = format!("bootstrapped cluster {cluster} with {} index nodes", form.members.len());
     let members: Vec<_> = form.members.iter().map(|(id, name)| json!({ "id": id, "name": name })).collect();
     output.done(&text, &json!({ "cluster": cluster, "members": members }));
+    Ok(())
+}
+
+/// A new cluster never stores a secret without encryption.
+fn check_encryption_keys(statuses: &[(String, Result<NodeStatus, String>)]) -> anyhow::Result<()> {
+    let nodes: Vec<_> = agreement::keys_of_nodes(statuses).collect();
+    if let Some((name, _)) = nodes.iter().find(|(_, keys)| keys.is_empty()) {
+        bail!("could not bootstrap the cluster: {name} has no key that encrypts secrets; {HOW_TO_CREATE_KEY}");
+    }
+    for (name, keys) in &nodes {
+        if let Some((other, _)) = nodes.iter().find(|(_, others)| !agreement::agree(keys, others)) {
+            bail!(
+                "could not bootstrap the cluster: {name} and {other} have different encryption keys; {HOW_TO_SHARE_KEY}"
+            );
+        }
+    }
     Ok(())
 }
 

@@ -1,8 +1,10 @@
 //! The API operation that shows the state of the registry: what is stored, the index nodes, the backups, and the mirrors.
 
+use super::backups;
+use super::encryption::EncryptionStatus;
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
 use roadstead_api::mirrors::Mirrors;
-use roadstead_api::status::{self as api, BackupBody, CacheBody, NodeBody, StatusBody, StorageBody};
+use roadstead_api::status::{self as api, CacheBody, NodeBody, StatusBody, StorageBody};
 use roadstead_client::admin::claimed_leader;
 use roadstead_core::admission::rules::Rules;
 use roadstead_index::IndexError;
@@ -10,18 +12,14 @@ use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RELEASE_0_3_LEVEL, risks_
 use roadstead_protocol::query::{GetStatus, ListBackups};
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
-use roadstead_types::time::rfc3339;
 
 impl Handler for api::GetStatus {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<StatusBody> {
         let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
-        let (status, nodes) = (status?, context.index.node_statuses().await);
-        let backup = |backup: roadstead_protocol::query::PinnedBackup| BackupBody {
-            name: backup.name,
-            created: rfc3339(backup.time),
-            expires: backup.keep_until.map(rfc3339),
-            complete: backup.snapshot.is_some(),
-        };
+        let status = status?;
+        let (nodes, backups) = tokio::join!(context.index.node_statuses(), backups::check(context, backups?));
+        let encryption = EncryptionStatus::find(context, status.level).await?;
+
         let mirrors = if status.level < MIRRORS_LEVEL { Vec::new() } else { Mirrors::all(context).await? };
         let traffic = GetCacheTraffic { now: context.index.time() };
         let cache = if status.level < RELEASE_0_3_LEVEL { None } else { cache_of(context.index.query(traffic).await?) };
@@ -43,10 +41,11 @@ impl Handler for api::GetStatus {
                 deleted_bytes: counts.deleted_bytes,
             },
             cache,
-            nodes: nodes_of(&nodes),
-            backups: backups?.into_iter().map(backup).collect(),
+            nodes: nodes_of(&nodes, &encryption),
+            backups,
             authorless: context.authorless().await?,
             lenient_gates: if status.level < RELEASE_0_3_LEVEL { Vec::new() } else { lenient_gates(context).await? },
+            webhooks_without_key: encryption.webhooks_without_key,
             mirrors,
         })
     }
@@ -66,15 +65,20 @@ fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
     Some(CacheBody { sent_bytes: sent, fetched_bytes: fetched, hit_percent })
 }
 
-fn problem_of(status: &NodeStatus) -> Option<String> {
+fn problem_of(status: &NodeStatus, encryption: &EncryptionStatus) -> Option<String> {
     let space = (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned());
     let archive = status.archive_error.as_ref().map(|error| format!("it cannot archive the index: {error}"));
     let raise = status.raise_error.as_ref().map(|error| format!("it cannot raise the feature level: {error}"));
-    space.into_iter().chain(archive).chain(raise).reduce(|all, next| format!("{all}; {next}"))
+    space
+        .into_iter()
+        .chain(archive)
+        .chain(raise)
+        .chain(encryption.problem_of(status))
+        .reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// The nodes with their distance from the end of the log.
-fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> {
+fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)], encryption: &EncryptionStatus) -> Vec<NodeBody> {
     let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
     let end = answers.map(|status| status.applied).max().unwrap_or_default();
     let leader = claimed_leader(statuses).map(|status| status.id);
@@ -84,7 +88,7 @@ fn nodes_of(statuses: &[(String, Result<NodeStatus, String>)]) -> Vec<NodeBody> 
             leader: leader == Some(status.id),
             behind: Some(end.saturating_sub(status.applied)),
             version: Some(status.version.clone()),
-            problem: problem_of(status),
+            problem: problem_of(status, encryption),
         },
         Err(reason) => NodeBody {
             name: name.clone(),

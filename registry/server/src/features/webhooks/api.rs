@@ -34,21 +34,33 @@ async fn records(context: ApiContext<'_>) -> Result<Vec<(String, WebhookRecord)>
 /// Checks a definition. Returns it with its secrets, and whether the signing secret is new.
 async fn define(context: ApiContext<'_>, name: &str, body: &WebhookBody) -> ApiResult<(Webhook, Secrets, bool)> {
     check_name("webhook", name)?;
-    let (config, cipher) = (context.config, SecretCipher::new(&context.config.access.encryption_keys));
+    let config = context.config;
+    let cipher = SecretCipher::new(&config.access.encryption_keys);
+
     let before = records(context).await?.into_iter().find(|(known, _)| known == name);
     let stored = before.map(|(_, record)| Secrets::load(&cipher, name, &record.webhook.secrets));
     let (secrets, is_generated) = merge_secrets(body, stored)?;
-    let stored = secrets.store(&cipher, name).map_err(|error| internal_error().cause(error))?;
-    let (receiver, registry_url) =
-        (check_receiver(config, &secrets.url)?, registry_url(config, body.registry_url.as_ref())?);
+    let level = context.index.level().await?;
+    let stored = secrets.store(&cipher, level, name).map_err(|error| internal_error().cause(error))?;
+
+    let receiver = check_receiver(config, &secrets.url)?;
+    let registry_url = registry_url(config, body.registry_url.as_ref())?;
     let webhook = body.parse(receiver, stored, registry_url).map_err(bad_request)?;
     Ok((webhook, secrets, is_generated))
 }
 
 impl ResourceHandler for Webhooks {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedWebhook>> {
-        let mut webhooks: Vec<_> =
-            records(context).await?.into_iter().map(|(name, record)| NamedWebhook::of(name, record)).collect();
+        let cipher = SecretCipher::new(&context.config.access.encryption_keys);
+        let describe = |(name, mut record): (String, WebhookRecord)| {
+            // Without this, the webhook would look healthy until its next event.
+            if let Err(error) = Secrets::load(&cipher, &name, &record.webhook.secrets) {
+                record.state.error = Some(error);
+            }
+            NamedWebhook::of(name, record)
+        };
+
+        let mut webhooks: Vec<_> = records(context).await?.into_iter().map(describe).collect();
         let places = webhooks.iter_mut().map(|named| (&named.name, &mut named.authored)).collect();
         context.add_authors(ObjectKind::Webhook, places).await?;
         Ok(webhooks)

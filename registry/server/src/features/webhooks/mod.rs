@@ -7,6 +7,7 @@ mod form;
 mod message;
 pub(crate) mod metrics;
 mod outbox;
+pub(crate) mod plain_secrets;
 pub mod secrets;
 mod sender;
 pub(crate) mod web;

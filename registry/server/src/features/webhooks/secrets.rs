@@ -1,4 +1,4 @@
-//! The secrets of a webhook. They are encrypted in the index if `access.encryption_keys` is set.
+//! The secrets of a webhook. They are encrypted in the index once the registry has an encryption key in use.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
@@ -29,9 +29,10 @@ pub fn generate_secret() -> Result<String, RandomError> {
 }
 
 impl Secrets {
-    pub fn store(&self, cipher: &SecretCipher, name: &str) -> Result<StoredSecrets, RandomError> {
+    /// `level` is the feature level in force.
+    pub fn store(&self, cipher: &SecretCipher, level: u32, name: &str) -> Result<StoredSecrets, RandomError> {
         let plain = serde_json::to_vec(self).unwrap_or_default();
-        Ok(match cipher.encrypt(&context(name), &plain)? {
+        Ok(match cipher.encrypt(level, &context(name), &plain)? {
             Some(encrypted) => StoredSecrets { bytes: encrypted.bytes, encrypted_with: Some(encrypted.key_id) },
             None => StoredSecrets { bytes: plain.into(), encrypted_with: None },
         })
@@ -43,7 +44,7 @@ impl Secrets {
             None => Some(stored.bytes.clone()),
         };
         plain.and_then(|plain| serde_json::from_slice(&plain).ok()).ok_or_else(|| {
-            "the key of its secrets is not in access.encryption_keys; add that key, or apply the webhook again with its url".to_owned()
+            "the key of its secrets is missing; apply the webhook again with its url and its secrets, or bring back that key".to_owned()
         })
     }
 

@@ -139,13 +139,16 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
             stop.run_until_cancelled(certificates.reload_on_change()).await;
         }));
     }
-    let (recording, stop) = (Arc::clone(&app), stop_background.clone());
+    let recording = Arc::clone(&app);
+    let stop = stop_background.clone();
     background.push(tokio::spawn(async move {
         tokio::join!(recording.pulls.run(&recording.index, &stop), recording.pull_counts.run(&recording.index, &stop));
     }));
-    let (caching, stop) = (Arc::clone(&app), stop_background.clone());
+    let caching = Arc::clone(&app);
+    let stop = stop_background.clone();
     background.push(tokio::spawn(async move {
-        stop.run_until_cancelled(Box::pin(cache_tasks::run(&caching))).await;
+        let keys = caching.auth.maintain_signing_keys(&caching.index);
+        stop.run_until_cancelled(Box::pin(futures::future::join(cache_tasks::run(&caching), keys))).await;
     }));
     background.push(tokio::spawn({
         let app = Arc::clone(&app);
@@ -156,7 +159,8 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
             stop.run_until_cancelled(watching).await;
         }
     }));
-    let (running, stop) = (Arc::clone(&services), stop_background.clone());
+    let running = Arc::clone(&services);
+    let stop = stop_background.clone();
     let readiness = Arc::clone(&process.readiness);
     background.push(tokio::spawn(async move {
         let following = running.mirrors.follow_configuration(applied, |problem| readiness.set_mirrors_problem(problem));

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Process, SHUTDOWN_TIMEOUT, admin_rpc, bind, startup_message, systemd};
 use crate::features::backups::restore::recommended_command::restore_command;
+use crate::features::encryption::key_file;
 use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open;
 use crate::process::open::store_owner::ensure_store_owner;
@@ -18,6 +19,7 @@ use roadstead_client::peers;
 use roadstead_config::Config;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_core::data_dir;
+use roadstead_core::login::secret_encryption::SecretCipher;
 use roadstead_core::reclaim::gc_settings;
 use roadstead_index::archive::owner::OwnerError;
 use roadstead_index::local::{self, LocalIndex};
@@ -36,8 +38,9 @@ const NODE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LEADER_SETUP_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the node until a signal stops it or it fails permanently.
-pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Result<()> {
+pub(crate) async fn serve(mut process: Process, mut config: Config) -> anyhow::Result<()> {
     let _claim = data_dir::lock_data_dir(&config.server.data)?;
+    key_file::load(&mut config)?;
     let identity = peers::identity(&config)?;
     let name = config.cluster.name.clone().context("cluster.name is not set")?;
     let metrics = IndexMetrics::register(&process.registry).context("could not set up the metrics of the index")?;
@@ -62,6 +65,7 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     let space = roadstead_index::free_space::FreeSpace::new(&options.directory, config.server.min_free_bytes);
     let local = LocalIndex::new(node, metrics, space, false, roadstead_index::clock::host_clock())
         .context("could not read the index")?;
+    local.report_encryption_keys(SecretCipher::new(&config.access.encryption_keys).key_ids());
     if local.node().cluster().is_none() {
         tracing::info!(
             name,
@@ -213,7 +217,10 @@ async fn lead(
         answers.set_admin_handler(admin_rpc(index.clone(), Arc::clone(&store), &config));
         let (archiver, tasks) = parts.into_work(&config, &index).start(&config, &stop);
         archiving = archiver;
-        let (mut prepared, mut failed, mut log) = (None, None, LogDedup::new());
+
+        let mut prepared = None;
+        let mut failed = None;
+        let mut log = LogDedup::new();
         loop {
             let term = index.health().map(|health| health.term);
             if index.is_leader() && prepared != term {

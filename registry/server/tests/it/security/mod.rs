@@ -2,6 +2,7 @@
 
 mod account_secrets;
 mod cluster_secrets;
+mod encryption_key;
 mod hostile_connections;
 mod known_vulnerabilities;
 mod printed_secrets;

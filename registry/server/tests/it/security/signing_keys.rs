@@ -1,4 +1,4 @@
-//! The private keys that sign bearer tokens are encrypted in the index, if the configuration has a key for that.
+//! The private keys that sign bearer tokens are encrypted in the index.
 
 use std::path::Path;
 
@@ -6,7 +6,9 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use tempfile::TempDir;
 
 use crate::access::bearer;
+use crate::support::archive::released_data;
 use crate::support::server::{Options, Server};
+use crate::support::wait::eventually;
 
 /// The beginning of each private Ed25519 key in the format PKCS#8 (RFC 8410, section 7), after the length and the version.
 const PRIVATE_KEY: [u8; 11] = [0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
@@ -36,12 +38,12 @@ async fn accepts(server: &Server, token: &str) -> bool {
 
 #[tokio::test]
 async fn private_keys_are_stored_encrypted() {
-    let (plain, encrypted) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    for (data, keys, is_plain) in [(&plain, [].as_slice(), true), (&encrypted, &[1], false)] {
-        let server = serve(data, keys).await;
+    for keys in [[].as_slice(), &[1]] {
+        let data = tempfile::tempdir().unwrap();
+        let server = serve(&data, keys).await;
         let token = bearer(server.client(), &["repository:a:pull"]).await;
         assert!(accepts(&server, &token).await);
-        assert_eq!(contains_a_private_key(data.path()), is_plain);
+        assert!(!contains_a_private_key(data.path()));
     }
 }
 
@@ -60,16 +62,23 @@ async fn tokens_stay_valid_when_the_encryption_key_is_replaced_or_lost() {
 }
 
 #[tokio::test]
-async fn an_unencrypted_key_is_replaced_once_when_encryption_is_turned_on() {
-    let data = tempfile::tempdir().unwrap();
+async fn listed_keys_replace_an_unencrypted_key_once_even_before_the_level_is_raised() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = released_data("data-00444070", directory.path());
     // The header of a token names its key.
-    let mut headers = Vec::new();
-    for keys in [[].as_slice(), &[1], &[1]] {
-        let mut server = serve(&data, keys).await;
-        let token = bearer(server.client(), &["repository:a:pull"]).await;
-        headers.push(token.split_once('.').unwrap().0.to_owned());
-        server.terminate().await;
-    }
-    assert_ne!(headers[0], headers[1]);
-    assert_eq!(headers[1], headers[2]);
+    let header = async |server: &Server| {
+        bearer(server.client(), &["repository:a:pull"]).await.split_once('.').unwrap().0.to_owned()
+    };
+    let mut server = Server::with(options.clone()).await;
+    let plain = header(&server).await;
+    assert!(contains_a_private_key(server.data()));
+    server.terminate().await;
+
+    let environment = vec![("ROADSTEAD_ACCESS_ENCRYPTION_KEYS".to_owned(), BASE64_STANDARD.encode([1; 32]))];
+    let mut server = Server::with(Options { environment, ..options }).await;
+    eventually("the key is replaced", async || header(&server).await != plain).await;
+    let encrypted = header(&server).await;
+    server.terminate().await;
+    server.restart().await;
+    assert_eq!(header(&server).await, encrypted);
 }
