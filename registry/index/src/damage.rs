@@ -69,7 +69,8 @@ pub async fn try_stored_copy(index: &Index, store: &Arc<dyn Store>, digest: Dige
 
     let ends = futures::stream::iter(blob.segments).map(|segment| async move {
         let key = objects::keys(std::slice::from_ref(&segment)).next()?.clone();
-        let last_byte = segment.length.saturating_sub(1)..segment.length;
+        // Unlike the store, this reader also verifies the checksum of the chunk.
+        let last_byte = object_io::last_byte(segment.length);
         let read = blob_reader::read(Arc::clone(store), vec![segment], last_byte).try_collect::<Vec<_>>().await;
         read.err().map(|error| (key, error))
     });

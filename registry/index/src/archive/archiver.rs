@@ -235,7 +235,7 @@ impl Archiver {
         let Some(base) = progress.base.as_ref().filter(|_| progress.snapshot.is_none()) else { return Ok(()) };
 
         let key = base.name.key(&self.snapshots());
-        let last_byte = object_io::get(self.store.as_ref(), &key, base.length - 1..base.length).await;
+        let last_byte = object_io::read_last_byte(self.store.as_ref(), &key, base.length).await;
         if matches!(last_byte, Err(StoreError::NotFound { .. } | StoreError::Truncated { .. })) {
             tracing::warn!(%key, "the store has lost the newest snapshot of the archive; archiving a new one");
             progress.base = None;

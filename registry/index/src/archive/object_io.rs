@@ -161,6 +161,15 @@ pub async fn get(store: &dyn Store, key: &ObjectKey, range: Range<u64>) -> Resul
     Ok(pieces.concat())
 }
 
+/// Reads the last byte of an object, which fails unless the object is there, readable and at least this long.
+pub async fn read_last_byte(store: &dyn Store, key: &ObjectKey, length: u64) -> Result<(), StoreError> {
+    get(store, key, last_byte(length)).await.map(drop)
+}
+
+pub const fn last_byte(length: u64) -> Range<u64> {
+    length.saturating_sub(1)..length
+}
+
 /// Lists the keys that begin with `prefix`.
 pub async fn list(store: &dyn Store, prefix: &str) -> Result<Vec<ObjectKey>, StoreError> {
     store.list(prefix).await?.try_collect().await

@@ -113,6 +113,10 @@ pub enum RestoreError {
         #[source]
         source: PlanError,
     },
+    #[error(
+        "there is no account, person, policy, issuer, webhook, gate or exception {name} to revive; check the name after --revive"
+    )]
+    NothingToRevive { name: String },
     #[error("could not claim an epoch, because other restores run at the same time; try again")]
     NoEpoch,
     #[error("a background task ended unexpectedly")]
@@ -147,6 +151,23 @@ impl Source {
         let plan = RestorePlan { position: snapshot.name.position, snapshot, segments: Vec::new() };
         Self { prefix: layout::backup_prefix(&cluster, epoch, &name), cluster, epoch, plans: vec![plan] }
     }
+
+    /// The archive of an epoch at a position. `None` means its newest one.
+    fn of_archive(cluster: &str, epoch: u64, keys: &[ObjectKey], wanted: Option<u64>) -> Result<Self, RestoreError> {
+        let listing = archive_listing(cluster, epoch, keys);
+        let best = listing.plan(wanted, 0).map_err(|source| RestoreError::Plan { epoch, source })?;
+
+        // If its snapshot is damaged, an older one with more log entries restores the same position.
+        let others = (1..listing.complete.len()).map_while(|skip| listing.plan(wanted, skip).ok());
+        let others = others.filter(|plan| plan.position == best.position).collect::<Vec<_>>();
+        let plans = [best].into_iter().chain(others).collect();
+        Ok(Self { cluster: cluster.to_owned(), epoch, prefix: layout::snapshots_prefix(cluster, epoch), plans })
+    }
+}
+
+fn archive_listing(cluster: &str, epoch: u64, keys: &[ObjectKey]) -> Listing {
+    let prefixes = [layout::log_prefix(cluster, epoch), layout::snapshots_prefix(cluster, epoch)];
+    Listing::of(keys.iter().filter(|key| prefixes.iter().any(|prefix| key.0.starts_with(prefix))).cloned())
 }
 
 impl Restore {
@@ -156,8 +177,8 @@ impl Restore {
     /// When the directory has an index, when the requested state does not exist, or when a part of it is damaged or missing. A restore
     /// never silently ends at an earlier position.
     pub async fn run(&self) -> Result<RestoreSummary, RestoreError> {
+        self.remove_unfinished_state()?;
         let unreadable = |source| RestoreError::ReadDirectory { directory: self.directory.clone(), source };
-        remove_interrupted_restore(&self.directory).map_err(unreadable)?;
         if !index_files(&self.directory).map_err(unreadable)?.is_empty() {
             return Err(RestoreError::Occupied { directory: self.directory.clone() });
         }
@@ -172,6 +193,13 @@ impl Restore {
         let later = LaterStates::find(self, &source, owner.as_ref(), &keys).await?;
         let (volume, plan, entries, bytes) = self.state(&source).await?;
         fail_points::pass("index::restore::after_state");
+
+        let unknown = later.unknown_name(&volume.view(), &self.revocations).map_err(VolumeError::from)?;
+        if let Some(name) = unknown {
+            drop(volume);
+            self.remove_unfinished_state()?;
+            return Err(RestoreError::NothingToRevive { name });
+        }
 
         let old = state::cluster(&volume.view()).map_err(VolumeError::from)?;
         let old = old.ok_or_else(|| RestoreError::NoArchive { cluster: source.cluster.clone() })?;
@@ -235,6 +263,11 @@ impl Restore {
         })
     }
 
+    fn remove_unfinished_state(&self) -> Result<(), RestoreError> {
+        remove_interrupted_restore(&self.directory)
+            .map_err(|source| RestoreError::ReadDirectory { directory: self.directory.clone(), source })
+    }
+
     /// Chooses the epoch and the objects to read.
     fn source(&self, cluster: String, owner: Option<&StoreOwner>, keys: &[ObjectKey]) -> Result<Source, RestoreError> {
         if keys.is_empty() {
@@ -266,9 +299,7 @@ impl Restore {
                 _ => return Err(ambiguous(epochs())),
             },
         };
-        let (log, prefix) = (layout::log_prefix(&cluster, epoch), layout::snapshots_prefix(&cluster, epoch));
-        let of_epoch = |key: &&ObjectKey| key.0.starts_with(&log) || key.0.starts_with(&prefix);
-        let listing = Listing::of(keys.iter().filter(of_epoch).cloned());
+        let listing = archive_listing(&cluster, epoch, keys);
         // The newest backup is the newest state if there is no archive, or one that was turned off or has failed since.
         let backups = find_backups(keys, &cluster).into_iter().filter(|backup| backup.epoch == epoch);
         let is_later = |backup: &FoundBackup| {
@@ -285,11 +316,7 @@ impl Restore {
             RestoreTarget::Position(position) => Some(position),
             RestoreTarget::Newest | RestoreTarget::Backup(_) => None,
         };
-        let best = listing.plan(wanted, 0).map_err(|source| RestoreError::Plan { epoch, source })?;
-        // If its snapshot is damaged, an older one with more log entries restores the same position.
-        let others = (1..listing.complete.len()).map_while(|skip| listing.plan(wanted, skip).ok());
-        let others = others.filter(|plan| plan.position == best.position).collect::<Vec<_>>();
-        Ok(Source { cluster, epoch, prefix, plans: [best].into_iter().chain(others).collect() })
+        Source::of_archive(&cluster, epoch, keys, wanted)
     }
 
     /// Restores the state with the first plan that works. Also returns that plan, and the number of replayed entries and of bytes read.
@@ -313,7 +340,9 @@ impl Restore {
         source: &Source,
         plan: &RestorePlan,
     ) -> Result<(VolumeRestore, u64, u64), RestoreError> {
-        let (directory, cluster, metrics) = (self.directory.clone(), source.cluster.clone(), self.metrics.clone());
+        let directory = self.directory.clone();
+        let cluster = source.cluster.clone();
+        let metrics = self.metrics.clone();
         let content = move |input: &mut object_io::ObjectSource| match VolumeRestore::start(
             &directory,
             std::io::BufReader::new(input),

@@ -12,7 +12,10 @@ use super::layout::{backup_prefix, log_prefix, snapshots_prefix};
 use super::listing::Listing;
 use super::restore::{FoundBackup, Restore, RestoreError, RestoreTarget, RevocationOptions, read_segment};
 use super::{ArchiveError, object_io, snapshots};
+use crate::db::records::Records;
 use crate::metrics::IndexMetrics;
+use crate::state::lost_images;
+use crate::state::mirrors::restore::NeededObjects;
 use roadstead_protocol::rpc::client::causes;
 use roadstead_store::{LastingCause, Store, StoreError};
 use roadstead_types::object_key::ObjectKey;
@@ -34,6 +37,9 @@ pub struct VerifyReport {
     pub objects: Option<u64>,
     /// The problems as text; empty when there are none.
     pub problems: Vec<String>,
+    /// For the archive: the images that need one of the bad objects.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
 }
 
 /// Verifies the backups and the archive of a cluster.
@@ -88,13 +94,18 @@ impl Verifier {
             revocations: RevocationOptions::default(),
             metrics,
         };
-        let needed = trial.needed_objects(&self.cluster).await?;
+        let needed = trial.inspect_archive(&self.cluster, epoch, NeededObjects::of_state).await?;
         report.objects = Some(needed.len() as u64);
         let mut problems = self.look_for(needed).await?;
 
         // A running registry may have deleted objects meanwhile, which its archive then no longer needs.
         if !problems.is_empty() {
-            let still_needed = trial.needed_objects(&self.cluster).await?;
+            let read = |records: &dyn Records| {
+                let images = lost_images::find(records, |key| problems.contains_key(key))?;
+                Ok((NeededObjects::of_state(records)?, images))
+            };
+            let (still_needed, images) = trial.inspect_archive(&self.cluster, epoch, read).await?;
+            report.images = images;
             report.problems = still_needed.iter().filter_map(|(key, _)| problems.remove(key)).collect();
         }
         Ok(report)
@@ -181,8 +192,8 @@ async fn check_object(
     key: ObjectKey,
     length: u64,
 ) -> Result<(ObjectKey, Option<String>), StoreError> {
-    let problem = match object_io::get(store, &key, length.saturating_sub(1)..length).await {
-        Ok(_) => None,
+    let problem = match object_io::read_last_byte(store, &key, length).await {
+        Ok(()) => None,
         Err(StoreError::NotFound { .. }) => Some(format!("object {key} is missing")),
         Err(StoreError::Truncated { .. }) => Some(format!("object {key} is shorter than {length} bytes")),
         Err(error) if matches!(error.lasting_cause(), Some(LastingCause::Unreadable(_))) => Some(causes(&error)),

@@ -28,6 +28,7 @@ mod image_summary;
 mod images;
 mod latest;
 mod links;
+pub mod lost_images;
 mod manifests;
 pub mod mirrors;
 mod notes;

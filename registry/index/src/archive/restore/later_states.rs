@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use super::super::ArchiveError;
 use super::super::listing::PlanError;
-use super::super::{ArchiveError, layout};
-use super::{Restore, RestoreError, RestoreTarget, Source, StoreOwner, find_backups};
+use super::{Restore, RestoreError, Source, StoreOwner, find_backups};
 use crate::db::records::{Records, RecordsError, Transaction};
 use crate::raft::offline::{VolumeContent, read_volume};
-use crate::raft::restore::{VolumeError, remove_interrupted_restore};
 use crate::state;
 use crate::state::access::revocations::LaterAccess;
 use roadstead_types::object_key::ObjectKey;
@@ -19,7 +18,7 @@ use roadstead_types::object_key::ObjectKey;
 pub struct RevocationOptions {
     /// The directories of indexes that were set aside.
     pub previous_indexes: Vec<PathBuf>,
-    /// The names of the accounts, people, policies, issuers and webhooks that get their access back. An empty list means all.
+    /// The names of the accounts, people, policies, issuers, webhooks, gates and exceptions that stay as they are restored. An empty list means all.
     pub revived: Option<Vec<String>>,
 }
 
@@ -30,6 +29,8 @@ pub struct KeptRevocations {
     pub until: Option<(u64, u64)>,
     /// A line for each.
     pub lines: Vec<String>,
+    /// A line for each guard that the latest state has, and that the restored one has in another form or not at all.
+    pub other_guards: Vec<String>,
     /// What may have had more, but could not be read.
     pub unreadable: Vec<String>,
 }
@@ -68,7 +69,7 @@ impl LaterStates {
 
         let owner_epoch = owner.filter(|owner| owner.cluster == source.cluster).map(|owner| owner.epoch);
         for epoch in owner_epoch.into_iter().chain([source.epoch]).collect::<BTreeSet<_>>() {
-            for candidate in newest_in_store(restore, &source.cluster, epoch, keys) {
+            for candidate in newest_in_store(&source.cluster, epoch, keys) {
                 found.add_from_store(restore, &candidate).await?;
             }
         }
@@ -81,7 +82,8 @@ impl LaterStates {
 
     async fn add_volume(&mut self, restore: &Restore, cluster: &str, directory: &Path) {
         let read = |records: &dyn Records| Ok((state::cluster(records)?, LaterAccess::read(records)?));
-        let (path, metrics) = (directory.to_owned(), restore.metrics.clone());
+        let path = directory.to_owned();
+        let metrics = restore.metrics.clone();
         let volume = tokio::task::spawn_blocking(move || read_volume(&path, &metrics, read)).await;
 
         let error = match volume.map_err(anyhow::Error::from).and_then(|volume| volume) {
@@ -100,27 +102,37 @@ impl LaterStates {
     }
 
     async fn add_from_store(&mut self, restore: &Restore, source: &Source) -> Result<(), RestoreError> {
-        let (epoch, position) = (source.epoch, source.position());
+        let epoch = source.epoch;
+        let position = source.position();
         if !self.is_later(epoch, position) {
             return Ok(());
         }
 
-        let access = restore.state(source).await.and_then(|(volume, ..)| {
-            LaterAccess::read(&volume.view()).map_err(|error| VolumeError::from(error).into())
-        });
-        remove_interrupted_restore(&restore.directory)
-            .map_err(|source| RestoreError::ReadDirectory { directory: restore.directory.clone(), source })?;
-
-        match access {
+        match restore.inspect(source, LaterAccess::read).await {
             Ok(access) => drop(self.states.insert(epoch, (position, access))),
             // An outage of the store must not revive anything. Damage is often the reason for restoring an earlier state.
-            Err(error @ RestoreError::Archive(ArchiveError::Store(_))) => return Err(error),
+            Err(error @ (RestoreError::Archive(ArchiveError::Store(_)) | RestoreError::ReadDirectory { .. })) => {
+                return Err(error);
+            }
             Err(error) => {
                 tracing::info!(%error, "could not read a later state");
                 self.unreadable.push(format!("position {position} of epoch {epoch} in the store"));
             }
         }
         Ok(())
+    }
+
+    /// A name to revive that neither the restored state nor a later one has.
+    pub fn unknown_name(
+        &self,
+        restored: &dyn Records,
+        options: &RevocationOptions,
+    ) -> Result<Option<String>, RecordsError> {
+        let Some(revived) = options.revived.as_ref().filter(|names| !names.is_empty()) else { return Ok(None) };
+        let restored = LaterAccess::read(restored)?;
+        let is_known =
+            |name: &str| restored.has_name(name) || self.states.values().any(|(_, later)| later.has_name(name));
+        Ok(revived.iter().find(|name| !is_known(name)).cloned())
     }
 
     /// Repeats their revocations in the restored state.
@@ -134,27 +146,23 @@ impl LaterStates {
         for (epoch, (position, access)) in self.states {
             kept.lines.extend(access.carry_over(transaction, self.restored.1, revived)?);
             kept.until = Some((epoch, position));
+            kept.other_guards = access.other_guards(transaction)?;
         }
         Ok(kept)
     }
 }
 
 /// The newest state of the archive of an epoch, and its backups. The latest comes first.
-fn newest_in_store(restore: &Restore, cluster: &str, epoch: u64, keys: &[ObjectKey]) -> Vec<Source> {
+fn newest_in_store(cluster: &str, epoch: u64, keys: &[ObjectKey]) -> Vec<Source> {
     let backups = find_backups(keys, cluster).into_iter().filter(|backup| backup.epoch == epoch);
     let mut sources: Vec<_> = backups.map(|backup| Source::of_backup(cluster.to_owned(), backup)).collect();
 
-    let snapshots = layout::snapshots_prefix(cluster, epoch);
-    if keys.iter().any(|key| key.0.starts_with(&snapshots)) {
-        let archived =
-            |wanted| Restore { wanted, epoch: Some(epoch), ..restore.clone() }.source(cluster.to_owned(), None, keys);
-        sources.extend(match archived(RestoreTarget::Newest) {
-            Err(RestoreError::Plan { source: PlanError::Hole { after }, .. }) => {
-                archived(RestoreTarget::Position(after)).ok()
-            }
-            newest => newest.ok(),
-        });
-    }
+    sources.extend(match Source::of_archive(cluster, epoch, keys, None) {
+        Err(RestoreError::Plan { source: PlanError::Hole { after }, .. }) => {
+            Source::of_archive(cluster, epoch, keys, Some(after)).ok()
+        }
+        newest => newest.ok(),
+    });
 
     sources.sort_by_key(|source| std::cmp::Reverse(source.position()));
     sources

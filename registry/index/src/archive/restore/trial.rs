@@ -1,24 +1,32 @@
-//! Rebuilds the newest archived state of an epoch in a scratch directory, to find out which objects a restore of it needs. Nothing is
-//! written to the store.
+//! Rebuilds a state from the store in a scratch directory, to read something from it. Nothing is written to the store.
 
-use super::{Restore, RestoreError};
+use super::{Restore, RestoreError, Source};
 use crate::archive::{layout, object_io};
-use crate::raft::restore::{VolumeError, remove_interrupted_restore};
-use crate::state::mirrors::restore::NeededObjects;
-use roadstead_types::object_key::ObjectKey;
+use crate::db::records::{Records, RecordsError};
+use crate::raft::restore::VolumeError;
 
 impl Restore {
-    /// The objects that the restored state would need, with their lengths. It leaves a scratch state in its directory.
-    pub(in crate::archive) async fn needed_objects(
+    /// Builds the state in the directory of this restore, which is empty again afterwards.
+    pub(super) async fn inspect<T>(
+        &self,
+        source: &Source,
+        read: impl FnOnce(&dyn Records) -> Result<T, RecordsError>,
+    ) -> Result<T, RestoreError> {
+        let built = self.state(source).await;
+        let found =
+            built.and_then(|(volume, ..)| read(&volume.view()).map_err(|error| VolumeError::from(error).into()));
+        self.remove_unfinished_state()?;
+        found
+    }
+
+    /// The same for the newest state of the archive of an epoch, even if a backup is later.
+    pub(in crate::archive) async fn inspect_archive<T>(
         &self,
         cluster: &str,
-    ) -> Result<Vec<(ObjectKey, u64)>, RestoreError> {
-        let unreadable = |source| RestoreError::ReadDirectory { directory: self.directory.clone(), source };
-        remove_interrupted_restore(&self.directory).map_err(unreadable)?;
-
-        let keys = object_io::list(self.store.as_ref(), &layout::cluster_prefix(cluster)).await?;
-        let source = self.source(cluster.to_owned(), None, &keys)?;
-        let (volume, ..) = self.state(&source).await?;
-        Ok(NeededObjects::of_state(&volume.view()).map_err(VolumeError::from)?)
+        epoch: u64,
+        read: impl FnOnce(&dyn Records) -> Result<T, RecordsError>,
+    ) -> Result<T, RestoreError> {
+        let keys = object_io::list(self.store.as_ref(), &layout::epoch_prefix(cluster, epoch)).await?;
+        self.inspect(&Source::of_archive(cluster, epoch, &keys, None)?, read).await
     }
 }

@@ -3,6 +3,7 @@
 //! Only losses are carried over: an account or a token that is newer than the restored state stays unknown. Where a loss cannot be
 //! told apart from the rest of a change, as with a password or an issuer, the later definition replaces the restored one.
 
+mod guards;
 mod narrowing;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,6 +11,7 @@ use std::ops::ControlFlow;
 
 use serde::de::DeserializeOwned;
 
+use self::guards::Guards;
 use super::super::query::Query;
 use super::super::{CommandError, Entry, catch_refusal, settings};
 use super::accounts::{self, Account};
@@ -40,6 +42,7 @@ pub struct LaterAccess {
     authors: Vec<(u64, Author)>,
     webhooks: BTreeSet<String>,
     signing_keys: BTreeSet<String>,
+    guards: Guards,
     counters: AccessCounters,
     had_administrator: bool,
     /// The position at which its audit log begins, and the changes of access in it, each with the names of what it changed.
@@ -94,11 +97,28 @@ impl LaterAccess {
             authors: authors::all(records)?,
             webhooks: ListWebhooks.answer(records)?.into_iter().map(|(name, _)| name).collect(),
             signing_keys: keys::all(records)?.into_iter().map(|key| key.id).collect(),
+            guards: Guards::read(records)?,
             counters: load_counters(records)?,
             had_administrator: GetFirstAdministratorStatus.answer(records)?.was_created(),
             audit_begin,
             audited,
         })
+    }
+
+    /// Whether something that a restore can revive has this name.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.accounts.contains_key(name)
+            || self.tokens.contains_key(name)
+            || self.people.contains_key(name)
+            || self.policies.contains_key(name)
+            || self.issuers.contains_key(name)
+            || self.webhooks.contains(name)
+            || self.guards.has_name(name)
+    }
+
+    /// A line for each gate, quota and retention policy that `restored` has in another form, or not at all.
+    pub fn other_guards(&self, restored: &dyn Records) -> Result<Vec<String>, RecordsError> {
+        Ok(self.guards.differences(&Guards::read(restored)?))
     }
 
     /// The names of what `restored` has changed without this state ever seeing it. There are some if this state goes back to a restore
@@ -120,8 +140,7 @@ impl LaterAccess {
         Ok(found)
     }
 
-    /// Repeats the revocations in the state at `position`, except those of the accounts, people, policies, issuers and webhooks with the
-    /// names in `revived`. Returns a line for each.
+    /// Repeats the revocations in the state at `position`, except those of what has a name in `revived`. Returns a line for each.
     pub fn carry_over(
         &self,
         transaction: &mut Transaction<'_>,
@@ -162,6 +181,8 @@ impl Carrier<'_, '_> {
         self.tokens()?;
         self.sessions()?;
         self.webhooks()?;
+        self.gates()?;
+        self.exceptions()?;
         self.authors()?;
         Ok(self.keys()?)
     }

@@ -169,12 +169,13 @@ pub(super) async fn list_backups(store: &dyn Store, cluster: &str) -> anyhow::Re
 
 async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow::Result<()> {
     let (store, cluster) = open_store(config, cluster, "--cluster").await?;
-    let backups = list_backups(store.as_ref(), &cluster).await?;
-    // Only the index knows how long backups are retained, and it need not run.
+    // Only the index knows how long backups are retained, and it need not run. It is asked first, so the store has had each complete one.
     let pins = tokio::time::timeout(BACKUP_RETENTION_TIMEOUT, async {
         AdminClient::new(config).await?.call_leader::<_, Vec<PinnedBackup>>(BACKUP_LIST_PATH, &()).await
     });
     let pins = pins.await.ok().and_then(Result::ok);
+    let backups = list_backups(store.as_ref(), &cluster).await?;
+
     // A pin without a snapshot belongs to a backup that is still being written or deleted.
     let fits = |pin: &&PinnedBackup, backup: &FoundBackup| {
         pin.name == backup.name && pin.epoch == backup.epoch && pin.snapshot.is_some()
@@ -204,12 +205,18 @@ async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow
             (Some(_), Some(None)) => "until deleted".to_owned(),
             (Some(_), Some(Some(time))) => format!("until {}", time_of(time)),
         };
-        let (name, epoch, position) = (&backup.name, backup.epoch, snapshot.name.position);
+        let FoundBackup { name, epoch, .. } = backup;
+        let position = snapshot.name.position;
         println!(
             "{name:<32} {epoch:>5} {position:>10} {:>20} {:>12}  {kept}",
             time_of(snapshot.time()),
             snapshot.length
         );
+    }
+
+    let complete_pins = pins.iter().flatten().filter(|pin| pin.snapshot.is_some());
+    for pin in complete_pins.filter(|pin| !backups.iter().any(|backup| fits(pin, backup))) {
+        println!("the store has lost the backup {0}; remove its record with `roadstead backup delete {0}`", pin.name);
     }
     Ok(())
 }
@@ -218,7 +225,9 @@ async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow
 fn time_of(milliseconds: u64) -> String {
     let day = roadstead_types::object_key::utc_day(roadstead_types::time::Time(milliseconds));
     let seconds = milliseconds / 1000 % 86_400;
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
+    let seconds = seconds % 60;
     format!("{:04}-{:02}-{:02} {hours:02}:{minutes:02}:{seconds:02}", day / 10_000, day / 100 % 100, day % 100)
 }
 
@@ -265,6 +274,9 @@ async fn verify(config: &Config, name: Option<String>, cluster: Option<String>, 
             );
             for problem in &report.problems {
                 println!("  {problem}");
+            }
+            for image in &report.images {
+                println!("  push again: {image}");
             }
         }
     }

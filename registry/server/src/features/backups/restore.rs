@@ -60,7 +60,8 @@ pub(crate) struct RestoreArgs {
     /// Identifies the request for a restore with --once. A new id restores the same backup again.
     #[arg(long, value_name = "ID", env = "RESTORE_ONCE_ID", group = "identity")]
     once_id: Option<String>,
-    /// Bring back the access of this account, person, policy, issuer or webhook, although it was revoked or deleted later. May be repeated.
+    /// Restore this account, person, policy, issuer, webhook, gate or exception as it was, although it was restricted or deleted later.
+    /// May be repeated.
     /// Without a name: all revoked access works again.
     #[arg(long, value_name = "NAME", num_args = 0..)]
     revive: Option<Vec<String>>,

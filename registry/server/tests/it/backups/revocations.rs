@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use crate::support::archive::{serve, settings, succeed, wait_until_archived};
+use crate::support::archive::{fail, serve, settings, succeed, wait_until_archived};
 use crate::support::cli::cli;
 use crate::support::s3::FakeS3;
 use crate::support::server::Server;
-use crate::support::{Client, assert_has};
+use crate::support::{Client, assert_has, digest_of, image};
 use crate::web::Browser;
 
 const PASSWORD: &str = "the first password";
@@ -168,4 +168,59 @@ async fn the_successor_of_the_last_administrator_takes_its_place() {
     assert_eq!(pull(server.client().as_user("root", PASSWORD)).await, 401);
     assert_eq!(pull(server.client().as_user("heir", PASSWORD)).await, 200);
     assert!(cli(&server, "user delete heir", "").is_err(), "it is the last administrator");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_guards_outlast_a_restore_or_are_named() {
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
+    let mut server = start(&set, data.path()).await;
+    let gate = |name: &str, mode: &str| {
+        let gate = format!("{{repositories: ['{name}/**'], mode: {mode}, vulnerabilities: {{severity: critical}}}}");
+        cli(&server, &format!("gate apply {name} -"), &gate).unwrap();
+    };
+    gate("staging", "Report");
+    let added = run(&server, "exception add CVE-2099-1 --repository prod/** --reason unused --expires 1d --json");
+    // Warnings follow the JSON.
+    let added = serde_json::Deserializer::from_str(&added).into_iter::<serde_json::Value>().next().unwrap().unwrap();
+    let exception = added.as_object().unwrap().keys().next().unwrap();
+    run(&server, "backup now --name nightly");
+
+    cli(&server, "policy apply releases -", "writeOnce: [{repositories: ['team/**'], tags: ['v*']}]").unwrap();
+    gate("staging", "Enforce");
+    gate("prod", "Enforce");
+    gate("mistaken", "Enforce");
+    run(&server, &format!("exception delete {exception}"));
+    run(&server, "quota set small team/** --tags 100");
+    server.terminate().await;
+
+    let said = succeed(&[&IN_PLACE[..], &["--revive", "mistaken"]].concat(), &set, data.path()).await;
+    let (kept, undone) = said.split_once("these later changes are undone").unwrap();
+    assert_has(kept, &["policy releases", "gate prod: created", &format!("exception {exception}: deleted")]);
+    assert_has(undone, &["gate staging: changed", "gate mistaken: created", "quota small: created"]);
+
+    let server = serve(set, data.path()).await;
+    let client = server.client().as_user("root", PASSWORD);
+    for (repository, is_accepted) in [("team/app", false), ("prod/app", false), ("mistaken/app", true)] {
+        client.push_image(repository, &digest_of(&image("two")).to_string(), "two").await;
+        let answer = client.put_manifest(repository, "v1", &image("two")).await;
+        assert_eq!(answer.status.is_success(), is_accepted, "{repository}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unknown_name_to_revive_is_refused_before_anything_changes() {
+    let bucket = FakeS3::start().await;
+    let set = [settings(&bucket), vec![CLOSED.into()]].concat();
+    let data = tempfile::tempdir().unwrap();
+    let mut server = start(&set, data.path()).await;
+    let token = robot(&server, "builder");
+    run(&server, "backup now --name nightly");
+    server.terminate().await;
+
+    let before = bucket.keys();
+    let said = fail(&[&IN_PLACE[..], &["--revive", "builder", "biulder"]].concat(), &set, data.path()).await;
+    assert_has(&said, &["biulder to revive"]);
+    assert_eq!(bucket.keys(), before);
+    assert_eq!(pull_with(&serve(set, data.path()).await, &token).await, 200);
 }

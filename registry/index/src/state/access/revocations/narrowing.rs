@@ -82,11 +82,12 @@ pub fn person(
     (narrowed, losses)
 }
 
-/// The deny rules of both versions, and the restored allow rules. If one of those is gone, the later ones replace them all, since it
+/// The deny and write-once rules of both versions, and the restored allow rules. If one of those is gone, the later ones replace them all, since it
 /// may only have been edited. `None` if the restored policy stays as it is.
 pub fn policy(restored: Option<&Policy>, later: Option<&Policy>) -> Option<Policy> {
     let rules = |policy: Option<&Policy>| policy.map(|policy| policy.rules.clone()).unwrap_or_default();
-    let (restored_rules, later_rules) = (rules(restored), rules(later));
+    let restored_rules = rules(restored);
+    let later_rules = rules(later);
     let has_lost = restored_rules.iter().any(|rule| !is_denying(rule) && !later_rules.contains(rule));
 
     let mut rules = restored_rules.clone();
@@ -94,5 +95,11 @@ pub fn policy(restored: Option<&Policy>, later: Option<&Policy>) -> Option<Polic
     let added = later_rules.iter().filter(|rule| !restored_rules.contains(rule) && (has_lost || is_denying(rule)));
     rules.extend(added.cloned());
 
-    (rules != restored_rules).then(|| Policy { rules, ..restored.cloned().unwrap_or_default() })
+    let restored = restored.cloned().unwrap_or_default();
+    let later_write_once = later.iter().flat_map(|later| &later.write_once);
+    let added = later_write_once.filter(|rule| !restored.write_once.contains(rule));
+    let write_once = restored.write_once.iter().chain(added).cloned().collect();
+
+    let narrowed = Policy { rules, write_once, ..restored.clone() };
+    (narrowed != restored).then_some(narrowed)
 }

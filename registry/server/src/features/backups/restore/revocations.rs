@@ -14,7 +14,7 @@ pub(super) fn options(data: &Path, revived: Option<Vec<String>>) -> RevocationOp
     RevocationOptions { previous_indexes: previous_indexes.collect(), revived }
 }
 
-pub(super) fn print(KeptRevocations { until, lines, unreadable }: &KeptRevocations) {
+pub(super) fn print(KeptRevocations { until, lines, other_guards, unreadable }: &KeptRevocations) {
     match until {
         None => println!("access is as of that position: what was revoked since works again"),
         Some((epoch, position)) if lines.is_empty() => {
@@ -27,6 +27,12 @@ pub(super) fn print(KeptRevocations { until, lines, unreadable }: &KeptRevocatio
             for line in lines {
                 println!("  {line}");
             }
+        }
+    }
+    if !other_guards.is_empty() {
+        println!("these later changes are undone; repeat those that you still need:");
+        for line in other_guards {
+            println!("  {line}");
         }
     }
     for source in unreadable {

@@ -1,0 +1,66 @@
+//! Finds the images that cannot be pulled without certain objects of the store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use super::manifests::ManifestRecord;
+use super::tags::TagRecord;
+use super::{blobs, objects, queries};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, scan_named, scan_prefix_decoded};
+use roadstead_types::digest::Digest;
+use roadstead_types::object_key::ObjectKey;
+use roadstead_types::repository_name::RepositoryName;
+
+/// Names each image by its tags, or else by its digest. An image index stands for its platforms.
+pub fn find(records: &dyn Records, is_lost: impl Fn(&ObjectKey) -> bool) -> Result<Vec<String>, RecordsError> {
+    let mut lost_blobs: BTreeMap<RepositoryName, BTreeSet<Digest>> = BTreeMap::new();
+    for (digest, _) in blobs::with_objects(records, |blob| objects::keys(&blob.segments).any(&is_lost))? {
+        queries::visit_repositories_of_blob(records, &digest, &mut |repository| {
+            lost_blobs.entry(repository).or_default().insert(digest);
+            ControlFlow::Continue(())
+        })?;
+    }
+
+    let mut images = Vec::new();
+    for (repository, blobs) in &lost_blobs {
+        images.extend(in_repository(records, repository, blobs)?);
+    }
+    Ok(images)
+}
+
+fn in_repository(
+    records: &dyn Records,
+    repository: &RepositoryName,
+    lost_blobs: &BTreeSet<Digest>,
+) -> Result<Vec<String>, RecordsError> {
+    let prefix = keys::repository(repository);
+    let stored = scan_prefix_decoded::<ManifestRecord>(records, Table::Manifests, &prefix, usize::MAX)?;
+    let manifests: Vec<_> =
+        stored.into_iter().filter_map(|(key, record)| Some((keys::digest_at(&key[prefix.len()..])?, record))).collect();
+
+    // Each round adds the image indexes of what the last one has found.
+    let mut lost = BTreeSet::new();
+    loop {
+        let before = lost.len();
+        for (digest, record) in &manifests {
+            if record.blobs.iter().any(|blob| lost_blobs.contains(blob))
+                || record.children.iter().any(|child| lost.contains(child))
+            {
+                lost.insert(*digest);
+            }
+        }
+        if lost.len() == before {
+            break;
+        }
+    }
+
+    let mut tags = scan_named::<TagRecord>(records, Table::Tags, &prefix, usize::MAX)?;
+    tags.retain(|(_, tag)| lost.contains(&tag.digest));
+    let children = manifests.iter().flat_map(|(_, record)| &record.children);
+    let named: BTreeSet<_> = tags.iter().map(|(_, tag)| &tag.digest).chain(children).collect();
+
+    let by_tag = tags.iter().map(|(tag, _)| format!("{repository}:{tag}"));
+    let by_digest = lost.iter().filter(|digest| !named.contains(digest)).map(|digest| format!("{repository}@{digest}"));
+    Ok(by_tag.chain(by_digest).collect())
+}
