@@ -13,9 +13,10 @@ use crate::{Index, IndexError, feature_level};
 use roadstead_config::telemetry::LogDedup;
 use roadstead_protocol::feature_level::{MAX_SUPPORTED_LEVEL, RELEASED_LEVEL};
 use roadstead_protocol::rpc::client::causes;
-use roadstead_protocol::rpc::messages::Fault;
+use roadstead_protocol::rpc::messages::{CreateBackup, Fault};
 use roadstead_store::Store;
 use roadstead_types::object_key::DAY_MILLIS;
+use roadstead_types::time::Time;
 
 /// How long the backup is kept.
 const WAY_BACK_MS: u64 = 7 * DAY_MILLIS;
@@ -86,8 +87,8 @@ impl LevelRaise {
         }
         feature_level::check_members(local, target).await.map_err(RaiseError::Members)?;
 
-        let name = format!("before-level-{target}-{}", name_of_time(index.time()));
-        let started = self.backups.start(Some(name), Some(WAY_BACK_MS)).await?;
+        let CreateBackup { name, keep } = way_back(target, index.time());
+        let started = self.backups.start(name, keep).await?;
         let backup = self.backups.finish(started).await?;
 
         let level = feature_level::enable(local, Some(target)).await?;
@@ -98,6 +99,11 @@ impl LevelRaise {
         );
         Ok(())
     }
+}
+
+/// The backup to make before the level is raised to `target`.
+pub fn way_back(target: u32, now: Time) -> CreateBackup {
+    CreateBackup { name: Some(format!("before-level-{target}-{}", name_of_time(now))), keep: Some(WAY_BACK_MS) }
 }
 
 /// A draft is never the target, because a later build may refuse its data. Only the build for tests of upgrades can be told otherwise.

@@ -18,6 +18,7 @@ use roadstead_index::archive::restore::{FoundBackup, find_backups};
 use roadstead_index::archive::verify::{Verifier, VerifyReport};
 use roadstead_index::archive::{layout, object_io, owner};
 use roadstead_index::metrics::IndexMetrics;
+use roadstead_protocol::command::StoredSnapshot;
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::messages::CreateBackup;
 use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
@@ -104,7 +105,18 @@ async fn delete(config: &Config, name: String) -> anyhow::Result<()> {
 async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_json: bool) -> anyhow::Result<()> {
     let admin = AdminClient::new(config).await?;
     let keep = keep.map(|keep| u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
-    let name: String = admin.call_leader(BACKUP_NOW_PATH, &CreateBackup { name, keep }).await?;
+    let (name, snapshot) = create(&admin, &CreateBackup { name, keep }).await?;
+    if as_json {
+        println!("{}", json!({ "name": name, "position": snapshot.position, "bytes": snapshot.length }));
+    } else {
+        println!("made {name}: position {}, {} bytes", snapshot.position, snapshot.length);
+    }
+    Ok(())
+}
+
+/// Makes a backup, and waits until it is complete. Returns its name and its snapshot.
+pub(crate) async fn create(admin: &AdminClient, request: &CreateBackup) -> anyhow::Result<(String, StoredSnapshot)> {
+    let name: String = admin.call_leader(BACKUP_NOW_PATH, request).await?;
     let mut last_progress = Instant::now();
     loop {
         let pins: Vec<PinnedBackup> = admin.call_leader(BACKUP_LIST_PATH, &()).await?;
@@ -112,12 +124,7 @@ async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_j
             bail!("could not create the backup {name}; check that the store has space, and read the leader's log");
         };
         if let Some(snapshot) = pin.snapshot {
-            if as_json {
-                println!("{}", json!({ "name": name, "position": snapshot.position, "bytes": snapshot.length }));
-            } else {
-                println!("made {name}: position {}, {} bytes", snapshot.position, snapshot.length);
-            }
-            return Ok(());
+            return Ok((name, snapshot));
         }
         // A former leader can still complete the backup.
         if admin.call_leader::<_, Vec<String>>(BACKUP_WRITING_PATH, &()).await?.contains(&name) {

@@ -11,10 +11,12 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
+use crate::features::backups;
 use crate::features::encryption::agreement::{self, HOW_TO_CREATE_KEY, HOW_TO_SHARE_KEY};
 use roadstead_client::admin::{AdminClient, find_member};
 use roadstead_client::{ConfigArgs, Failure, block_on};
 use roadstead_config::Config;
+use roadstead_index::level_raise;
 use roadstead_index::raft::membership::{NOT_CAUGHT_UP, PROMOTION_MAX_LAG};
 use roadstead_protocol::rpc::messages::{
     BootstrapCluster, JoinCluster, JoinReply, Member, MembershipChange, NodeStatus,
@@ -23,6 +25,7 @@ use roadstead_protocol::rpc::paths::{
     ACCEPT_TIME_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, JOIN_PATH, RAISE_LEVEL_PATH, TAKE_SNAPSHOT_PATH,
     TRANSFER_LEADERSHIP_PATH,
 };
+use roadstead_types::time::Time;
 
 /// How long to wait until a learner has caught up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_mins(30);
@@ -96,7 +99,7 @@ enum IndexCommand {
         config: ConfigArgs,
     },
     /// Enable a feature level that every member supports. Versions that do not support it can no longer run in this
-    /// cluster.
+    /// cluster, so it first makes a backup, which is kept for seven days.
     Raise {
         /// The feature level. Default: the highest that every member supports.
         #[arg(long)]
@@ -208,6 +211,7 @@ async fn answer(verb: IndexCommand, config: Config, output: Output) -> anyhow::R
             Ok(())
         }
         IndexCommand::Raise { level, .. } => {
+            back_up_before_raise(&admin, level, output).await?;
             let level: u32 = admin.call_leader(RAISE_LEVEL_PATH, &level).await?;
             output.done(&format!("feature level {level} is enabled"), &json!({ "level": level }));
             Ok(())
@@ -218,6 +222,24 @@ async fn answer(verb: IndexCommand, config: Config, output: Output) -> anyhow::R
             Ok(())
         }
     }
+}
+
+/// Makes the backup that is the way back, unless the level is in force or a member does not support it.
+async fn back_up_before_raise(admin: &AdminClient, wanted: Option<u32>, output: Output) -> anyhow::Result<()> {
+    let leader = admin.leader_status().await?;
+    let statuses = admin.statuses().await;
+    let answers = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
+    let members = answers.filter(|status| leader.members.iter().any(|member| member.id == status.id));
+    let supported = members.map(|status| status.level).min().unwrap_or(leader.level);
+    let target = wanted.unwrap_or(supported);
+    if target <= leader.level_in_force || target > supported {
+        return Ok(());
+    }
+
+    let made = backups::cli::create(admin, &level_raise::way_back(target, Time(leader.wall))).await;
+    let (name, _) = made.context("could not make the backup that is the way back, so the level stays")?;
+    output.progress(&format!("made the backup {name}; for seven days, the previous version can restore it"));
+    Ok(())
 }
 
 async fn init(admin: &AdminClient, cluster: Option<String>, output: Output) -> anyhow::Result<()> {

@@ -79,6 +79,19 @@ async fn a_manual_or_read_only_registry_keeps_its_level() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_manual_raise_makes_the_same_backup_and_a_repeated_one_makes_none() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::with(released_data("data-00444070", directory.path())).await;
+    assert_has(&cli(&server, "index raise", "").unwrap(), &["made the backup before-level-"]);
+    assert!(!cli(&server, "index raise", "").unwrap().contains("backup"));
+
+    let backups = json(&server, "backup list");
+    let [backup] = backups.as_array().unwrap().as_slice() else { panic!("{backups}") };
+    assert!(backup["keep_until"].is_u64(), "{backup}");
+    assert_eq!(level(&server), MAX_SUPPORTED_LEVEL);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_pod_of_the_operator_leaves_the_level_to_it() {
     let directory = tempfile::tempdir().unwrap();
     let set =
