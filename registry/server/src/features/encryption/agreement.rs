@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn a_signer_is_foreign_while_it_takes_turns_but_not_once_its_key_is_replaced_for_good() {
-        let key = |encrypted_with: &Option<&str>| SigningKey {
+        let key = |encrypted_with: Option<&str>| SigningKey {
             id: String::new(),
             private: bytes::Bytes::new(),
             public: bytes::Bytes::new(),
@@ -60,7 +60,7 @@ mod tests {
             encrypted_with: encrypted_with.map(str::to_owned),
         };
         let is_foreign = |keys: &[Option<&str>], now| {
-            has_foreign_signer(&keys.iter().map(key).collect::<Vec<_>>(), &["own".to_owned()], Time(now))
+            has_foreign_signer(&keys.iter().copied().map(key).collect::<Vec<_>>(), &["own".to_owned()], Time(now))
         };
 
         for foreign in [None, Some("other")] {
