@@ -206,7 +206,8 @@ pub fn check(config: &Config) -> Vec<String> {
 }
 
 fn mirrors(config: &Config, rule: &mut impl FnMut(bool, &str)) {
-    let (mirrors, server) = (&config.mirrors, &config.server);
+    let mirrors = &config.mirrors;
+    let server = &config.server;
     rule(
         mirrors.has_definitions() && !server.knows_own_names(),
         "mirrors need server.public_url, to tell the names of this registry from those of upstreams; set it to the URLs that clients use",

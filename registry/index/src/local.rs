@@ -242,7 +242,8 @@ impl LocalIndex {
             return Ok(Ok(Err(refusal)));
         }
         let bytes = bytes.min(MAX_COMMAND_BYTES_IN_FLIGHT) as u32;
-        let (number, size) = (Arc::clone(&inner.in_flight), Arc::clone(&inner.in_flight_bytes));
+        let number = Arc::clone(&inner.in_flight);
+        let size = Arc::clone(&inner.in_flight_bytes);
         let permits = async {
             let large = inner.large.wait(bytes as usize).await;
             (number.acquire_owned().await, size.acquire_many_owned(bytes).await, large)
@@ -298,7 +299,8 @@ impl LocalIndex {
         if self.node().level().map_err(IndexError::State)? < RELEASE_0_3_LEVEL {
             return Ok(Ok(()));
         }
-        let (time, command) = (self.time(), Command::from(WorkerCommand::RecordUseGap { until }));
+        let time = self.time();
+        let command = Command::from(WorkerCommand::RecordUseGap { until });
         let proposal = Proposal { time, request: new_request_id(time)?, who: None, command };
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, self.node().propose(proposal)).await {
             Ok(Ok(Ok(_))) => self.inner.gap.close(until),
@@ -340,7 +342,8 @@ impl LocalIndex {
     }
 
     pub(crate) async fn query_any(&self, query: Box<dyn AnyQuery>) -> Result<(AnyAnswer, bool), IndexError> {
-        let (inner, needs) = (&self.inner, query.needs());
+        let inner = &self.inner;
+        let needs = query.needs();
         inner.metrics.reads.inc();
         if needs.accepts_stale {
             return Ok((answer_any(&inner.node, &*query)?, true));

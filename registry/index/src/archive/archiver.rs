@@ -310,7 +310,8 @@ impl Archiver {
 
     /// Adds new entries to the segment. Returns whether there may be more of them already.
     async fn read_new_entries(&self, node: &Node, progress: &mut Progress) -> Result<bool, ArchiveError> {
-        let (reader, behind) = (node.clone(), progress.builder.next() - 1);
+        let reader = node.clone();
+        let behind = progress.builder.next() - 1;
         let tail = tokio::task::spawn_blocking(move || reader.entries_after(behind, ENTRY_READ_BYTES));
         let entries = match tail.await.map_err(|_| ArchiveError::Ended)?? {
             LogTail::Entries(entries) => entries,
@@ -379,7 +380,9 @@ impl Archiver {
             self.archived.reached(progress.position.max(complete.name.position));
             self.set_behind(!progress.builder.is_empty());
             tracing::info!(position = complete.name.position, bytes = complete.length, "archived a snapshot");
-            let (store, cluster, keep) = (Arc::clone(&self.store), self.cluster().clone(), self.options.keep.max(2));
+            let store = Arc::clone(&self.store);
+            let cluster = self.cluster().clone();
+            let keep = self.options.keep.max(2);
             progress.deletions.spawn(async move { delete_obsolete(store.as_ref(), &cluster, keep).await });
             return Ok(());
         }
@@ -399,7 +402,9 @@ impl Archiver {
         let applied = applied_position(&view)?.ok_or_else(|| NodeError::NoLeader("nothing is applied yet".into()))?;
         let id = new_snapshot_id(self.index.time())?;
         let name = SnapshotName { position: applied.index, term: applied.term, id };
-        let (store, prefix, cluster) = (Arc::clone(&self.store), self.snapshots(), self.cluster().id.clone());
+        let store = Arc::clone(&self.store);
+        let prefix = self.snapshots();
+        let cluster = self.cluster().id.clone();
         let mut task = JoinSet::new();
         task.spawn(async move { snapshots::write(store.as_ref(), &prefix, &cluster, name, view).await });
         progress.snapshot = Some(task);

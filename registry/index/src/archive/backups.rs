@@ -350,7 +350,8 @@ mod tests {
             keep_until,
             snapshot,
         };
-        let (kept, dying) = (made(None, Some(snapshot.clone())), made(Some(Time(2000)), Some(snapshot)));
+        let kept = made(None, Some(snapshot.clone()));
+        let dying = made(Some(Time(2000)), Some(snapshot));
         assert!(!is_expired(&kept, Time(u64::MAX)));
         assert!(!is_expired(&dying, Time(1999)) && is_expired(&dying, Time(2000)));
         let begun = made(None, None);

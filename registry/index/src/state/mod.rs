@@ -153,7 +153,9 @@ fn trial<T>(
 ) -> Result<T, RecordsError> {
     // After all real log positions.
     let position = u64::MAX >> 1;
-    let (time, gc, level) = (time(records)?, settings::gc(records)?, level(records)?);
+    let time = time(records)?;
+    let gc = settings::gc(records)?;
+    let level = level(records)?;
     let mut transaction = Transaction::new(records);
     transaction.begin_entry(position);
     change(&mut transaction, &Entry::new(position, time, &gc, level))

@@ -148,7 +148,8 @@ fn check_managed<'p>(
     object: &ObjectName,
     after: impl IntoIterator<Item = &'p Pattern>,
 ) -> Result<Result<(), Denial>, RecordsError> {
-    let (area, before) = (caller.managed_area(), delegation::stored_grants(records, object)?);
+    let area = caller.managed_area();
+    let before = delegation::stored_grants(records, object)?;
     let is_own = before.is_some() && authors::is_own(records, caller, object.kind, &object.name)?;
     let is_managed = !area.is_empty()
         && area.manages(before.iter().flatten().map(|grant| &grant.repositories), is_own)

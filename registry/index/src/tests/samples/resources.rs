@@ -127,7 +127,9 @@ fn deliveries(revision: u64) -> RecordDeliveries {
 
 /// The basis of a scan of a repository with one tag.
 fn basis(retention: &Retention, tag: &str, first: u64) -> ScanBasis {
-    let (name, tag, digest) = ("team".to_owned(), tag.parse().unwrap(), Digest::of(b""));
+    let name = "team".to_owned();
+    let tag = tag.parse().unwrap();
+    let digest = Digest::of(b"");
     let rules = Rules::of([(&name, retention)], "kept/app");
     let mut ranking = Ranking::new(&rules);
     ranking.add(&TagPush {
@@ -145,7 +147,8 @@ fn basis(retention: &Retention, tag: &str, first: u64) -> ScanBasis {
 pub fn resource_commands(first: u64) -> Vec<Command> {
     let change = |change| Command::Access(Box::new(AccessChange::Resource(Box::new(change))));
     let worker = |command| Command::Worker(Box::new(command));
-    let (team, basis) = (|| "team".to_owned(), basis(&retention(), "new", first));
+    let team = || "team".to_owned();
+    let basis = basis(&retention(), "new", first);
     let targets = vec![Target::Tag("old".parse().unwrap(), first + 1), Target::Untagged(Digest::of(b"new"))];
     vec![
         Command::RaiseLevel(RaiseLevel { level: RETENTION_LEVEL }),
@@ -206,8 +209,8 @@ fn reports_of_caches_of_all_released_versions_can_be_read() {
 #[test]
 fn stored_resources_of_all_released_versions_can_be_read() {
     let grant = Grant { repositories: "team/**".parse().unwrap(), verbs: Role::Push.verbs() };
-    let (name, resource) =
-        ("examples/team".to_owned(), StoredResource { spec: "{}".into(), grants: vec![grant], rule: None });
+    let name = "examples/team".to_owned();
+    let resource = StoredResource { spec: "{}".into(), grants: vec![grant], rule: None };
     check(
         "stored-record",
         &StoredRecord { resource: resource.clone(), revision: 7, state: deliveries(0).state, failures: 1, level: None },
@@ -221,7 +224,8 @@ fn stored_resources_of_all_released_versions_can_be_read() {
 fn counts_of_pulls_and_attempts_of_all_released_versions_can_be_read() {
     let count = PullCount { repository: repository(), digest: Digest::of(b""), tag: "v1".parse().ok(), pulls: 7 };
     check("pull-counts", &Command::Worker(Box::new(WorkerCommand::AddPullCounts(vec![count]))));
-    let (failure, response) = (deliveries(0).failed.remove(0), Some(Response { status: 403, body: "no".into() }));
+    let failure = deliveries(0).failed.remove(0);
+    let response = Some(Response { status: 403, body: "no".into() });
     let attempt = Attempt { event: failure.event, time: TIME, milliseconds: 12, response, error: Some(failure.error) };
     check("delivery-attempts", &RecordDeliveries { attempts: vec![attempt], ..deliveries(0) });
 }

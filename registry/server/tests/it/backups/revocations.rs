@@ -47,7 +47,8 @@ async fn pull_with(server: &Server, token: &str) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_kind_of_revocation_outlasts_a_restore_and_no_later_grant_does() {
-    let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
     let mut server = start(&set, data.path()).await;
     cli(&server, "policy apply team -", POLICY).unwrap();
     let [kept, deleted, disabled, rotated] =
@@ -96,7 +97,8 @@ async fn each_kind_of_revocation_outlasts_a_restore_and_no_later_grant_does() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_tells_the_revocations_unless_they_are_revived() {
     let bucket = FakeS3::start().await;
-    let (set, data) = ([settings(&bucket), vec![CLOSED.into()]].concat(), tempfile::tempdir().unwrap());
+    let set = [settings(&bucket), vec![CLOSED.into()]].concat();
+    let data = tempfile::tempdir().unwrap();
     let server = start(&set, data.path()).await;
     let tokens = ["leaked", "mistaken"].map(|name| robot(&server, name));
     run(&server, "backup now --name nightly");
@@ -116,7 +118,8 @@ async fn the_archive_tells_the_revocations_unless_they_are_revived() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_later_epoch_never_had_does_not_count_as_revoked() {
-    let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
     let mut server = start(&set, data.path()).await;
     let old = robot(&server, "old");
     run(&server, "backup now --name weekly");
@@ -136,7 +139,8 @@ async fn what_a_later_epoch_never_had_does_not_count_as_revoked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deletion_in_a_later_epoch_holds_although_it_never_saw_a_change_of_that_account() {
-    let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
     let mut server = start(&set, data.path()).await;
     run(&server, "user create bob");
     run(&server, "backup now --name weekly");
@@ -156,7 +160,8 @@ async fn a_deletion_in_a_later_epoch_holds_although_it_never_saw_a_change_of_tha
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_successor_of_the_last_administrator_takes_its_place() {
-    let (set, data) = (without_archive(), tempfile::tempdir().unwrap());
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
     let mut server = start(&set, data.path()).await;
     run(&server, "backup now --name nightly");
     run(&server, "user create heir --administrator");
