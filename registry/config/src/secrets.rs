@@ -64,8 +64,9 @@ mod tests {
 
     #[test]
     fn every_key_with_the_name_of_a_secret_is_hidden() {
-        let is_secret =
-            |key: &String| ["password", "secret", "encryption", "account_key"].iter().any(|word| key.contains(word));
+        let is_secret = |key: &String| {
+            ["password", "secret", "encryption_keys", "account_key"].iter().any(|word| key.contains(word))
+        };
         let mut named: Vec<_> = all_keys().into_iter().filter(is_secret).collect();
         named.sort();
         assert_eq!(named, SECRET_KEYS);

@@ -18,7 +18,8 @@ use roadstead_types::object_key::ObjectKey;
 pub struct RevocationOptions {
     /// The directories of indexes that were set aside.
     pub previous_indexes: Vec<PathBuf>,
-    /// The names of the accounts, people, policies, issuers, webhooks, gates and exceptions that stay as they are restored. An empty list means all.
+    /// The names of the accounts, people, policies, issuers, webhooks, gates and exceptions that stay as they are restored.
+    /// An empty list means all.
     pub revived: Option<Vec<String>>,
 }
 

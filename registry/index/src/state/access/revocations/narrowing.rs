@@ -82,8 +82,8 @@ pub fn person(
     (narrowed, losses)
 }
 
-/// The deny and write-once rules of both versions, and the restored allow rules. If one of those is gone, the later ones replace them all, since it
-/// may only have been edited. `None` if the restored policy stays as it is.
+/// The deny and write-once rules of both versions, and the restored allow rules. If one of those is gone, the later ones replace them
+/// all, since it may only have been edited. `None` if the restored policy stays as it is.
 pub fn policy(restored: Option<&Policy>, later: Option<&Policy>) -> Option<Policy> {
     let rules = |policy: Option<&Policy>| policy.map(|policy| policy.rules.clone()).unwrap_or_default();
     let restored_rules = rules(restored);
