@@ -2,6 +2,7 @@
 
 use kube::ResourceExt;
 use roadstead_api::resource::Resource;
+use roadstead_api::status::GetStatus;
 use roadstead_api::webhooks::{ResendWebhook, WebhookBody, Webhooks};
 use roadstead_config::input::secret::strip_line_end;
 use roadstead_protocol::webhook::StoredSecrets;
@@ -57,6 +58,12 @@ impl ReconciledKind for Webhooks {
         let before = admin_client.call(Self::get(&name)).await?;
         let found = Found::compare(before.as_ref().map(|before| &before.definition), &shown);
         let version = (written, &shown, secret_version);
+
+        let is_failing = before.as_ref().is_some_and(|before| before.status.problem_or_failures().is_some());
+        if is_failing && lacks_key(admin_client, &name).await? {
+            Self::forget_secrets(&mut reconciliation.status);
+        }
+
         let state = before.filter(|_| found == Found::Same && reconciliation.is_applied(&name, &version));
         reconciliation.put_document(admin_client, found, (&wanted, &version)).await?;
         if reconciliation.take_request(RESEND_ANNOTATION).await? {
@@ -66,6 +73,12 @@ impl ReconciledKind for Webhooks {
         }
         Ok(Reconciled::new(format!("the webhook {name} is applied")))
     }
+}
+
+/// Whether the secrets of a webhook are encrypted with a key that the registry no longer has.
+async fn lacks_key(admin_client: &AdminClient, name: &str) -> Result<bool, ReconcileError> {
+    let status = admin_client.call(GetStatus {}).await?;
+    Ok(status.is_some_and(|status| status.webhooks_without_key.iter().any(|listed| listed == name)))
 }
 
 /// Adds the keys of the Secret to a definition. Returns the version of the Secret, since a checksum of a secret must not be public.
