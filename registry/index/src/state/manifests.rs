@@ -1,6 +1,8 @@
 //! Manifests of a repository. A manifest is accepted only when all its parts exist, and deleted only when no image index lists it.
 //! Its tags, links, parents and referrers change in the same entry.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::access::quotas::{self, Phase};
@@ -85,24 +87,29 @@ pub fn digests_in(
 /// The most missing parts that a refusal names.
 const MAX_REPORTED_PARTS: usize = 32;
 
-/// Refuses a manifest with parts that are missing in the repository, or whose size differs from their descriptor.
-fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<(), CommandError> {
+/// Refuses a manifest with parts that are missing in the repository, or whose size differs from their descriptor. Returns the blobs that
+/// it has found undamaged, so that they need not be read again.
+fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<BTreeSet<Digest>, CommandError> {
     let mut missing = Vec::new();
+    let mut intact = BTreeSet::new();
     let differs = |part: &ManifestPart, actual: u64| {
         CommandError::Refused(Refusal::SizeMismatch { digest: part.digest, claimed: part.size, actual })
     };
+
     let blobs = put.blobs.iter().map(|part| (part, put.sparse));
     for (part, may_lack) in blobs.chain(put.foreign.iter().map(|part| (part, true))) {
         if !exists(records, Table::Links, &keys::in_repository(&put.repository, &part.digest))? {
             if !may_lack {
                 missing.push(part.digest);
             }
-        } else if let Some(blob) = blobs::get(records, &part.digest)?
-            && blob.size != part.size
-        {
-            return Err(differs(part, blob.size));
+        } else if let Some(blob) = blobs::get(records, &part.digest)? {
+            if blob.size != part.size {
+                return Err(differs(part, blob.size));
+            }
+            intact.extend((!blob.damaged).then_some(part.digest));
         }
     }
+
     for part in &put.children {
         match get(records, &put.repository, &part.digest)? {
             None if !put.sparse => missing.push(part.digest),
@@ -110,9 +117,10 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<(), CommandEr
             None | Some(_) => {}
         }
     }
+
     // The refusal is stored with the replies to recent requests, and a manifest may list tens of thousands of parts.
     missing.truncate(MAX_REPORTED_PARTS);
-    if missing.is_empty() { Ok(()) } else { Err(Refusal::PartsMissing { missing }.into()) }
+    if missing.is_empty() { Ok(intact) } else { Err(Refusal::PartsMissing { missing }.into()) }
 }
 
 /// Refuses an image with blobs that are marked as damaged, since it could not be pulled. They count as missing, as they do for `HEAD`.
@@ -151,11 +159,11 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
     }
 
     let existed = before.is_some();
-    if !existed {
-        check_parts(transaction, put)?;
-    }
+    let intact = if existed { BTreeSet::new() } else { check_parts(transaction, put)? };
     if entry.level >= DRAFT_LEVEL && !put.sparse {
-        check_intact(transaction, &blobs_with_platforms(transaction, put)?)?;
+        let mut unchecked = blobs_with_platforms(transaction, put)?;
+        unchecked.retain(|blob| !intact.contains(blob));
+        check_intact(transaction, &unchecked)?;
     }
 
     match before {
