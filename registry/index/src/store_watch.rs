@@ -1,7 +1,7 @@
 //! Notices that a running process has lost its store, or was replaced by a restore that took the store over.
 //!
-//! A manifest is acknowledged only if the object `OWNER` has named this cluster within the last seconds. Requests start the checks, so an idle
-//! process sends none, and a process that was paused checks before it acknowledges anything.
+//! A manifest is acknowledged only if the object `OWNER` has named this cluster within the last seconds. No timer starts the checks: pushes,
+//! the archiver and `/readyz` do, when they need the answer. So a process that was paused checks before it acknowledges anything.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

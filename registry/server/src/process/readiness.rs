@@ -224,6 +224,8 @@ impl Dependencies {
 
     /// Reads the object `OWNER`. Also returns whether the store answers, which includes a "not found". A store without
     /// the object is new, or not ours.
+    ///
+    /// [`Index::store_loss`] cannot replace this read: an index node has no such watch, and a loss hides the present error of the store.
     async fn store(&self) -> (DependencyState, bool) {
         let probe = ObjectKey(roadstead_store::OWNER.into());
         let read = async { self.store.read(&probe, 0..1).await?.next().await.transpose().map(drop) };
