@@ -76,6 +76,9 @@ pub struct Manifest {
     /// A gate may have to evaluate it before a client gets its bytes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unadmitted: bool,
+    /// The image needs a blob that is marked as damaged. Only told without the bytes, as for `HEAD`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
 }
 
 /// A blob of a repository, and where its bytes are stored.

@@ -59,6 +59,7 @@ impl DownloadedManifest {
             fetched: None,
             warnings: Vec::new(),
             is_unadmitted: true,
+            is_damaged: false,
         }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{self, ObjectOwner};
 use super::uploads::{self, UploadState};
-use super::{CommandError, Entry, links, mirrors, settings};
+use super::{CommandError, Entry, damaged_blobs, links, mirrors, settings};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, Transaction, decode, load, try_scan};
 use roadstead_protocol::command::{CommitBlob, MarkDamaged, MarkIntact, MountBlob, Outcome, Refusal, ReplaceSegments};
@@ -44,6 +44,9 @@ fn save(transaction: &mut Transaction<'_>, digest: &Digest, blob: &Blob) -> Resu
 pub fn remove(transaction: &mut Transaction<'_>, entry: &Entry<'_>, digest: &Digest) -> Result<(), RecordsError> {
     let Some(blob) = get(transaction, digest)? else { return Ok(()) };
     transaction.remove(Table::Blobs, &keys::digest(digest));
+    if blob.damaged {
+        damaged_blobs::count(transaction, digest, false)?;
+    }
     objects::condemn_as(transaction, entry, &blob.segments, blob.is_mirrored)?;
     settings::update_counts(transaction, |counts| {
         counts.blobs -= 1;
@@ -115,6 +118,7 @@ pub fn store(
         Some(old) => {
             objects::condemn_as(transaction, entry, &old.segments, old.is_mirrored)?;
             new.is_mirrored &= old.is_mirrored;
+            damaged_blobs::count(transaction, digest, false)?;
         }
         None => settings::update_counts(transaction, |counts| {
             counts.blobs += 1;
@@ -149,11 +153,15 @@ pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &Mount
     Err(Refusal::MountSourceUnknown.into())
 }
 
+fn set_mark(transaction: &mut Transaction<'_>, digest: &Digest, blob: Blob, damaged: bool) -> Result<(), RecordsError> {
+    save(transaction, digest, &Blob { damaged, ..blob })?;
+    damaged_blobs::count(transaction, digest, damaged)
+}
+
 pub fn mark_damaged(transaction: &mut Transaction<'_>, mark: &MarkDamaged) -> Result<Outcome, CommandError> {
     match get(transaction, &mark.digest)? {
-        Some(mut blob) if objects::keys(&blob.segments).any(|key| *key == mark.key) => {
-            blob.damaged = true;
-            save(transaction, &mark.digest, &blob)?;
+        Some(blob) if objects::keys(&blob.segments).any(|key| *key == mark.key) => {
+            set_mark(transaction, &mark.digest, blob, true)?;
             Ok(Outcome::Done)
         }
         _ => Err(Refusal::Outdated.into()),
@@ -163,7 +171,7 @@ pub fn mark_damaged(transaction: &mut Transaction<'_>, mark: &MarkDamaged) -> Re
 pub fn mark_intact(transaction: &mut Transaction<'_>, mark: &MarkIntact) -> Result<Outcome, CommandError> {
     let blob = get(transaction, &mark.digest)?.filter(|blob| objects::keys(&blob.segments).eq(&mark.keys));
     let blob = blob.ok_or(Refusal::Outdated)?;
-    save(transaction, &mark.digest, &Blob { damaged: false, ..blob })?;
+    set_mark(transaction, &mark.digest, blob, false)?;
     Ok(Outcome::Done)
 }
 
@@ -171,7 +179,7 @@ pub fn mark_intact(transaction: &mut Transaction<'_>, mark: &MarkIntact) -> Resu
 pub fn mark_lost(transaction: &mut Transaction<'_>, lost: &BTreeSet<Digest>) -> Result<(), RecordsError> {
     for digest in lost {
         if let Some(blob) = get(transaction, digest)? {
-            save(transaction, digest, &Blob { damaged: true, ..blob })?;
+            set_mark(transaction, digest, blob, true)?;
         }
     }
     Ok(())

@@ -15,6 +15,7 @@ mod browse;
 mod cache_traffic;
 mod change_queries;
 mod command_error;
+mod damaged_blobs;
 mod dedup;
 mod deleted;
 mod deleted_parts;

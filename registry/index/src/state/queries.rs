@@ -54,6 +54,7 @@ impl Query for GetManifest {
         let (image, asked) = ((&self.repository, &digest), tag.as_ref().map(|(tag, _)| *tag));
         Ok(Lookup::Here(Manifest {
             is_unadmitted: self.bytes && admissions::is_unadmitted(records, image, &record, asked)? != Some(false),
+            is_damaged: !self.bytes && super::damaged_blobs::is_needed_by(records, &self.repository, &digest)?,
             digest,
             media_type: record.media_type,
             size: record.size,

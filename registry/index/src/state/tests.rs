@@ -5,6 +5,7 @@
 mod audit;
 mod backups;
 mod changes;
+mod damaged_blobs;
 mod deleting;
 mod denials;
 mod dice;

@@ -1,6 +1,7 @@
 //! `manifests/<reference>`: pull, push, delete.
 
 mod push;
+mod repair;
 
 use bytes::{Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, WARNING};
@@ -60,6 +61,10 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
         }
         Lookup::NoRepository => return Err(tags::unknown_repository()),
     };
+    if manifest.is_damaged {
+        repair::refuse_if_pushing(call, &repository)?;
+    }
+
     let asked = Asked::new(&reference, head);
     respond(call, &repository, manifest, response::mark_stale(Response::builder(), stale), (asked, stale)).await
 }

@@ -12,7 +12,7 @@ use super::{HandlerContext, access, blobs, conditions, gated, manifests, mirrore
 use crate::api::conflict;
 use crate::features::mirrors::blobs::BlobBody;
 use crate::features::replications::{CopyError, ReplicatedRepository, own_mark};
-use roadstead_core::api_error::{ApiError, forbidden, internal_error};
+use roadstead_core::api_error::{ApiError, Code, forbidden, internal_error};
 use roadstead_core::error_mapping;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::mirror::{GetRestriction, split_mirror};
@@ -95,8 +95,9 @@ pub async fn copy_parts(call: &HandlerContext, name: &RepositoryName, manifest: 
     }
 }
 
+/// A damaged image is no miss: the answer of the source would keep a client from repairing it.
 fn is_miss(error: &ApiError) -> bool {
-    error.status == StatusCode::NOT_FOUND && !error.hides
+    error.status == StatusCode::NOT_FOUND && !error.hides && !matches!(error.code, Code::ManifestBlobUnknown)
 }
 
 fn unavailable(error: impl std::fmt::Display) -> ApiError {

@@ -4,12 +4,13 @@ use http::Method;
 use roadstead_types::digest::Digest;
 use serde_json::json;
 
+use crate::access::bearer;
 use crate::support::archive::{LARGE, options, settings};
 use crate::support::cli::cli;
 use crate::support::s3::{FakeS3, Fault, short_store_timeouts};
 use crate::support::server::Server;
 use crate::support::wait::eventually;
-use crate::support::{OCI_INDEX, assert_has, descriptor_of, image};
+use crate::support::{OCI_INDEX, assert_has, descriptor_of, digest_of, image};
 
 fn path(repository: &str) -> String {
     format!("/v2/{repository}/blobs/{}", Digest::of(LARGE.as_bytes()))
@@ -59,6 +60,43 @@ async fn an_image_with_a_lost_layer_gets_into_no_image_index_and_no_other_reposi
     client.push_blob("a", LARGE.as_bytes()).await;
     client.put_manifest("a", "multi", &index).await.expect(201);
     cli(&server, "promote a:old b:old", "").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_with_a_lost_layer_is_missing_for_clients_that_push_and_for_no_others() {
+    let bucket = FakeS3::start().await;
+    let (server, key) = start(&bucket).await;
+    let client = server.client();
+    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [descriptor_of(&image(LARGE))] });
+    client.put_manifest("a", "multi", &index).await.expect(201);
+    client.push_image("a", "intact", "another layer").await;
+
+    let pusher = client.authorized(&format!("Bearer {}", bearer(client, &["repository:a:pull,push"]).await));
+    let puller = client.authorized(&format!("Bearer {}", bearer(client, &["repository:a:pull"]).await));
+    let expect = async |reference: &str, is_damaged: bool| {
+        let path = format!("/v2/a/manifests/{reference}");
+        for (client, agent, if_damaged) in [
+            (&pusher, "any", 404),
+            (client, "crane/v0.20.6 go-containerregistry/v0.20.6", 404),
+            (client, "oras/1.3.0", 401),
+            (&puller, "oras/1.3.0", 200),
+            (client, "containerd/v2.1.0", 200),
+        ] {
+            let answer = client.request("HEAD", &path).header("user-agent", agent).send().await;
+            answer.expect(if is_damaged { if_damaged } else { 200 });
+            client.request("GET", &path).header("user-agent", agent).send().await.expect(200);
+        }
+    };
+
+    bucket.edit(|objects| objects.remove(&key));
+    client.get(&path("a")).await.expect(500);
+    for reference in ["old", "multi", &digest_of(&image(LARGE)).to_string()] {
+        expect(reference, true).await;
+    }
+    expect("intact", false).await;
+
+    client.push_blob("a", LARGE.as_bytes()).await;
+    expect("multi", false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
