@@ -18,8 +18,8 @@ pub use commands::{
     CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
 };
 pub use queries::{
-    CacheFill, CacheFillState, FetchedState, GetCacheFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet,
-    MirrorStatus, TagCheck,
+    CacheFill, CacheFillState, FetchedState, GetCacheFill, GetMirrors, GetRestriction, ListMirrors,
+    ListUnconfirmedTags, MirrorSet, MirrorStatus, TagCheck, UnconfirmedTags,
 };
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -116,7 +116,7 @@ pub enum Vanished {
     Keep,
     /// The tag is deleted.
     Follow,
-    /// The tag is deleted if the mirror first saw its image less than two weeks ago, and is kept otherwise.
+    /// The tag is kept if the upstream still had it two weeks after the mirror first saw its image, and is deleted otherwise.
     Recent,
 }
 
@@ -130,12 +130,13 @@ impl Vanished {
         }
     }
 
-    /// Whether a tag is deleted, if the mirror has had its image since `first_seen`.
-    pub fn deletes(self, first_seen: Time, now: Time) -> bool {
+    /// Whether a tag is deleted, if the mirror has had its image since `first_seen`. The upstream can have deleted it at any time after
+    /// `last_check`, so it does not matter when the mirror notices that.
+    pub fn deletes(self, first_seen: Time, last_check: Time) -> bool {
         match self {
             Self::Keep => false,
             Self::Follow => true,
-            Self::Recent => now < first_seen.after(RECENT_IMAGE_MS),
+            Self::Recent => last_check < first_seen.after(RECENT_IMAGE_MS),
         }
     }
 }

@@ -133,6 +133,7 @@ queries! {
         mirror::GetMirrors,
         mirror::GetRestriction,
         mirror::ListMirrors,
+        mirror::ListUnconfirmedTags,
         query::BlobRepositories,
         query::DueObjects,
         query::GetStatus,

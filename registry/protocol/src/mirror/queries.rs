@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{DefinedMirror, MirrorUsage};
 use crate::command::HashState;
 use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::segment::Segment;
 use roadstead_types::time::Time;
@@ -57,6 +58,22 @@ pub struct TagCheck {
     pub revision: u64,
     /// Whether the upstream no longer has the tag.
     pub is_vanished: bool,
+}
+
+/// Finds the tags of a mirror whose images are no longer recent, and that the upstream has not confirmed since: see
+/// [`super::Vanished::Recent`]. Examines a bounded number of tags after `last`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListUnconfirmedTags {
+    pub mirror: String,
+    pub last: Option<(RepositoryName, Tag)>,
+    /// The time of the state stands still while nothing is written.
+    pub now: Time,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnconfirmedTags {
+    pub tags: Vec<(RepositoryName, Tag)>,
+    pub next: Option<(RepositoryName, Tag)>,
 }
 
 /// The manifest because of which anonymous callers cannot pull a repository. Linearizable.

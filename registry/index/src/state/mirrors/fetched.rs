@@ -214,7 +214,12 @@ fn point(
     save_check(transaction, entry, name, asked, false)
 }
 
-/// Whether a tag that the upstream has deleted is deleted here too.
+/// When the mirror first fetched the image of a tag.
+fn first_seen(records: &dyn Records, name: &RepositoryName, tag: &TagRecord) -> Result<Time, RecordsError> {
+    Ok(manifests::get(records, name, &tag.digest)?.map_or(tag.time, |manifest| manifest.time))
+}
+
+/// Whether a tag that the upstream has deleted is deleted here too. A tag without a check was pushed, and is as old as its image.
 fn follows_deletion(
     records: &dyn Records,
     entry: &Entry<'_>,
@@ -222,8 +227,20 @@ fn follows_deletion(
     name: &RepositoryName,
     tag: &TagRecord,
 ) -> Result<bool, RecordsError> {
-    let first_seen = manifests::get(records, name, &tag.digest)?.map_or(tag.time, |manifest| manifest.time);
-    Ok(vanished.deletes(first_seen, entry.time))
+    let last_check = tag.check.map_or(entry.time, |check| check.time);
+    Ok(vanished.deletes(first_seen(records, name, tag)?, last_check))
+}
+
+/// Whether [`Vanished::Recent`] would delete a tag, unless the upstream confirms it `now`.
+pub fn needs_confirmation(
+    records: &dyn Records,
+    name: &RepositoryName,
+    tag: &TagRecord,
+    now: Time,
+) -> Result<bool, RecordsError> {
+    let Some(check) = tag.check else { return Ok(false) };
+    let first_seen = first_seen(records, name, tag)?;
+    Ok(Vanished::Recent.deletes(first_seen, check.time) && !Vanished::Recent.deletes(first_seen, now))
 }
 
 pub fn check_tag(

@@ -1,13 +1,20 @@
 //! Answers the queries about mirrors.
 
+use super::super::queries::{MAX_SCANNED_RECORDS, parse_key_text};
 use super::super::query::Query;
 use super::definitions::{self, Summary};
-use super::{eviction, fills, restrictions, usage};
-use crate::db::records::{Records, RecordsError};
+use super::{eviction, fetched, fills, restrictions, usage};
+use crate::db::keys;
+use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, prefix_end, try_scan};
 use roadstead_protocol::mirror::{
-    CacheFillState, DefinedMirror, GetCacheFill, GetMirrors, GetRestriction, ListMirrors, MirrorSet, MirrorStatus,
+    CacheFillState, DefinedMirror, GetCacheFill, GetMirrors, GetRestriction, ListMirrors, ListUnconfirmedTags,
+    MirrorSet, MirrorStatus, UnconfirmedTags,
 };
 use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
+
+/// Each tag takes a lookup of its manifest.
+const TAGS_PER_QUERY: usize = MAX_SCANNED_RECORDS / 4;
 
 impl Query for GetMirrors {
     type Answer = Option<MirrorSet>;
@@ -33,6 +40,34 @@ impl Query for ListMirrors {
             Ok(MirrorStatus { usage: usage::get(records, &defined.name)?, defined, is_eviction_due })
         };
         definitions::all(records)?.into_iter().map(status).collect()
+    }
+}
+
+impl Query for ListUnconfirmedTags {
+    type Answer = UnconfirmedTags;
+    const NAME: &'static str = "list_unconfirmed_tags";
+    const IS_SCAN: bool = true;
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let prefix = format!("{}/", self.mirror).into_bytes();
+        let after_last = self.last.as_ref().map(|(name, tag)| keys::successor(&keys::tag(name, tag)));
+        let from = after_last.unwrap_or_else(|| prefix.clone());
+
+        let mut page = UnconfirmedTags::default();
+        let mut examined = 0;
+        try_scan(records, Table::Tags, (&from, &prefix_end(&prefix)), false, |key, value| {
+            let damaged = || RecordsError::Damaged { table: Table::Tags, reason: "not a tag".into() };
+            let (name, rest) = keys::after_repository(key).ok_or_else(damaged)?;
+            let tag: Tag = parse_key_text(Table::Tags, rest)?;
+            if fetched::needs_confirmation(records, &name, &decode(Table::Tags, value)?, self.now)? {
+                page.tags.push((name.clone(), tag.clone()));
+            }
+
+            examined += 1;
+            page.next = (examined == TAGS_PER_QUERY).then_some((name, tag));
+            Ok(go_on_if(page.next.is_none()))
+        })?;
+        Ok(page)
     }
 }
 

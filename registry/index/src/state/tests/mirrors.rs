@@ -12,7 +12,7 @@ use roadstead_protocol::command::{MountBlob, RaiseLevel};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::mirror::{
     CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, ListMirrors,
-    Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream, Vanished,
+    ListUnconfirmedTags, Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream, Vanished,
 };
 use roadstead_protocol::query::{GetManifest, Manifest};
 use roadstead_types::reference::Reference;
@@ -186,9 +186,12 @@ fn a_withdrawn_tag_is_deleted_only_within_two_weeks_after_its_image_was_first_se
         world.ok(define(|mirror| mirror.vanished = Vanished::Recent));
         let image = world.fetch(image_of(APP, b"layer"), "old");
         world.now = world.now.after(age);
+        world.fetch(image_of(APP, b"layer"), "old");
         world.fetch(image_of(APP, b"layer"), "alias");
         let hijacked = world.fetch(image_of(APP, b"hijacked"), "new");
 
+        // It does not matter how late the mirror notices.
+        world.now = world.now.after(20 * DAY);
         for text in ["old", "alias", "new"] {
             let check = CheckTag { repository: name(APP), tag: world.asked(APP, text), digest: None };
             world.ok(mirror(MirrorCommand::CheckTag(check)));
@@ -198,6 +201,35 @@ fn a_withdrawn_tag_is_deleted_only_within_two_weeks_after_its_image_was_first_se
         assert_eq!(has_tags, [is_kept, is_kept, false], "{age}");
         assert!([image, hijacked].iter().all(|digest| world.find(APP, Reference::Digest(*digest)).is_some()));
     }
+}
+
+#[test]
+fn a_tag_needs_a_confirmation_from_the_age_of_two_weeks_until_it_has_one() {
+    let mut world = World::mirroring(|_| {});
+    let due = |world: &World| {
+        let mut found = Vec::new();
+        let mut last = None;
+        loop {
+            let page = world.ask(ListUnconfirmedTags { mirror: "a.io".into(), last, now: world.now });
+            found.extend(page.tags.into_iter().map(|(_, tag)| tag.to_string()));
+            last = page.next;
+            if last.is_none() {
+                return found;
+            }
+        }
+    };
+    for number in 0..120 {
+        world.fetch(image_of(APP, b"layer"), &format!("v{number}"));
+    }
+
+    world.now = world.now.after(14 * DAY - HOUR);
+    assert!(due(&world).is_empty());
+    world.now = world.now.after(HOUR);
+    assert_eq!(due(&world).len(), 120);
+
+    world.fetch(image_of(APP, b"layer"), "v7");
+    let left = due(&world);
+    assert!(left.len() == 119 && !left.contains(&"v7".to_owned()));
 }
 
 #[test]

@@ -71,8 +71,8 @@ const VANISHED: &[Choice] = &[
     by_default("The default; an existing mirror keeps its choice", "預設值；既有的鏡像站維持原本的選擇"),
     choice(
         "recent",
-        "Delete it here if its image was first fetched within two weeks (default)",
-        "映像檔取得未滿兩週時一併在此刪除（預設）",
+        "Delete it here if it was withdrawn within two weeks after the first fetch (default)",
+        "若在首次取得後兩週內遭撤下，一併在此刪除（預設）",
     ),
     choice("keep", "Keep serving it, with a warning", "繼續提供並發出警告"),
     choice("follow", "Delete it here too", "一併在此刪除"),

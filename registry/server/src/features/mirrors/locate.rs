@@ -105,6 +105,18 @@ pub async fn locate(
     Ok(Located::Downloaded { manifest: Arc::new(manifest), visibility })
 }
 
+/// Where a tag points at the upstream, if that tells it. Unlike [`locate`], it stores nothing and does not count as a pull.
+pub async fn peek(
+    repository: &MirroredRepository,
+    source: &Source,
+    reference: &Reference,
+) -> Result<Option<Digest>, MirrorError> {
+    let path = repository.path();
+    source.check_limit(path)?;
+    let locator = Locator { repository, source, reference, has_account: source.upstream.has_account(path).await };
+    Ok(locator.find().await?.0.digest)
+}
+
 impl Locator<'_> {
     /// The limit that matters is that of the identity that downloads manifests.
     const fn is_counted(&self, identity: Identity) -> bool {

@@ -226,7 +226,7 @@ impl MirroredRepository {
     }
 
     /// `None` means that another process has recorded a check of the tag meanwhile.
-    async fn fetch_once(
+    pub(super) async fn fetch_once(
         &self,
         reference: &Reference,
         cached: Option<&Manifest>,

@@ -9,6 +9,7 @@ mod blob_request;
 pub mod blobs;
 mod breaker;
 pub mod configured;
+mod confirmations;
 pub mod definitions;
 mod download;
 mod form;
@@ -145,15 +146,16 @@ impl Mirrors {
         }))
     }
 
-    /// Reports the traffic until `stop`. Then gives the leases of running downloads back, so that other processes continue at once.
-    pub async fn run(&self, stop: &CancellationToken) {
+    /// Reports the traffic and confirms tags until `stop`. Then gives the leases of running downloads back, so that other processes continue at once.
+    pub async fn run(self: &Arc<Self>, stop: &CancellationToken) {
         let reporting = async {
             loop {
                 tokio::time::sleep(TRAFFIC_INTERVAL).await;
                 self.report_traffic().await;
             }
         };
-        stop.run_until_cancelled(reporting).await;
+        let confirming = Box::pin(self.keep_confirming_tags());
+        tokio::join!(stop.run_until_cancelled(reporting), stop.run_until_cancelled(confirming));
         tokio::join!(self.transfers.stop(), self.report_traffic());
     }
 

@@ -1,5 +1,7 @@
 //! The default for tags that the upstream has deleted, and the mirrors that were stored with another value.
 
+use roadstead_protocol::mirror::RECENT_IMAGE_MS;
+
 use super::*;
 use crate::support::cli::cli;
 use crate::support::server::{Options, Server};
@@ -48,4 +50,26 @@ async fn a_definition_without_vanished_keeps_the_stored_value_by_the_api_and_in_
         assert_eq!(definition(&server, name)["vanished"], expected, "{name}");
     }
     assert_eq!(definition(&server, "a.test")["fresh"], "1m");
+}
+
+#[tokio::test]
+async fn a_mirror_checks_tags_of_two_weeks_without_a_pull_and_downloads_nothing_for_it() {
+    let (registry, upstream) = start("vanished: recent").await;
+    let [same, moved, _] = ["same", "moved", "withdrawn"].map(|tag| upstream.add_image("library/app", tag, tag.into()));
+    for tag in ["same", "moved", "withdrawn"] {
+        registry.get(&manifest_path(APP, tag)).await.expect(200);
+    }
+    let successor = upstream.add_image("library/app", "moved", "its successor".into());
+    upstream.delete_tag("library/app", "withdrawn");
+
+    registry.mirrors.confirm_tags(registry.index.time()).await.unwrap();
+    registry.get(&manifest_path(APP, "withdrawn")).await.expect(200);
+    let requests = upstream.count("", "manifests/same");
+
+    registry.mirrors.confirm_tags(registry.index.time().after(RECENT_IMAGE_MS)).await.unwrap();
+    assert!(upstream.count("", "manifests/same") > requests);
+    assert_eq!(upstream.count("", &successor.digest.to_string()), 0);
+    assert_eq!(digest_in(registry.get(&manifest_path(APP, "same")).await), same.digest);
+    assert_eq!(digest_in(registry.get(&manifest_path(APP, "moved")).await), moved.digest);
+    registry.get(&manifest_path(APP, "withdrawn")).await.expect(404);
 }

@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::cipher::{AES_128, EncryptingKey, EncryptionContext, UnboundCipherKey};
 use memory::MemoryStore;
+use roadstead::features::mirrors::Mirrors;
 use roadstead::http::service::ApiHandler;
 use roadstead::http::service::Services;
 use roadstead_config::Config;
@@ -57,6 +58,7 @@ pub struct Registry {
     pub address: SocketAddr,
     pub store: MemoryStore,
     pub index: Index,
+    pub mirrors: Arc<Mirrors>,
     client: Client,
     server: tokio::task::JoinHandle<()>,
     _directory: tempfile::TempDir,
@@ -110,7 +112,9 @@ impl Registry {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let handler = ApiHandler::default();
-        handler.set_services(Services::open(app, &metrics).await.unwrap());
+        let services = Services::open(app, &metrics).await.unwrap();
+        let mirrors = Arc::clone(&services.mirrors);
+        handler.set_services(services);
         let service = ListenerService {
             handler,
             limits: ConnectionLimits::new(&roadstead_config::Server::default()),
@@ -121,7 +125,7 @@ impl Registry {
         };
         let server = tokio::spawn(accept::run(listener, service));
         let client = Client::new(&format!("http://{address}"));
-        Self { address, store, index, client, server, _directory: directory }
+        Self { address, store, index, mirrors, client, server, _directory: directory }
     }
 }
 
