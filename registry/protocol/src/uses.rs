@@ -3,6 +3,8 @@
 //! These types are a wire format and a disk format. The rules of [`crate::command`] apply, and all of them need feature level
 //! [`crate::feature_level::CHANGES_LEVEL`].
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use crate::is_zero;
@@ -78,7 +80,32 @@ pub struct ImageUse {
     /// The number of further workloads.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more: u64,
+    /// For a digest: the repositories that its workloads name, each with the places of those in `workloads`. At most
+    /// [`MAX_NAMED_REPOSITORIES`]. Needs [`crate::feature_level::DRAFT_LEVEL`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<RepositoryName, BTreeSet<usize>>,
 }
+
+impl ImageUse {
+    /// An image without workloads.
+    pub const fn of(image: UsedImage) -> Self {
+        Self { image, workloads: Vec::new(), more: 0, repositories: BTreeMap::new() }
+    }
+
+    /// The workloads that are not known to use the image under one of these names of a repository. Anyone can copy an image, so its
+    /// digest alone does not make them the business of that repository.
+    pub fn foreign_workloads(&self, names: &[RepositoryName]) -> Vec<String> {
+        if matches!(self.image, UsedImage::Tag { .. }) {
+            return Vec::new();
+        }
+
+        let own: BTreeSet<_> = names.iter().filter_map(|name| self.repositories.get(name)).flatten().collect();
+        let foreign = self.workloads.iter().enumerate().filter(|(place, _)| !own.contains(place));
+        foreign.map(|(_, workload)| workload.clone()).collect()
+    }
+}
+
+pub const MAX_NAMED_REPOSITORIES: usize = 32;
 
 /// The most workloads that the list names for an image, and the longest name.
 pub const MAX_NAMED_WORKLOADS: usize = 8;
@@ -139,4 +166,15 @@ pub struct FoundUse {
     /// When the cluster reported its list for the last time.
     pub reported: Option<Time>,
     pub image: ImageUse,
+    /// See [`ImageUse::foreign_workloads`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub foreign: Vec<String>,
+}
+
+impl FoundUse {
+    /// Only counts the workloads that do not name the repository, for callers who are not administrators.
+    pub fn hide_foreign_workloads(&mut self) {
+        self.image.workloads.retain(|workload| !self.foreign.contains(workload));
+        self.image.more += std::mem::take(&mut self.foreign).len() as u64;
+    }
 }

@@ -140,11 +140,12 @@ impl UseCollector<'_> {
     fn add(&mut self, image: &UsedImage) -> Result<(), RecordsError> {
         let prefix = uses::key(IMAGE_KEY, &[&keys::used_image(image)]);
         let room = self.query.limit.saturating_sub(self.found.uses.len());
-        let uses = scan_named(self.records, Table::Uses, &prefix, room + 1)?;
+        let uses: Vec<(String, ImageUse)> = scan_named(self.records, Table::Uses, &prefix, room + 1)?;
         self.found.more |= uses.len() > room;
         for (cluster, image) in uses.into_iter().take(room) {
             let reported = uses::cluster(self.records, &cluster)?.and_then(|record| record.reported);
-            self.found.uses.push(FoundUse { cluster, reported, image });
+            let foreign = image.foreign_workloads(&self.names);
+            self.found.uses.push(FoundUse { cluster, reported, image, foreign });
         }
         Ok(())
     }

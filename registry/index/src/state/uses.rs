@@ -17,8 +17,8 @@ use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::uses::{
-    ForgetImageUsage, ImageUse, MAX_CLUSTERS, MAX_CLUSTERS_PER_ACCOUNT, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
-    MAX_USED_IMAGES, MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
+    ForgetImageUsage, ImageUse, MAX_CLUSTERS, MAX_CLUSTERS_PER_ACCOUNT, MAX_NAMED_REPOSITORIES, MAX_NAMED_WORKLOADS,
+    MAX_REPORTED_USES, MAX_USED_IMAGES, MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
 };
 use roadstead_types::time::Time;
 
@@ -107,6 +107,7 @@ fn check(report: &ReportImageUsage) -> Result<(), Refusal> {
     }
     let is_named_too_long = |used: &ImageUse| {
         used.workloads.len() > MAX_NAMED_WORKLOADS
+            || used.repositories.len() > MAX_NAMED_REPOSITORIES
             || used.workloads.iter().any(|workload| workload.len() > MAX_WORKLOAD_NAME_BYTES)
     };
     if report.put.iter().any(is_named_too_long) {

@@ -142,7 +142,8 @@ impl Command {
                 .raised_if(pulls.reader.is_some(), RELEASE_0_3_LEVEL)
                 .with_content(256 * pulls.manifests.len()),
             Self::ReportImageUsage(report) => row("report_uses", CHANGES_LEVEL, Registry)
-                .with_content(1024 * report.put.len() + 256 * report.remove.len()),
+                .with_content(1024 * report.put.len() + 256 * report.remove.len())
+                .raised_if(report.put.iter().any(|used| !used.repositories.is_empty()), DRAFT_LEVEL),
             Self::ForgetImageUsage(_) => row("forget_uses", CHANGES_LEVEL, Registry).large(),
             Self::Access(change) => of_access(change),
             Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),

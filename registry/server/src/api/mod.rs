@@ -187,6 +187,14 @@ impl<'d> ApiContext<'d> {
         Ok(allowed.into_iter().filter(|(_, verbs)| verbs.has(Verb::Push)).map(|(name, _)| name).collect())
     }
 
+    pub(crate) async fn is_administrator(&self) -> ApiResult<bool> {
+        match self.check(&Permission::Administrator).await {
+            Ok(()) => Ok(true),
+            Err(error) if error.status.is_client_error() => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     pub(crate) fn shown_name(&self, who: Option<String>) -> Option<String> {
         who.filter(|_| !self.hides_names())
     }

@@ -117,7 +117,7 @@ async fn use_images(index: &Index, mut random: SmallRng) -> BTreeMap<Digest, u64
         while !used.contains_key(&digest) {
             let revision =
                 index.query(ListClusters).await.unwrap_or_default().first().map_or(0, |cluster| cluster.revision);
-            let put = vec![ImageUse { image: UsedImage::Digest(digest), workloads: Vec::new(), more: 0 }];
+            let put = vec![ImageUse::of(UsedImage::Digest(digest))];
             let report =
                 ReportImageUsage { cluster: "prod".into(), revision, put, remove: Vec::new(), is_complete: true };
             if let Ok(Outcome::Changed(changed)) = index.submit(None, Command::ReportImageUsage(report)).await {

@@ -11,11 +11,12 @@ use crate::state::access::invalid;
 use crate::state::objects::{self, ObjectOwner};
 use crate::state::{CommandError, Entry, events};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
 use roadstead_protocol::scan::{
     HeldDatabase, ImageCounts, InventoryChange, InventoryRecord, LEASE_MS, Lease, MAX_SCAN_ITEMS, NewFinding,
 };
+use roadstead_protocol::uses::FoundUse;
 use roadstead_types::assessment::{Assessment, Completeness};
 use roadstead_types::segment::Segment;
 
@@ -143,7 +144,11 @@ fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFin
     let NewFinding { advisory, severity, package, repository, digests } = found;
     let platforms = digests.iter().take(NewFinding::MAX_DIGESTS).map(|digest| (repository.clone(), *digest));
     let (mut workloads, mut is_partial) = (BTreeSet::new(), digests.len() >= NewFinding::MAX_DIGESTS);
-    for place in places::describe(transaction, platforms)? {
+    for mut place in places::describe(transaction, platforms)? {
+        // All who may push to the repository read the event.
+        if entry.level >= DRAFT_LEVEL {
+            place.uses.iter_mut().for_each(FoundUse::hide_foreign_workloads);
+        }
         is_partial |= place.is_partial || place.uses.iter().any(|used| used.image.more > 0);
         for used in place.uses {
             workloads.extend(used.image.workloads.iter().map(|workload| format!("{}/{workload}", used.cluster)));

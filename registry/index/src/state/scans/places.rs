@@ -14,7 +14,7 @@ use crate::state::uses::{self, IMAGE_KEY};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::scan::queries::{ImagePlace, LocateImages};
-use roadstead_protocol::uses::{FoundUse, UsedImage};
+use roadstead_protocol::uses::{FoundUse, ImageUse, UsedImage};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -100,7 +100,7 @@ fn add_uses(records: &dyn Records, places: &mut [ImagePlace]) -> Result<(), Reco
     let (mut wanted, mut names) = (Vec::new(), BTreeMap::new());
     for (at, place) in places.iter().enumerate() {
         if !names.contains_key(&place.repository) {
-            names.insert(&place.repository, names_without_host(records, &place.repository, RELEASE_0_3_LEVEL)?);
+            names.insert(place.repository.clone(), names_without_host(records, &place.repository, RELEASE_0_3_LEVEL)?);
         }
         let by_tag = names[&place.repository].iter().flat_map(|name| {
             place.tags.iter().map(|tag| UsedImage::Tag { repository: name.clone(), tag: tag.clone() })
@@ -112,7 +112,9 @@ fn add_uses(records: &dyn Records, places: &mut [ImagePlace]) -> Result<(), Reco
         if places[at].uses.len() <= MAX_NAMED {
             let cluster = String::from_utf8_lossy(&rest).into_owned();
             let reported = uses::cluster(records, &cluster)?.and_then(|record| record.reported);
-            places[at].uses.push(FoundUse { cluster, reported, image: decode(Table::Uses, &value)? });
+            let image: ImageUse = decode(Table::Uses, &value)?;
+            let foreign = image.foreign_workloads(&names[&places[at].repository]);
+            places[at].uses.push(FoundUse { cluster, reported, image, foreign });
         }
     }
     Ok(())

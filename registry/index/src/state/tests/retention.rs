@@ -143,8 +143,7 @@ impl World {
         let revision = self.ask(ListClusters).first().map_or(0, |cluster| cluster.revision);
         let listed = self.ask(ListUsedImages { cluster: "prod".into(), last: None, limit: 100 }).items;
         let remove = listed.into_iter().map(|used| used.image).filter(|image| !images.contains(image)).collect();
-        let put =
-            images.iter().map(|image| ImageUse { image: image.clone(), workloads: Vec::new(), more: 0 }).collect();
+        let put = images.iter().cloned().map(ImageUse::of).collect();
         Command::ReportImageUsage(ReportImageUsage { cluster: "prod".into(), revision, put, remove, is_complete: true })
     }
 }

@@ -23,7 +23,7 @@ fn workloads(uses: &Uses) -> Vec<&str> {
 }
 
 fn used(image: UsedImage, workload: &str) -> ImageUse {
-    ImageUse { image, workloads: vec![workload.to_owned()], more: 0 }
+    ImageUse { workloads: vec![workload.to_owned()], ..ImageUse::of(image) }
 }
 
 fn report(cluster: &str, revision: u64, put: Vec<ImageUse>, remove: Vec<UsedImage>) -> Command {

@@ -36,7 +36,7 @@ fn latest() -> Digest {
 pub fn change_commands(first: u64) -> Vec<Command> {
     let name = |text: &str| text.parse::<RepositoryName>().unwrap();
     let (app, production) = (name("team/app"), name("prod/app"));
-    let used = |image| ImageUse { image, workloads: vec!["shop/Deployment/cart".into()], more: 1 };
+    let used = |image| ImageUse { workloads: vec!["shop/Deployment/cart".into()], more: 1, ..ImageUse::of(image) };
     let by_name = UsedImage::Tag { repository: app.clone(), tag: "latest".parse().unwrap() };
     let deletion = TagMove {
         repository: app.clone(),
@@ -99,4 +99,21 @@ fn snapshots_with_undo_events_and_uses_of_all_released_versions_can_be_read_and_
         let keys = ListKeys.answer(&records).unwrap();
         assert!(keys.iter().any(|key| key.encrypted_with.is_some()), "{name}");
     }
+}
+
+#[test]
+fn a_report_with_the_repositories_of_a_digest_can_be_read() {
+    let used = ImageUse {
+        workloads: vec!["shop/Deployment/cart".into()],
+        repositories: [("team/app".parse().unwrap(), [0].into())].into(),
+        ..ImageUse::of(UsedImage::Digest(latest()))
+    };
+    let report = ReportImageUsage {
+        cluster: "main".into(),
+        revision: 0,
+        put: vec![used],
+        remove: Vec::new(),
+        is_complete: true,
+    };
+    super::check("command-uses-repositories", &Command::ReportImageUsage(report));
 }

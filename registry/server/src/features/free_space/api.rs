@@ -6,7 +6,6 @@ use std::sync::Arc;
 use strum::VariantArray;
 
 use crate::api::{ApiContext, ApiResult, Handler, compute, missing};
-use roadstead_api::endpoint::Permission;
 use roadstead_api::free_space::{
     FreeSpaceBody, GetFreeSpace, ListUnusedImages, MeasureSpace, SpaceFigure, SpaceFigures, SuggestionBody,
     UnusedImageBody, UnusedImageList,
@@ -42,14 +41,6 @@ pub async fn store_figures(context: ApiContext<'_>) -> SpaceFigures {
     figures(&reading, SpaceKind::VARIANTS, reading.last.as_ref().map(|(_, sums)| sums.as_ref()))
 }
 
-async fn is_administrator(context: ApiContext<'_>) -> ApiResult<bool> {
-    match context.check(&Permission::Administrator).await {
-        Ok(()) => Ok(true),
-        Err(error) if error.status.is_client_error() => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
 /// Whether the caller can pull and delete in each repository, by the rules that are in force now.
 async fn rights(
     context: ApiContext<'_>,
@@ -69,7 +60,7 @@ async fn rights(
 impl Handler for GetFreeSpace {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<FreeSpaceBody> {
         context.check_level(RELEASE_0_3_LEVEL).await?;
-        let sees_all = is_administrator(context).await?;
+        let sees_all = context.is_administrator().await?;
         let of_store = async { if sees_all { Some(store_figures(context).await) } else { None } };
         let (store, reading) = tokio::join!(of_store, context.index.repository_space(Refresh::IfDue));
         let Some((_, space)) = &reading.last else {

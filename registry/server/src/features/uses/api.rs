@@ -1,6 +1,6 @@
 //! API operations on what uses images: the clusters that report it, and the answer to "may this be deleted?".
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::{ApiContext, ApiResult, Handler, check_name, missing};
 use roadstead_api::uses::{self as api, ClusterReport, ImageUsage, ReportedImage, ReportingCluster};
@@ -8,12 +8,14 @@ use roadstead_core::api_error::ApiError;
 use roadstead_index::IndexError;
 use roadstead_protocol::browse::without_host;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
-use roadstead_protocol::feature_level::CHANGES_LEVEL;
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
 use roadstead_protocol::uses::{
-    ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_WORKLOADS, MAX_REPORTED_USES,
-    MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
+    ForgetImageUsage, FoundUse, GetImageUsage, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_REPOSITORIES,
+    MAX_NAMED_WORKLOADS, MAX_REPORTED_USES, MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
 };
+use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
+use roadstead_types::repository_name::RepositoryName;
 
 /// The most bytes of a list of used images: 100,000 images with their workloads.
 const MAX_REPORT_BYTES: usize = 32 << 20;
@@ -30,11 +32,15 @@ impl ApiContext<'_> {
         self.check_level(CHANGES_LEVEL).await?;
         let digest = if image.reference().is_some() { Some(self.resolve(image).await?) } else { None };
         let query = GetImageUsage { repository: image.repository.clone(), digest, limit: MAX_LISTED_USES };
-        let found = self.query(query).await?;
+        let mut found = self.query(query).await?;
         // A mistyped name must not look like an image that nothing uses.
         if found.is_repository_unknown && found.uses.is_empty() {
             let what = if digest.is_some() { "image" } else { "repository" };
             return Err(missing(format!("there is no {what} {image}")));
+        }
+
+        if found.uses.iter().any(|used| !used.foreign.is_empty()) && !self.is_administrator().await? {
+            found.uses.iter_mut().for_each(FoundUse::hide_foreign_workloads);
         }
         let mut found = ImageUsage::from(found);
         if !found.uses.is_empty() && self.with_named_workloads([image.repository.clone()].into()).await?.is_empty() {
@@ -68,21 +74,54 @@ fn parse_image(text: &str) -> Option<UsedImage> {
     Some(UsedImage::Tag { repository: image.repository, tag: image.tag.or_else(|| "latest".parse().ok())? })
 }
 
+/// The repository in the name of an image. `None` for a bare digest, which is how the operator reports what a Pod runs.
+fn parse_repository(text: &str) -> Option<RepositoryName> {
+    let name = text.split('@').next().filter(|name| name.parse::<Digest>().is_err())?;
+    Some(without_host(name).parse::<ImageName>().ok()?.repository)
+}
+
+/// The repositories that each workload of a report names.
+fn repositories_by_workload(report: &ClusterReport) -> BTreeMap<&str, BTreeSet<RepositoryName>> {
+    let mut all: BTreeMap<&str, BTreeSet<RepositoryName>> = BTreeMap::new();
+    for ReportedImage { image, workloads } in &report.images {
+        let Some(repository) = parse_repository(image) else { continue };
+        for workload in workloads {
+            all.entry(workload).or_default().insert(repository.clone());
+        }
+    }
+    all
+}
+
+/// Adds a workload to the use of an image. Returns its place, unless it is only counted.
+fn add_workload(used: &mut ImageUse, workload: &str) -> Option<usize> {
+    let workload = &workload[..workload.floor_char_boundary(MAX_WORKLOAD_NAME_BYTES)];
+    if let Some(place) = used.workloads.iter().position(|known| known == workload) {
+        return Some(place);
+    }
+    if used.workloads.len() == MAX_NAMED_WORKLOADS {
+        used.more += 1;
+        return None;
+    }
+
+    used.workloads.push(workload.to_owned());
+    Some(used.workloads.len() - 1)
+}
+
 /// Joins the images of a report that mean the same. Skips invalid ones: one broken workload must not leave all others unprotected.
-fn parse_report(report: ClusterReport) -> BTreeMap<UsedImage, ImageUse> {
+fn parse_report(report: &ClusterReport) -> BTreeMap<UsedImage, ImageUse> {
+    let named = repositories_by_workload(report);
     let mut all: BTreeMap<UsedImage, ImageUse> = BTreeMap::new();
-    for ReportedImage { image, workloads } in report.images {
-        let Some(image) = parse_image(&image) else { continue };
-        let used = all.entry(image.clone()).or_insert_with(|| ImageUse { image, workloads: Vec::new(), more: 0 });
-        for mut workload in workloads {
-            if used.workloads.contains(&workload) {
-                continue;
-            }
-            if used.workloads.len() < MAX_NAMED_WORKLOADS {
-                workload.truncate(workload.floor_char_boundary(MAX_WORKLOAD_NAME_BYTES));
-                used.workloads.push(workload);
-            } else {
-                used.more += 1;
+    for ReportedImage { image, workloads } in &report.images {
+        let Some(image) = parse_image(image) else { continue };
+        let is_digest = matches!(image, UsedImage::Digest(_));
+        let used = all.entry(image.clone()).or_insert_with(|| ImageUse::of(image));
+
+        for workload in workloads {
+            let Some(place) = add_workload(used, workload).filter(|_| is_digest) else { continue };
+            for repository in named.get(workload.as_str()).into_iter().flatten().take(MAX_NAMED_REPOSITORIES) {
+                if used.repositories.len() < MAX_NAMED_REPOSITORIES || used.repositories.contains_key(repository) {
+                    used.repositories.entry(repository.clone()).or_default().insert(place);
+                }
             }
         }
     }
@@ -109,7 +148,14 @@ impl Handler for api::PutClusterImageUsage {
     async fn handle(self, context: ApiContext<'_>, body: ClusterReport) -> ApiResult {
         let cluster = &self.cluster;
         check_name("cluster", cluster)?;
-        let wanted = parse_report(body);
+
+        let mut wanted = parse_report(&body);
+        if context.level().await? < DRAFT_LEVEL {
+            for used in wanted.values_mut() {
+                used.repositories.clear();
+            }
+        }
+
         for attempt in 1.. {
             match replace(&context, cluster, &wanted).await {
                 Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) if attempt < MAX_REPORT_ATTEMPTS => {}
@@ -160,7 +206,6 @@ impl Handler for api::DeleteClusterImageUsage {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use roadstead_types::digest::Digest;
 
     #[test]
     fn an_image_counts_under_any_host_and_by_its_digest_if_it_has_one() {
@@ -189,7 +234,7 @@ mod tests {
     fn the_workloads_of_one_image_are_joined_and_counted() {
         let reported = |image: &str, workload: String| ReportedImage { image: image.into(), workloads: vec![workload] };
         let images = (0..12).map(|number| reported(["docker.io/a:1", "a:1"][number % 2], format!("n/Pod/{number}")));
-        let all = parse_report(ClusterReport { images: images.chain([reported("a:1", "n/Pod/0".into())]).collect() });
+        let all = parse_report(&ClusterReport { images: images.chain([reported("a:1", "n/Pod/0".into())]).collect() });
         let all: Vec<_> = all.into_values().collect();
         assert_eq!((all.len(), all[0].workloads.len(), all[0].more), (1, MAX_NAMED_WORKLOADS, 4));
     }

@@ -334,3 +334,29 @@ async fn only_callers_who_may_push_to_a_repository_see_the_names_of_its_workload
         }
     }
 }
+
+#[tokio::test]
+async fn a_copy_of_an_image_shows_only_the_workloads_that_name_its_repository() {
+    let (team, scanner) = team().await;
+    let digest = team.bob.push_image("team/copy", "1", "a public image").await;
+    let used = json!([
+        { "image": "docker.io/library/public:1", "workloads": ["merger/Deployment/room"] },
+        { "image": format!("docker.io/library/public@{digest}"), "workloads": ["merger/Job/pinned"] },
+        { "image": "registry.test/team/copy:moved", "workloads": ["own/Deployment/cart"] },
+        { "image": format!("registry.test/team/copy:1@{digest}"), "workloads": ["own/Job/pinned"] },
+        { "image": digest, "workloads": ["merger/Deployment/room", "own/Deployment/cart"] },
+    ]);
+    api(&team.root, "PUT", "clusters/main/uses", &json!({ "images": used })).await.expect(204);
+    let found = json!([{ "advisory": CVE, "severity": "high", "package": "a", "repository": "team/copy", "digests": [digest] }]);
+    scanner.scan_and_announce(&[digest], found).await;
+
+    let advisory = format!("affected?advisory={CVE}");
+    for path in ["uses?repository=team/copy", &advisory, "events?security=true"] {
+        let text = team.bob.get(&format!("/api/v1/{path}")).await.expect(200).json().to_string();
+        assert!(text.contains("own/Deployment") && text.contains("own/Job") && !text.contains("merger"), "{text}");
+    }
+    for path in ["uses?repository=team/copy", &advisory] {
+        let text = team.root.get(&format!("/api/v1/{path}")).await.expect(200).json().to_string();
+        assert!(text.contains("merger/Deployment") && text.contains("merger/Job"), "{text}");
+    }
+}

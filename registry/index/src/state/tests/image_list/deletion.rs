@@ -31,7 +31,7 @@ fn carry_out(world: &mut World, plan: &DeletionPlan) -> Changed {
 }
 
 fn run_images<const N: usize>(world: &mut World, used: [UsedImage; N]) {
-    let put = used.map(|image| ImageUse { image, workloads: Vec::new(), more: 1 }).into();
+    let put = used.map(|image| ImageUse { more: 1, ..ImageUse::of(image) }).into();
     world.ok(Command::ReportImageUsage(ReportImageUsage {
         cluster: "main".into(),
         revision: 0,

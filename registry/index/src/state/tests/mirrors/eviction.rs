@@ -20,7 +20,7 @@ impl World {
     }
 
     fn run_in_cluster(&mut self, revision: u64, put: &[UsedImage], remove: &[UsedImage]) -> u64 {
-        let put = put.iter().map(|image| ImageUse { image: image.clone(), workloads: Vec::new(), more: 0 }).collect();
+        let put = put.iter().cloned().map(ImageUse::of).collect();
         let report =
             ReportImageUsage { cluster: "prod".into(), revision, put, remove: remove.to_vec(), is_complete: true };
         self.ok(Command::ReportImageUsage(report));

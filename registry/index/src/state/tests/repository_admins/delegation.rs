@@ -62,7 +62,7 @@ pub fn caller(who: &str) -> Caller {
 }
 
 pub fn report(cluster: &str, image: Digest) -> Command {
-    let put = vec![ImageUse { image: UsedImage::Digest(image), workloads: vec!["bank/Pod/ledger".into()], more: 0 }];
+    let put = vec![ImageUse { workloads: vec!["bank/Pod/ledger".into()], ..ImageUse::of(UsedImage::Digest(image)) }];
     Command::ReportImageUsage(ReportImageUsage {
         cluster: cluster.into(),
         revision: 0,

@@ -18,6 +18,7 @@ use roadstead_core::admission::rules::Rules;
 use roadstead_core::api_error::bad_request;
 use roadstead_core::request_context::denied;
 use roadstead_protocol::scan::queries::{ImagePlace, LocateImages};
+use roadstead_protocol::uses::FoundUse;
 use roadstead_scanner::PackageQuery;
 use roadstead_scanner::inventory::PackageName;
 use roadstead_types::digest::Digest;
@@ -106,6 +107,10 @@ impl Handler for api::ListAffected {
         let exceptions = rules.exceptions.needs(context.index.time(), found).read(context.admission()).await?;
         let used = places.iter().filter(|place| !place.uses.is_empty()).map(|place| place.repository.clone());
         let with_names = context.with_named_workloads(used.collect()).await?;
+        if !with_names.is_empty() && !context.is_administrator().await? {
+            places.iter_mut().flat_map(|place| &mut place.uses).for_each(FoundUse::hide_foreign_workloads);
+        }
+
         let images = places
             .into_iter()
             .filter_map(|place| Some(body(context, &exceptions, &with_names, matches.get(&place.digest)?, place)))
