@@ -168,6 +168,9 @@ pub struct DeletionPlan {
     pub images: u64,
     /// The size of the blobs that no manifest of any repository would need any more.
     pub freed_bytes: u64,
+    /// The blobs that only other repositories would still need, with their sizes. They stay in the index node.
+    #[serde(skip)]
+    pub shared: Vec<(Digest, u64)>,
     /// The number of tags or untagged images that match and stay, and the first of them.
     pub spared_count: u64,
     pub spared: Vec<(Selected, SpareReason)>,

@@ -64,6 +64,9 @@ pub type Holders = Vec<(RepositoryName, SpaceKind)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldersPage {
     pub blobs: Vec<(Holders, BlobBytes)>,
+    /// The digests of the blobs with several holders.
+    #[serde(default)]
+    pub shared: Vec<(Holders, Vec<Digest>)>,
     pub next: Option<Digest>,
 }
 
@@ -104,6 +107,9 @@ pub struct Suggestion {
     pub kind: SuggestionKind,
     /// The size of the blobs that no other image of any repository needs.
     pub bytes: u64,
+    /// The blobs that only other repositories need, with their sizes. They count as freed for a caller who sees none of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<(Digest, u64)>,
     /// `None` for images that are deleted already.
     pub images: Option<u64>,
     /// The latest recorded pull of any of them.

@@ -215,7 +215,9 @@ impl Query for PlanDeletion {
             for image in by_image(&plan.selected) {
                 plan.images += u64::from(manifests::get(transaction, name, &image[0].digest)?.is_none());
             }
-            plan.freed_bytes = space::freed(records, transaction, self.caller.as_ref())?;
+            let released = space::released(records, transaction, self.caller.as_ref())?;
+            plan.freed_bytes = released.freed;
+            plan.shared = released.shared;
             // Only a mirror sets its own tags.
             let is_mirror = mirrors::definitions::push_refusal(records, name)?.is_some();
             plan.can_undo = !is_mirror && (entry.gc.undo > 0 || deleter.changed.manifests == 0);

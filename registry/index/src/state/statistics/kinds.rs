@@ -75,11 +75,16 @@ impl Query for ListBlobHolders {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let from = self.last.map(|last| keys::successor(&keys::digest(&last))).unwrap_or_default();
         let mut blobs: BTreeMap<Holders, BlobBytes> = BTreeMap::new();
+        let mut shared: BTreeMap<Holders, Vec<Digest>> = BTreeMap::new();
         let (mut examined, mut next) = (0, None);
         try_scan(records, Table::Blobs, (&from, &[]), false, |key, value| {
             let digest = parse_key_digest(Table::Blobs, key)?;
             let found = holders(records, &digest, None)?;
             examined += found.len().max(1);
+            if found.len() > 1 {
+                shared.entry(found.clone()).or_default().push(digest);
+            }
+
             let bytes = blobs.entry(found).or_default();
             for segment in decode::<Blob>(Table::Blobs, value)?.segments {
                 match segment.place {
@@ -90,6 +95,6 @@ impl Query for ListBlobHolders {
             next = (examined >= LINKS_PER_QUERY).then_some(digest);
             Ok(go_on_if(next.is_none()))
         })?;
-        Ok(HoldersPage { blobs: blobs.into_iter().collect(), next })
+        Ok(HoldersPage { blobs: blobs.into_iter().collect(), shared: shared.into_iter().collect(), next })
     }
 }

@@ -60,25 +60,42 @@ fn has_user(
     has_user_in(records, blob, (&from, &prefix_end(&from)), is_wanted)
 }
 
-/// The size of the blobs that have lost their last reference in a transaction, which has deleted manifests of `before`.
-pub fn freed(
+/// The blobs that have lost the last reference of a repository.
+#[derive(Debug, Default)]
+pub struct Released {
+    /// The size of those that no repository needs.
+    pub freed: u64,
+    /// The others, with their sizes.
+    pub shared: Vec<(Digest, u64)>,
+}
+
+/// What a transaction has released, which has deleted manifests of `before`.
+pub fn released(
     before: &dyn Records,
     transaction: &Transaction<'_>,
     caller: Option<&Caller>,
-) -> Result<u64, RecordsError> {
+) -> Result<Released, RecordsError> {
+    let mut released = Released::default();
     let Ok(scope) = ResolvedScope::of(before, &Scope { caller: caller.cloned(), patterns: BTreeSet::new() })? else {
-        return Ok(0);
+        return Ok(released);
     };
 
-    let (mut bytes, mut seen) = (0, BTreeSet::new());
+    let mut seen = BTreeSet::new();
     for (table, key) in transaction.changed_keys(&[Table::Links]) {
-        let blob =
-            keys::after_repository(&key).and_then(|(_, rest)| keys::digest_at(rest)).ok_or_else(|| no_digest(table))?;
-        if seen.insert(blob) && !has_user(transaction, &blob, &|name| scope.is_visible(name))? {
-            bytes += links::size_of(before, &blob)?;
+        let (name, rest) = keys::after_repository(&key).ok_or_else(|| no_digest(table))?;
+        let blob = keys::digest_at(rest).ok_or_else(|| no_digest(table))?;
+        if links::references(transaction, &name, &blob)? > 0 || !seen.insert(blob) {
+            continue;
+        }
+
+        let size = links::size_of(before, &blob)?;
+        if has_user(transaction, &blob, &|name| scope.is_visible(name))? {
+            released.shared.push((blob, size));
+        } else {
+            released.freed += size;
         }
     }
-    Ok(bytes)
+    Ok(released)
 }
 
 /// What a blob adds to a repository that needs it, and to the scope. It counts for the scope with its first repository there.
@@ -168,7 +185,10 @@ impl Query for GetFreed {
         trial(records, |transaction, entry| {
             for ((name, digest), going) in &named {
                 if transaction.changes_since_savepoint() > MAX_TRIAL_CHANGES {
-                    return Ok(Freed { bytes: freed(records, transaction, self.caller.as_ref())?, partial: true });
+                    return Ok(Freed {
+                        bytes: released(records, transaction, self.caller.as_ref())?.freed,
+                        partial: true,
+                    });
                 }
                 for tag in going {
                     // The tag of an attachment may have gone with its image.
@@ -182,7 +202,7 @@ impl Query for GetFreed {
                     drop(catch_refusal(deleted)?);
                 }
             }
-            Ok(Freed { bytes: freed(records, transaction, self.caller.as_ref())?, partial: false })
+            Ok(Freed { bytes: released(records, transaction, self.caller.as_ref())?.freed, partial: false })
         })
     }
 }

@@ -91,7 +91,7 @@ impl Query for FindUnused {
     }
 }
 
-/// Plans the deletion of some tagged images, or without `digests` that of all untagged ones. `None` if it frees nothing.
+/// Plans the deletion of some tagged images, or without `digests` that of all untagged ones. `None` if it frees nothing for any caller.
 fn suggest(
     records: &dyn Records,
     query: &SuggestDeletions,
@@ -106,7 +106,9 @@ fn suggest(
     let repository = name.clone();
     let deletion =
         PlanDeletion { repository, filter, digests, before: None, keeps_images: false, caller: None, now: query.now };
-    let Some(plan) = deletion.answer(records)?.ok().filter(|plan| plan.freed_bytes > 0) else { return Ok(None) };
+    let plan = deletion.answer(records)?.ok();
+    let Some(plan) = plan.filter(|plan| plan.freed_bytes > 0 || !plan.shared.is_empty()) else { return Ok(None) };
+
     let (reader, mut pulled) = (UsageReader::new(records, query.now, RELEASE_0_3_LEVEL)?, None);
     for selected in &plan.selected {
         pulled = reader.read(records, name, &selected.digest, None)?.pulled.max(pulled);
@@ -115,6 +117,7 @@ fn suggest(
         repository: deletion.repository,
         kind,
         bytes: plan.freed_bytes,
+        shared: plan.shared,
         images: Some(plan.images),
         pulled,
         is_partial: plan.is_partial || plan.remaining > 0,

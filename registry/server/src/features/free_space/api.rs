@@ -74,12 +74,9 @@ impl Handler for GetFreeSpace {
             let can =
                 |verb: Verb, name: &RepositoryName| sees_all || allowed.get(name).is_some_and(|has| has.has(verb));
             let share = space.share(|name| can(Verb::Pull, name));
-            let all: Vec<_> = space
-                .suggestions
-                .iter()
-                .filter(|found| can(Verb::Pull, &found.repository) && can(Verb::Delete, &found.repository))
-                .collect();
-            let listed: Vec<_> = all.iter().copied().take(limit).map(SuggestionBody::from).collect();
+            let all = space
+                .suggestions(|name| can(Verb::Pull, name), |name| can(Verb::Pull, name) && can(Verb::Delete, name));
+            let listed: Vec<_> = all.iter().take(limit).map(SuggestionBody::from).collect();
             (share, all.len() as u64, listed)
         })
         .await?;

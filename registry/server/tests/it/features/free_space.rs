@@ -148,6 +148,28 @@ async fn others_see_their_share_and_a_hidden_repository_changes_nothing_of_it() 
 }
 
 #[tokio::test]
+async fn suggestions_do_not_tell_that_a_hidden_repository_has_a_layer() {
+    let team = team_without_grace().await;
+    let layers = [layer("untagged", 50_000), layer("deleted", 60_000)];
+    team.root.push_image("home/bob/app", "latest", &layers[0]).await;
+    team.root.push_image("home/bob/app", "latest", "its successor").await;
+    let gone = team.root.push_image("home/bob/app", "gone", &layers[1]).await;
+    team.root.delete(&format!("/api/v1/images?repository=home/bob/app&digest={gone}")).await.expect(200);
+    let share_with = async |repository: &str| {
+        team.root.push_image(repository, "one", &layers[0]).await;
+        team.root.push_image(repository, "other", &layers[1]).await;
+        measure(&team.root).await
+    };
+
+    assert_eq!(ranking(&share_with("hidden/app").await), json!([]));
+    let alone = json!([["home/bob/app", "restorable", 60_000], ["home/bob/app", "untagged", 50_000]]);
+    assert_eq!(ranking(&read(&team.bob).await), alone);
+
+    share_with("read/app").await;
+    assert_eq!(ranking(&read(&team.bob).await), json!([]));
+}
+
+#[tokio::test]
 async fn a_registry_at_level_11_has_the_figures_and_the_ranking_on_the_command_line() {
     let directory = tempfile::tempdir().unwrap();
     let mut server = serve_data_of_0_3(directory.path()).await;
