@@ -110,6 +110,7 @@ const RISKS_BELOW: &[(u32, &str)] = &[
     (DRAFT_LEVEL, "a HEAD request can keep a layer downloadable for hours after its permanent deletion"),
     (DRAFT_LEVEL, "a promotion leaves a new signature behind if the target has its tag `sha256-….sig` already"),
     (DRAFT_LEVEL, "a deny rule misses an LDAP user or group whose name it spells in another case"),
+    (DRAFT_LEVEL, "a deny rule for a group misses a token that lacks the claim with the groups"),
 ];
 
 /// The risks that end when the level is raised from `in_force`.

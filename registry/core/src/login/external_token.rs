@@ -21,6 +21,7 @@ use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind, Iss
 use roadstead_protocol::access::issuer::{ExternalIdentity, ExternalIdentityError};
 use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
 use roadstead_protocol::access::secret::BearerToken;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::time::Time;
 
 /// Entries of the cache of checked tokens.
@@ -175,14 +176,13 @@ impl IssuerTokenVerifier {
         let BearerToken { text, cache_key } = *token;
         let claims = unverified_claims(text).ok_or(ExternalError::Form)?;
         let issuer_url = claims.get("iss").and_then(Value::as_str).ok_or(ExternalError::Form)?;
-        let now = index.time();
         let mut max_age = ISSUER_LIST_TTL;
         loop {
             let (fitting, is_new) = self.issuers_with_url(index, issuer_url, max_age).await?;
             let mut last_error = ExternalError::Issuer { issuer: issuer_url.chars().take(200).collect() };
             // Several issuers can have the same address, with different audiences and rules.
             for view in fitting {
-                match self.verify_for(&view, text, now).await {
+                match self.verify_for(index, &view, text).await {
                     Ok(issuer_token) => {
                         let issuer_token = Arc::new(issuer_token);
                         self.checked.insert(cache_key, Arc::clone(&issuer_token));
@@ -193,6 +193,7 @@ impl IssuerTokenVerifier {
                         last_error = error;
                         break;
                     }
+                    Err(error @ ExternalError::Index(_)) => return Err(error),
                     Err(error) => last_error = error,
                 }
             }
@@ -249,7 +250,12 @@ impl IssuerTokenVerifier {
     }
 
     /// Verifies a token of this issuer, without the cache.
-    pub async fn verify_for(&self, view: &IssuerView, text: &str, now: Time) -> Result<VerifiedToken, ExternalError> {
+    pub async fn verify_for(
+        &self,
+        index: &Index,
+        view: &IssuerView,
+        text: &str,
+    ) -> Result<VerifiedToken, ExternalError> {
         if text.len() > MAX_ISSUER_TOKEN_BYTES {
             return Err(ExternalError::TooLarge { bytes: text.len() });
         }
@@ -281,10 +287,16 @@ impl IssuerTokenVerifier {
         };
         let expires = time("exp")?.ok_or(ExternalError::NoTime)?;
         let begins = time("nbf")?.or(time("iat")?).unwrap_or_default();
-        check_times(begins, expires, seconds(now), &view.name)?;
+        check_times(begins, expires, seconds(index.time()), &view.name)?;
+
         let identity = view.issuer.identify(&view.name, &claims);
-        let ExternalIdentity { subject, name, groups, account } =
+        let ExternalIdentity { subject, name, mut groups, account } =
             identity.map_err(|reason| ExternalError::Unknown { issuer: issuer(), reason })?;
+        let possible = view.issuer.possible_groups(&view.name, &claims);
+        if !possible.is_empty() && index.level().await? >= DRAFT_LEVEL {
+            groups.extend(possible);
+        }
+
         let proof = account.map(|account| AccountCredentials { account, by: CredentialKind::Word });
         let issuer_version = Some(IssuerVersion { issuer: issuer(), version: view.version });
         Ok(VerifiedToken { identity: SessionIdentity { subject, name, groups, proof, issuer_version }, expires })

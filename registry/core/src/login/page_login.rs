@@ -225,7 +225,7 @@ impl PageLogin<'_> {
         nonce: Option<&str>,
     ) -> Result<ProviderUser, PageLoginError> {
         let text = tokens.id_token.ok_or(PageLoginError::NoIdToken)?;
-        let token = self.verifier.verify_for(view, &text, self.index.time()).await.map_err(token_error)?;
+        let token = self.verifier.verify_for(self.index, view, &text).await.map_err(token_error)?;
         let claims = unverified_claims(&text).unwrap_or_default();
         if nonce.is_some() && claims.get("nonce").and_then(Value::as_str) != nonce {
             return Err(PageLoginError::State);
@@ -237,6 +237,7 @@ impl PageLogin<'_> {
 fn token_error(error: ExternalError) -> PageLoginError {
     match error {
         ExternalError::Keys { .. } => PageLoginError::Provider { reason: error.to_string() },
+        ExternalError::Index(error) => PageLoginError::Index(error),
         error => PageLoginError::Token(error),
     }
 }

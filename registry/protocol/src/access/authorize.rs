@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use super::caller::Denial;
 use super::compiled::SubjectIndex;
+use super::groups::as_possible;
 use super::pattern::matches_glob;
 use super::pattern_index::PatternIndex;
 use super::policy::{Grant, Policy, Rule, Verb, Verbs, WriteOnce};
@@ -117,6 +118,13 @@ impl Rules {
             let groups = principal.groups.iter().map(|group| group.to_lowercase()).collect();
             let in_lower_case = Principal { subject: Some(&subject), groups: &groups, ..*principal };
             numbers.extend(self.caseless_denials.rules_of(&in_lower_case));
+        }
+
+        for group in principal.groups.iter().filter(|group| as_possible(group).is_some()) {
+            let holds =
+                |rule: &Rule| !rule.deny.is_empty() && rule.subjects.iter().any(|subject| subject.may_match(group));
+            numbers
+                .extend(self.list.iter().enumerate().filter(|(_, (_, _, rule))| holds(rule)).map(|(number, _)| number));
         }
         numbers
     }

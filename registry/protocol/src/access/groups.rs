@@ -9,6 +9,20 @@ use sha2::{Digest as _, Sha256};
 
 static NO_GROUPS: BTreeSet<String> = BTreeSet::new();
 
+/// Begins the name of a group that a caller may or may not be in. No real group begins so.
+const POSSIBLE_PREFIX: &str = "?:";
+
+/// Stands for a group that a token does not tell about, or with a final `*` for all that begin so. Only rules that deny hold for it.
+/// Needs [`crate::feature_level::DRAFT_LEVEL`].
+pub fn possible(group: &str) -> String {
+    format!("{POSSIBLE_PREFIX}{group}")
+}
+
+/// The inverse of [`possible`]. `None` for a real group.
+pub fn as_possible(group: &str) -> Option<&str> {
+    group.strip_prefix(POSSIBLE_PREFIX)
+}
+
 /// A copy-on-write set of group names with a cached hash, because each request needs a clone and the hash, and there
 /// may be a thousand groups. It is serialized as a plain set.
 #[derive(Clone, Debug, Default)]

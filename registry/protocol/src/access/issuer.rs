@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 
 use roadstead_config::input::address::is_issuer_url;
 
+use super::groups::possible;
 use super::pattern::matches_glob;
 use roadstead_config::input::document::{Definition, InKubernetes};
 
@@ -271,6 +272,27 @@ impl Issuer {
             account: account.transpose()?,
         })
     }
+
+    /// The groups that the holder of a token without a claim of groups [may be in](possible).
+    ///
+    /// Entra ID and Keycloak leave the claim out for a person without groups, so such a token is valid. But it also lacks if the client
+    /// does not ask for the scope `groups`, as with Dex (dexidp.io/docs/configuration/custom-scopes-claims-clients), and its user can
+    /// choose that.
+    pub fn possible_groups(&self, issuer_name: &str, claims: &Map<String, Value>) -> BTreeSet<String> {
+        let claims = &*verified_claims(claims);
+        let lacks = |claim: &str| {
+            let has_groups = claim == "groups" || self.groups_claim.as_deref() == Some(claim);
+            has_groups && find_claim(claims, claim).is_none_or(Value::is_null)
+        };
+        let may_fit = |rule: &&IssuerRule| {
+            !rule.fits(claims)
+                && rule.conditions().all(|(claim, wanted)| lacks(claim) || has_value(claims, claim, wanted))
+        };
+
+        let of_rules = self.rules.iter().filter(may_fit).flat_map(|rule| rule.groups.iter().cloned());
+        let of_claim = self.groups_claim.as_deref().is_some_and(lacks).then(|| format!("{issuer_name}:*"));
+        of_rules.chain(of_claim).map(|group| possible(&group)).collect()
+    }
 }
 
 impl IssuerRule {
@@ -339,19 +361,23 @@ fn is_left_out(claims: &Map<String, Value>, claim: &str) -> bool {
         || (claim == "groups" && has_value(claims, "hasgroups", "true"))
 }
 
-/// The values of a claim as texts: a single one, or each item of a list. `claim` is a name or a path.
-fn texts(claims: &Map<String, Value>, claim: &str) -> Vec<String> {
-    let found = claims.get(claim).or_else(|| {
+/// `claim` is a name or a path.
+fn find_claim<'c>(claims: &'c Map<String, Value>, claim: &str) -> Option<&'c Value> {
+    claims.get(claim).or_else(|| {
         let mut parts = claim.split('/');
         let first = claims.get(parts.next()?)?;
         parts.try_fold(first, |value, part| value.get(part))
-    });
+    })
+}
+
+/// The values of a claim as texts: a single one, or each item of a list.
+fn texts(claims: &Map<String, Value>, claim: &str) -> Vec<String> {
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
         _ => None,
     };
-    match found {
+    match find_claim(claims, claim) {
         Some(Value::Array(items)) => items.iter().filter_map(text).collect(),
         Some(value) => text(value).into_iter().collect(),
         None => Vec::new(),

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::VariantArray;
 
+use super::groups::as_possible;
 use super::pattern::{Pattern, matches_any, matches_glob};
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::document::{Definition, InKubernetes};
@@ -177,11 +178,19 @@ impl SubjectPattern {
         match (self.0.as_str(), subject) {
             ("everyone", _) | ("anonymous", None) | ("authenticated", Some(_)) => true,
             (text, Some(subject)) => match text.strip_prefix("group:") {
-                Some(group) => groups.iter().any(|name| matches_glob(group, name)),
+                Some(group) => groups.iter().any(|name| as_possible(name).is_none() && matches_glob(group, name)),
                 None => matches_glob(text, subject),
             },
             (_, None) => false,
         }
+    }
+
+    /// Whether it names a group that `group` can stand for: see [`super::groups::possible`].
+    pub fn may_match(&self, group: &str) -> bool {
+        let Some(pattern) = self.0.strip_prefix("group:") else { return false };
+        let Some(possible) = as_possible(group) else { return false };
+        let Some(prefix) = possible.strip_suffix('*') else { return matches_glob(pattern, possible) };
+        pattern.starts_with(prefix) || pattern.split_once('*').is_some_and(|(start, _)| prefix.starts_with(start))
     }
 }
 

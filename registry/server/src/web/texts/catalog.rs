@@ -192,6 +192,7 @@ pub static CATALOG: &[Translated] = &[
     translated("everyone can get one from this issuer, so name a claim that only yours have", "任何人都能向這個簽發者取得權杖，請指定只有您的權杖才有的宣告"),
     translated("name the claims that a token needs, or write {} to accept all", "請指定權杖必須具備的宣告，或寫 {1} 以接受所有權杖"),
     translated("a deny rule misses an LDAP user or group whose name it spells in another case", "若拒絕規則中 LDAP 使用者或群組名稱的大小寫不同，該規則不會生效"),
+    translated("a deny rule for a group misses a token that lacks the claim with the groups", "若權杖缺少含有群組的宣告，針對群組的拒絕規則不會生效"),
     // The overview
     translated("vulnerabilities, because no scanner has run", "弱點，因為尚未執行過掃描器"),
     translated("the findings of running images: {}", "執行中映像檔的弱點：{1}"),

@@ -311,3 +311,34 @@ async fn a_token_that_leaves_its_groups_out_is_rejected_also_by_a_second_issuer_
         team.registry.as_user("oidc", &token).get("/token").await.expect(status);
     }
 }
+
+#[tokio::test]
+async fn a_token_without_its_claim_of_groups_lifts_no_deny_rule_and_gains_nothing() {
+    let (team, issuer) = with_issuer().await;
+    let rules = json!([{ "claims": { "groups": "temps" }, "groups": ["temps"] }, { "claims": {} }]);
+    put(&team, &issuer, json!({ "groupsClaim": "groups", "rules": rules })).await.expect(200);
+    let policy = json!({ "rules": [
+        { "subjects": ["ci:*"], "repositories": ["all/**"], "role": "pull" },
+        { "subjects": ["group:ci:guests"], "repositories": ["all/by-claim"], "deny": ["pull"] },
+        { "subjects": ["group:ci:g*"], "repositories": ["all/by-pattern"], "deny": ["pull"] },
+        { "subjects": ["group:temps"], "repositories": ["all/by-rule"], "deny": ["pull"] },
+        { "subjects": ["group:dev", "group:ldap:guests"], "repositories": ["all/by-others"], "deny": ["pull"] },
+        { "subjects": ["group:*", "group:ci:*", "group:temps"], "repositories": ["members"], "role": "pull" },
+    ]});
+    api(&team.root, "PUT", "policies/ci", &policy).await.expect(200);
+    let repositories = ["all/by-claim", "all/by-pattern", "all/by-rule", "all/by-others", "members"];
+    for repository in repositories {
+        team.root.push_image(repository, "1", "a layer").await;
+    }
+
+    for (claims, statuses) in [
+        (json!({ "sub": "a", "groups": ["guests", "temps"] }), [404, 404, 404, 200, 200]),
+        (json!({ "sub": "a", "groups": [] }), [200, 200, 200, 200, 404]),
+        (json!({ "sub": "a" }), [404, 404, 404, 200, 404]),
+    ] {
+        let person = holder(&team, &issuer.sign(&claims));
+        for (repository, status) in repositories.into_iter().zip(statuses) {
+            person.get(&format!("/v2/{repository}/manifests/1")).await.expect(status);
+        }
+    }
+}

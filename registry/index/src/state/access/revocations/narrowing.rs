@@ -21,7 +21,7 @@ impl DeniedGroups {
     fn narrow(&self, restored: &Groups, later: &Groups) -> Groups {
         let is_denied = |group: &String| {
             let groups = BTreeSet::from([group.clone()]);
-            self.0.iter().any(|subject| subject.matches(Some(""), &groups))
+            self.0.iter().any(|subject| subject.matches(Some(""), &groups) || subject.may_match(group))
         };
         let kept = later.iter().filter(|group| restored.contains(*group) || is_denied(group));
         kept.cloned().collect::<BTreeSet<_>>().into()
