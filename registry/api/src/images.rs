@@ -9,6 +9,9 @@ use roadstead_config::input::document::not_null;
 use roadstead_protocol::changes::Changed;
 use roadstead_types::image_name::ImageName;
 
+/// How the refusal to change a write-once tag begins.
+pub const WRITE_ONCE_REFUSAL: &str = "the tag is write-once";
+
 endpoints! {
     /// Sets, moves and deletes tags, also from one repository to another.
     MoveTags { write_once: OverrideWriteOnce } = POST "moves" (TagMoves) -> Changes,

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::api_error::{ActionError, ApiError, Code, internal_error};
 use crate::push::PushError;
+use roadstead_api::images::WRITE_ONCE_REFUSAL;
 use roadstead_api::parameters::ParameterError;
 use roadstead_index::{IndexError, StoreProblem};
 use roadstead_protocol::access::caller::Denial;
@@ -75,10 +76,10 @@ pub fn denial_error(denial: Denial) -> ApiError {
         )
         .header(WWW_AUTHENTICATE, INSUFFICIENT_SCOPE),
         Denial::Denied => forbidden("permission denied; ask a registry administrator for access"),
-        Denial::WriteOnce => forbidden(
-            "the tag is write-once: it cannot be moved or deleted; push another tag. With the role admin, override that by \
-             `roadstead … --yes`, or by overrideWriteOnce=true in /api/v1/",
-        ),
+        Denial::WriteOnce => forbidden(format!(
+            "{WRITE_ONCE_REFUSAL}: it cannot be moved or deleted; push another tag. With the role admin, override that by \
+             `roadstead … --yes`, or by overrideWriteOnce=true in /api/v1/"
+        )),
         // The same text as for a repository that does not exist.
         Denial::Absent => ApiError { hides: true, ..Refusal::RepositoryUnknown.into() },
     }

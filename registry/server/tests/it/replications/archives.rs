@@ -225,7 +225,7 @@ async fn an_archive_that_leaves_a_tag_as_it_was_fails_and_overwrite_moves_the_ta
 }
 
 #[tokio::test]
-async fn overwrite_moves_no_write_once_tag_and_goes_on_with_the_others() {
+async fn overwrite_moves_no_write_once_tag_but_the_others_and_names_the_command_that_does() {
     let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
     let fixed = image("fixed");
     let old = server.client().push_image("app", "v1", "old").await;
@@ -238,4 +238,9 @@ async fn overwrite_moves_no_write_once_tag_and_goes_on_with_the_others() {
     assert_has(&said, &["app:v1", "write-once", "1 copied, 1 missing"]);
     assert_eq!(digest(&server, "app", "v1").await, Some(old));
     assert_eq!(digest(&server, "app", "stable").await, Some(digest_of(&fixed)));
+
+    let advice = said.split('`').find_map(|text| text.strip_prefix("roadstead ")).unwrap();
+    cli(&server, advice, "").unwrap();
+    assert_eq!(digest(&server, "app", "v1").await, Some(digest_of(&fixed)));
+    assert_has(&import(&server, root.path(), &pack(&files), "").unwrap(), &["0 missing, 0 in conflict"]);
 }
