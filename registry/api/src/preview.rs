@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
 use crate::images::{TagMoveBody, UndoBody};
-use roadstead_protocol::statistics::Freed;
+use roadstead_protocol::statistics::{Freed, PermanentDeletion};
 
 endpoints! {
     /// Says which tags a deletion, moves or an undo would delete or move, and which of them are write-once. Changes nothing.
@@ -36,6 +36,9 @@ pub struct Preview {
     /// For the deletion of an image or a repository, from feature level 11 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub freed: Option<Freed>,
+    /// What that deletion does if it is permanent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub permanent: Option<PermanentDeletion>,
 }
 
 /// A write-once tag, and what protects it.

@@ -149,3 +149,39 @@ pub struct Freed {
     /// Not everything was examined at once, so it can be more.
     pub partial: bool,
 }
+
+/// Finds what a permanent deletion would free, and which of its blobs would stay. `None` if it would be refused.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PlanPermanentDeletion {
+    pub repository: RepositoryName,
+    /// `None` means the whole repository.
+    pub digest: Option<Digest>,
+    /// Repositories that it cannot pull do not count. `None` is an administrator on the host.
+    pub caller: Option<Caller>,
+}
+
+/// What a permanent deletion does to the layers and configurations, in the repositories that the caller can pull. Those that stay can
+/// still be downloaded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PermanentDeletion {
+    /// With `partial`, more can stay, too.
+    pub freed: Freed,
+    /// Other images need them. Their holders are repositories.
+    pub in_use: KeptBlobs,
+    /// Deleted images that can be restored hold them. Their holders are these images, such as `team/app@sha256:…`.
+    pub restorable: KeptBlobs,
+    /// Other repositories have them without an image, until their grace period ends. Their holders are these repositories.
+    pub unreferenced: KeptBlobs,
+}
+
+/// Blobs that stay for the same reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct KeptBlobs {
+    pub blobs: u64,
+    pub bytes: u64,
+    /// The first of their holders.
+    pub holders: BTreeSet<String>,
+    /// Whether there are further holders.
+    pub more: bool,
+}

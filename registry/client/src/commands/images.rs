@@ -3,6 +3,7 @@
 pub mod artifacts;
 pub mod browse;
 pub mod comparison;
+mod effect;
 pub(crate) mod questions;
 pub mod selection;
 mod tags_argument;
@@ -319,18 +320,19 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
         }),
         ImageCommand::Delete { image, now, dry_run, sure, api } => api.run(|client| async move {
             let image = image.complete(&client).await?;
-            if dry_run {
-                return questions::try_image_deletion(&client, &image, api.json).await;
-            }
             let what = if now { Deletion::Permanently } else { Deletion::Images };
+            if dry_run {
+                return questions::try_image_deletion(&client, &image, what, api.json).await;
+            }
+
             let write_once = sure.before_deletion(&client, &image, what).await?;
             let pushed = if now { time_of_push(&client, &image).await } else { None };
             let request = DeleteImages { permanent: Permanent(now), write_once, image: image.clone() };
-            let freed = if api.json { None } else { questions::freed(&client, &image).await };
+            let outcome =
+                if api.json && !now { Vec::new() } else { questions::outcome_lines(&client, &image, what).await };
             delete_in_steps(api.json, &image.to_string(), async || client.call(request.clone()).await).await?;
-            if let Some(freed) = freed {
-                eprintln!("garbage collection will free {freed}");
-            }
+
+            questions::print_lines(&outcome);
             if now {
                 offer_backups(&client, pushed).await?;
             }

@@ -176,6 +176,7 @@ queries! {
         statistics::GetFreed,
         statistics::GetSpace,
         statistics::GetStatistics,
+        statistics::PlanPermanentDeletion,
         uses::ListClusters,
         uses::ListUsedImages,
         webhook::ListWebhooks,

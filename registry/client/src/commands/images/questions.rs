@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use anyhow::{bail, ensure};
 use clap::Args;
 
+use super::effect;
 use crate::api::{ApiClient, is_not_found, print_json};
 use crate::commands::uses;
 use crate::terminal::{confirm, escape_invisible, print_line};
@@ -13,7 +14,6 @@ use roadstead_api::images::{OverrideWriteOnce, TagMoveBody};
 use roadstead_api::policies::Policies;
 use roadstead_api::preview::{MAX_NAMED_ITEMS, PlannedChange, Preview, PreviewChange, first_names};
 use roadstead_api::resource::Resource;
-use roadstead_api::statistics::display_freed;
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::protections::{Protection, lifted};
 use roadstead_types::image_name::ImageName;
@@ -42,9 +42,11 @@ async fn preview(client: &ApiClient, change: &PlannedChange) -> anyhow::Result<O
     }
 }
 
-/// What the deletion of an image or a repository frees, if the registry can tell. The deletion does not depend on it.
-pub(super) async fn freed(client: &ApiClient, image: &ImageName) -> Option<String> {
-    preview(client, &PlannedChange::Delete(image.to_string())).await.ok()??.freed.map(display_freed)
+/// The lines to print after the deletion of an image or a repository, as far as the registry can tell. The deletion does not depend on them.
+pub(super) async fn outcome_lines(client: &ApiClient, image: &ImageName, what: Deletion) -> Vec<String> {
+    let Ok(Some(preview)) = preview(client, &PlannedChange::Delete(image.to_string())).await else { return Vec::new() };
+    let freed = effect::freed(&preview, what).map(|freed| format!("garbage collection will free {freed}"));
+    freed.into_iter().chain(effect::kept_lines(&preview, what)).collect()
 }
 
 fn write_once_lines(preview: &Preview) -> Vec<String> {
@@ -58,7 +60,7 @@ fn write_once_lines(preview: &Preview) -> Vec<String> {
     lines
 }
 
-fn print_lines(lines: &[String]) {
+pub(super) fn print_lines(lines: &[String]) {
     for line in lines {
         eprintln!("{}", escape_invisible(line));
     }
@@ -143,6 +145,7 @@ impl Confirmation {
         reasons.extend(write_once_lines(&preview));
         if what == Deletion::Permanently {
             reasons.push(format!("--now cannot be undone, and neither can earlier deletions in {}", image.repository));
+            reasons.extend(effect::kept_lines(&preview, what));
         }
         if !self.asks() {
             print_lines(&reasons);
@@ -186,7 +189,12 @@ impl Confirmation {
 }
 
 /// Prints what the deletion of an image or a repository would do.
-pub(super) async fn try_image_deletion(client: &ApiClient, image: &ImageName, json: bool) -> anyhow::Result<()> {
+pub(super) async fn try_image_deletion(
+    client: &ApiClient,
+    image: &ImageName,
+    what: Deletion,
+    json: bool,
+) -> anyhow::Result<()> {
     let Some(preview) = preview(client, &PlannedChange::Delete(image.to_string())).await? else {
         bail!("there is no {image}")
     };
@@ -198,7 +206,8 @@ pub(super) async fn try_image_deletion(client: &ApiClient, image: &ImageName, js
         (preview.tag_count > 0)
             .then(|| format!("these tags would be deleted: {}", first_names(&preview.tags, preview.tag_count))),
     );
-    lines.extend(preview.freed.map(|freed| format!("garbage collection would free {}", display_freed(freed))));
+    lines.extend(effect::freed(&preview, what).map(|freed| format!("garbage collection would free {freed}")));
+    lines.extend(effect::kept_lines(&preview, what));
     for line in &lines {
         print_line(line);
     }

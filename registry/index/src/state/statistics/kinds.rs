@@ -30,7 +30,11 @@ fn reason(records: &dyn Records, name: &RepositoryName, blob: &Digest) -> Result
 }
 
 /// The holders of a blob, up to the first whose reason is `enough`.
-fn holders(records: &dyn Records, blob: &Digest, enough: Option<SpaceKind>) -> Result<Holders, RecordsError> {
+pub(super) fn holders(
+    records: &dyn Records,
+    blob: &Digest,
+    enough: Option<SpaceKind>,
+) -> Result<Holders, RecordsError> {
     let mut found = Holders::new();
     try_scan_prefix(records, Table::LinksByDigest, &keys::digest(blob), false, |key, _| {
         let name: RepositoryName = parse_key_text(Table::LinksByDigest, key)?;

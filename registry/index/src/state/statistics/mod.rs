@@ -4,6 +4,7 @@
 //! its tag or repository, so a deletion changes no past day.
 
 mod kinds;
+mod permanent;
 mod queries;
 mod scope;
 pub mod space;

@@ -84,6 +84,7 @@ texts! {
     all_spared: "Everything that you selected is kept.", "您選取的項目都會保留。";
     back: "Back", "返回";
     frees: "Space freed", "釋放空間";
+    held_by_deleted: "Even after a permanent deletion, some layers can be downloaded. These deleted images hold them, and can still be restored:", "即使永久刪除，部分映像層仍可下載。下列已刪除但仍可還原的映像檔保有這些映像層：";
     to_delete: "To be deleted", "即將刪除";
     images_go_too: "An image that loses its last tag is deleted too, with its platforms and attachments.", "失去最後一個標籤的映像檔會連同其平台和附加項目一併刪除。";
     undoable: "You can undo this for a limited time. The space is freed after that, unless a backup still needs it.", "您可以在一定時間內復原。之後才會釋放空間，但備份仍需要的部分除外。";

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{assert_has, cli, json, push, start};
 use crate::access::api;
-use crate::support::{descriptor_of, digest_of};
+use crate::support::{OCI_INDEX, descriptor_of, digest_of};
 use crate::web::{Browser, text};
 use roadstead_types::digest::Digest;
 
@@ -53,4 +53,34 @@ async fn no_way_to_prune_takes_the_platform_of_a_running_push_by_default() {
         "manifests": [descriptor_of(&platform)],
     });
     client.put_manifest("app", "1", &index).await.expect(201);
+}
+
+#[tokio::test]
+async fn a_permanent_deletion_names_the_deleted_images_that_keep_its_layer_downloadable() {
+    let server = start(&[]).await;
+    let client = server.client();
+    let secret = format!("/v2/app/blobs/{}", Digest::of(b"a secret"));
+    let mut platform = client.image("app", "a secret").await;
+    client.put_manifest("app", "leak", &platform).await.expect(201);
+    client.push_image("app", "kept", "another layer").await;
+
+    platform["annotations"] = json!({ "build": "earlier" });
+    client.put_manifest("app", &digest_of(&platform).to_string(), &platform).await.expect(201);
+    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [descriptor_of(&platform)] });
+    client.put_manifest("app", "earlier", &index).await.expect(201);
+    cli(&server, "image delete app:earlier", "").unwrap();
+
+    let advice = format!("image delete app@{} --now", digest_of(&index));
+    for flag in ["--dry-run", "--yes"] {
+        let said = cli(&server, &format!("image delete app:leak --now {flag}"), "").unwrap();
+        assert_has(
+            &said,
+            &["free 0 B", "1 blob (8 B) of deleted images", &advice, "1 blob (2 B) of other images in app"],
+        );
+    }
+    client.get(&secret).await.expect(200);
+
+    let said = cli(&server, &format!("{advice} --yes"), "").unwrap();
+    assert!(said.contains("will free 8 B") && !said.contains("deleted images"), "{said}");
+    client.get(&secret).await.expect(404);
 }

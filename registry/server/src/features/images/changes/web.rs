@@ -68,6 +68,9 @@ struct DeletePage {
     /// The tags of the image or the repository.
     tags: String,
     freed: Option<String>,
+    freed_permanently: Option<String>,
+    /// The deleted images that hold layers which a permanent deletion would free otherwise.
+    restorable: Vec<String>,
     question: Question,
 }
 
@@ -93,6 +96,8 @@ pub async fn confirm_deletion(context: PageExtension, Path(text): Path<String>) 
     let (tags, question) = (first_names(&preview.tags, preview.tag_count), Question::of_preview(t, &preview));
     page(&DeletePage {
         freed: preview.freed.map(display_freed),
+        freed_permanently: preview.permanent.as_ref().map(|permanent| display_freed(permanent.freed)),
+        restorable: preview.permanent.into_iter().flat_map(|permanent| permanent.restorable.holders).collect(),
         tags,
         question,
         address: address(&name),

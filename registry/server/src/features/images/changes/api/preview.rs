@@ -19,7 +19,7 @@ use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::{ListAttachedTags, MAX_TAG_MOVES, PROMOTION_CAUSE};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::query::ListTags;
-use roadstead_protocol::statistics::{Freed, GetFreed};
+use roadstead_protocol::statistics::{Freed, GetFreed, PermanentDeletion, PlanPermanentDeletion};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
@@ -84,6 +84,23 @@ impl ApiContext<'_> {
         };
         let images = vec![(name.repository, Reference::Digest(digest))];
         Ok(Some(self.index.query(GetFreed { images, caller: self.caller() }).await?))
+    }
+
+    /// What the permanent deletion of an image or a whole repository would do. The image may be deleted already.
+    async fn permanent_deletion(self, name: ImageName) -> ApiResult<Option<PermanentDeletion>> {
+        let digest = if name.digest.is_none() && name.tag.is_some() {
+            let Some(digest) = self.current(&name).await? else { return Ok(None) };
+            Some(digest)
+        } else {
+            name.digest
+        };
+
+        let query = PlanPermanentDeletion { repository: name.repository, digest, caller: self.caller() };
+        match self.index.query(query).await {
+            // During an upgrade, an older index node cannot tell.
+            Err(IndexError::Unsupported { .. }) => Ok(None),
+            found => Ok(found?),
+        }
     }
 
     /// Where a tag points. `None` if it does not exist.
@@ -176,6 +193,7 @@ impl Handler for api::PreviewChange {
         let mut preview = context.preview(&change).await?;
         if let PlannedChange::Delete(image) = &change {
             preview.freed = context.freed_by(parse(image)?).await?;
+            preview.permanent = context.permanent_deletion(parse(image)?).await?;
         }
         Ok(preview)
     }
