@@ -4,6 +4,8 @@
 //! Only what is applied is checked. Stored definitions must still load, so this check is not a part of parsing.
 
 #[cfg(test)]
+mod properties;
+#[cfg(test)]
 mod tests;
 
 use crate::origin::{Host, Origin};
