@@ -109,7 +109,8 @@ impl Query for LacksAttachments {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let MountManifest { repository, from, digest } = &self.mount;
-        let (mut left, mut seen) = (vec![*digest], BTreeSet::new());
+        let mut left = vec![*digest];
+        let mut seen = BTreeSet::new();
         while let Some(next) = left.pop().filter(|_| seen.len() < images::MAX_IMAGE_CHANGES) {
             let Some(manifest) = manifests::get(records, from, &next)?.filter(|_| seen.insert(next)) else { continue };
             if manifests::get(records, repository, &next)?.is_none() {

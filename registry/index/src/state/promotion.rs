@@ -19,7 +19,8 @@ pub fn apply(transaction: &mut Transaction<'_>, entry: &Entry<'_>, promote: &Pro
         }
     }
     // All images come first, so that a reader of events finds them there with the first tag.
-    let (mounting, mut manifests) = (Entry { cause: Some(PROMOTION_CAUSE), ..*entry }, 0);
+    let mounting = Entry { cause: Some(PROMOTION_CAUSE), ..*entry };
+    let mut manifests = 0;
     let mut done = BTreeSet::new();
     for mount in mounts.iter().filter(|mount| wanted.contains(&(&mount.repository, Some(mount.digest)))) {
         // Many tags can move to one image, whose parts are walked once.

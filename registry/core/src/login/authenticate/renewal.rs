@@ -109,7 +109,8 @@ impl SessionRenewal {
         let has_leases = self.index.query(GetStatus).await?.level >= RELEASE_0_3_LEVEL;
         let deadline = Instant::now() + Duration::from_millis(2 * RENEWAL_LEASE_MS);
         while Instant::now() < deadline {
-            let (session, now) = (self.find().await?, self.index.time());
+            let session = self.find().await?;
+            let now = self.index.time();
             if now < session.confirmed.after(GROUPS_TTL_MS) {
                 return Ok(session.identity);
             }

@@ -27,7 +27,8 @@ fn start(level: u32) -> World {
 
 /// Applies random requests of an administrator on the host. Returns the first that has changed a write-once tag.
 fn first_violation(seed: u64, level: u32) -> Option<Command> {
-    let (mut dice, mut world) = (Dice(seed), start(level));
+    let mut dice = Dice(seed);
+    let mut world = start(level);
     let images: Vec<_> = (0..3).map(|number| world.push_image("build", &[number], &[])).collect();
 
     for step in 0..STEPS {

@@ -170,7 +170,8 @@ fn the_login_of_a_person_has_samples() {
         issuer_version: Some(issuer_version),
     };
     let sealed = SealedSession { key_id: "0123456789abcdef".into(), bytes: Bytes::from_static(b"encrypted") };
-    let (id, hash) = (session_id(BOB), Bytes::from_static(&[4; 32]));
+    let id = session_id(BOB);
+    let hash = Bytes::from_static(&[4; 32]);
 
     let put = PutSession {
         id: id.clone(),

@@ -74,7 +74,8 @@ impl StoredPages for Gate {
         let last = given(context.parameters::<Fields>()?.one("last")).map(str::to_owned);
         let found = if_available(report(context, Some(&gate.name), &gate.spec, last).await)?;
         // The mode has a notice of its own, so the warnings are those that remain in the mode `Enforce`.
-        let (t, enforced) = (context.texts(), Self { mode: Some(GateMode::Enforce), ..gate.spec.clone() });
+        let t = context.texts();
+        let enforced = Self { mode: Some(GateMode::Enforce), ..gate.spec.clone() };
         let warnings = warnings(context, &enforced).await;
         let report = render(&Report { t, warnings, found, is_trial: false })?;
         if gate.spec.mode() == GateMode::Enforce {

@@ -155,7 +155,8 @@ async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyR
         Work::Events if pass.active.replication.is_outbound => return Box::pin(pushing::follow(&pass)).await,
         Work::Events => return Box::pin(second_site::follow(&pass)).await,
     };
-    let (active, holder) = (Arc::clone(&pass.active), pass.holder.clone());
+    let active = Arc::clone(&pass.active);
+    let holder = pass.holder.clone();
     let record = |task, (report, differences): (Report, _)| {
         let report = Report { request: requests.get(&task).copied(), ..report };
         active.submit(ReplicationCommand::Report { holder: holder.clone(), task, report, differences })

@@ -308,7 +308,9 @@ fn serve_with_scans_and_without_trivy_says_how_to_get_it() {
 #[tokio::test]
 async fn only_callers_who_may_push_to_a_repository_see_the_names_of_its_workloads() {
     let (team, scanner) = team().await;
-    let (mut digests, mut used, mut found) = (Vec::new(), Vec::new(), Vec::new());
+    let mut digests = Vec::new();
+    let mut used = Vec::new();
+    let mut found = Vec::new();
     for (repository, workload) in [("team/app", "own/Deployment/cart"), ("read/app", "merger/Deployment/room")] {
         let digest = team.root.push_image(repository, "1", repository).await;
         digests.push(digest);

@@ -88,7 +88,8 @@ async fn names_come_from_the_archive_or_from_into_and_an_existing_tag_is_a_confl
 
 #[tokio::test]
 async fn neither_an_import_nor_a_promotion_creates_a_repository_with_a_name_for_preloads() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     let (root, reserved) = (root.path(), "prod/app__roadstead-preload:1");
     let archive = pack(&layout(&[(&image("one"), json!({ NAME: "app:1" }))], &["one"]));
     import(&server, root, &archive, "").unwrap();
@@ -117,7 +118,8 @@ async fn attachments_go_with_their_images_however_the_archive_lists_them() {
 
 #[tokio::test]
 async fn of_an_image_index_with_one_platform_in_the_archive_that_platform_gets_the_tag_unless_another_is_damaged() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     let listed = ["amd64", "arm64"].map(|architecture| {
         let mut listed = descriptor_of(&image(architecture));
         listed["platform"] = json!({ "os": "linux", "architecture": architecture });
@@ -151,7 +153,8 @@ fn saved_by_docker(layer: &[u8]) -> Files {
 
 #[tokio::test]
 async fn the_older_format_of_docker_keeps_its_layers_in_any_compression() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     for (layer, prefix) in [(b"a layer".to_vec(), "plain"), (gzip(b"a layer"), "gzip")] {
         let archive = pack(&saved_by_docker(&layer));
         for (archive, said) in
@@ -167,7 +170,8 @@ async fn the_older_format_of_docker_keeps_its_layers_in_any_compression() {
 
 #[tokio::test]
 async fn a_cut_or_damaged_archive_moves_no_tag_and_no_path_of_one_is_written_or_followed() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     let (one, two) = (image("one"), image("two"));
     let files = layout(&[(&one, json!({ NAME: "app:1" })), (&two, json!({ NAME: "app:2" }))], &["one", "two"]);
     let (whole, secret) = (pack(&files), root.path().join("secret"));
@@ -207,7 +211,8 @@ async fn a_cut_or_damaged_archive_moves_no_tag_and_no_path_of_one_is_written_or_
 
 #[tokio::test]
 async fn an_archive_that_leaves_a_tag_as_it_was_fails_and_overwrite_moves_the_tag() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     let of_oci = layout(&[(&image("fixed"), json!({ NAME: "app:1" }))], &["fixed"]);
 
     for (prefix, files) in [("oci", of_oci), ("docker", saved_by_docker(b"a layer"))] {
@@ -226,7 +231,8 @@ async fn an_archive_that_leaves_a_tag_as_it_was_fails_and_overwrite_moves_the_ta
 
 #[tokio::test]
 async fn overwrite_moves_no_write_once_tag_but_the_others_and_names_the_command_that_does() {
-    let (server, root) = (site(&[]).await, tempfile::tempdir().unwrap());
+    let server = site(&[]).await;
+    let root = tempfile::tempdir().unwrap();
     let fixed = image("fixed");
     let old = server.client().push_image("app", "v1", "old").await;
     server.client().push_image("app", "stable", "old").await;
