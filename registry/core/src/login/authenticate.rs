@@ -323,8 +323,8 @@ impl Authenticator {
         if !token.matches(&credentials.hash) || !is_usable(&credentials) || !is_named {
             return Err(AuthError::Wrong);
         }
-        if messages::has_own_record(&credentials.account) {
-            Box::pin(self.confirm_person(index, &credentials.account)).await?;
+        if let Some(person) = credentials.person() {
+            Box::pin(self.confirm_person(index, person)).await?;
         }
         self.note_use(index, &token.id, &credentials);
         let limits = credentials.limits.clone().map(|grants| TokenLimits { grants, ..TokenLimits::default() });

@@ -327,9 +327,17 @@ pub struct TokenCredentials {
     pub ends: Option<Time>,
     pub limits: Option<Vec<Grant>>,
     pub last_used: Option<Time>,
+    /// For a token of an account: the person from an issuer who has made it while logged in as that account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub made_by: Option<String>,
 }
 
 impl TokenCredentials {
+    /// The person from an issuer with whose login the token ends.
+    pub fn person(&self) -> Option<&str> {
+        self.made_by.as_deref().or_else(|| has_own_record(&self.account).then_some(self.account.as_str()))
+    }
+
     /// The subject of the token's account.
     pub fn subject(&self) -> String {
         let Self { account, kind, .. } = self;

@@ -20,14 +20,14 @@ fn context(session: &str) -> String {
 }
 
 impl Authenticator {
-    /// What makes a new session the login of its person. `None` for sessions of accounts and of LDAP users.
+    /// What makes a new session the login of its person. `None` unless an issuer has authenticated the person.
     pub(super) async fn seal(
         &self,
         index: &Index,
         secret: &SessionSecret,
         identity: &SessionIdentity,
     ) -> Result<Option<SealedSession>, AuthError> {
-        let (Some(vouched), None) = (&identity.issuer_version, &identity.proof) else { return Ok(None) };
+        let Some(vouched) = &identity.issuer_version else { return Ok(None) };
         let level = index.level().await?;
         if level < DRAFT_LEVEL {
             return Ok(None);

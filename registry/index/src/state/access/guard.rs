@@ -102,7 +102,8 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
             CredentialKind::Token(id) => {
                 let token = tokens::get(records, id)?;
                 repository_admins.extend(token.iter().flat_map(|token| token.repository_admins.iter().copied()));
-                token.is_some_and(|token| token.account == proof.account && token.is_usable(now))
+                let token = token.filter(|token| token.account == proof.account && token.is_usable(now));
+                token.map_or(Ok(false), |token| token.is_vouched_for(records, now))?
             }
             CredentialKind::Word => true,
         };

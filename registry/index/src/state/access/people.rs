@@ -1,7 +1,9 @@
-//! The table of people whom an issuer has authenticated in a browser. They have no accounts, but tokens for clients that know only
-//! passwords. A person is forgotten some time after the last login, and the tokens with it.
+//! The table of people whom an issuer has authenticated in a browser. They have tokens for clients that know only passwords: their own,
+//! or those of the account that a rule gives them.
+//!
+//! A person is forgotten some time after the last login, and the tokens with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,7 @@ use super::{issuers, sessions, tokens};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
-use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, PutSession, SealedSession};
+use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, PutSession, PutToken, SealedSession};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::time::Time;
 
@@ -38,6 +40,12 @@ pub struct ExternalUser {
     pub is_suspended: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<Login>,
+    /// The account that a rule of the issuer gave the person at the last login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// The IDs of the tokens that the person has made for such an account. Some may be deleted by now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub account_tokens: Vec<String>,
 }
 
 /// The latest session of a person, which the tokens renew at the provider. Its record stays after the browser has left.
@@ -95,6 +103,8 @@ pub fn record_login(
         issuer_version,
         seen: entry.time,
         due,
+        account: identity.proof.as_ref().map(|proof| proof.account.clone()),
+        account_tokens: before.as_ref().map_or_else(Vec::new, |before| before.account_tokens.clone()),
         tokens: before.map_or_else(Vec::new, |before| before.tokens),
         is_suspended: false,
         login,
@@ -113,6 +123,39 @@ pub fn update_tokens(
     change(&mut person.tokens)?;
     transaction.save(Table::People, subject.as_bytes(), &person);
     Ok(Outcome::Done)
+}
+
+/// The tokens that a person has made for accounts, and that still exist: their accounts by their IDs.
+fn account_tokens(
+    records: &dyn Records,
+    subject: &str,
+    person: &ExternalUser,
+) -> Result<BTreeMap<String, String>, RecordsError> {
+    let mut found = BTreeMap::new();
+    for id in &person.account_tokens {
+        let token = tokens::get(records, id)?.filter(|token| token.made_by.as_deref() == Some(subject));
+        found.extend(token.map(|token| (id.clone(), token.account)));
+    }
+    Ok(found)
+}
+
+/// Ties a new token to the person who makes it in a browser, if it is for the account that the issuer gives that person. Returns the
+/// subject of the person.
+pub fn adopt_token(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    put: &PutToken,
+) -> Result<Option<String>, RecordsError> {
+    let Some(id) = entry.caller.and_then(|caller| caller.session.as_ref()) else { return Ok(None) };
+    let Some(session) = sessions::get(transaction, id, entry.time)? else { return Ok(None) };
+    let subject = session.identity.subject;
+    let person = get(transaction, &subject)?.filter(|person| person.account.as_ref() == Some(&put.account));
+    let Some(mut person) = person else { return Ok(None) };
+
+    person.account_tokens = account_tokens(transaction, &subject, &person)?.into_keys().collect();
+    person.account_tokens.push(put.id.clone());
+    transaction.save(Table::People, subject.as_bytes(), &person);
+    Ok(Some(subject))
 }
 
 /// Forgets a person who has not logged in for a long time.
@@ -140,6 +183,9 @@ pub fn delete(transaction: &mut Transaction<'_>, subject: &str) -> Result<Outcom
     let person = get(transaction, subject)?.ok_or_else(|| Refusal::AccountUnknown { name: subject.to_owned() })?;
     for id in &person.tokens {
         tokens::remove(transaction, id);
+    }
+    for (id, account) in account_tokens(transaction, subject, &person)? {
+        tokens::delete(transaction, &account, &id)?;
     }
     if let Some(login) = &person.login {
         sessions::remove(transaction, &login.session)?;

@@ -98,6 +98,7 @@ impl Query for GetToken {
             hash: token.hash,
             limits: token.limits,
             last_used: token.last_used,
+            made_by: token.made_by,
         }))
     }
 }

@@ -64,7 +64,12 @@ impl Query for ListExternalUsers {
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let last = self.last.as_ref().map(String::as_bytes);
         queries::list_page(records, Table::People, &[], last, self.limit, |key, value| {
-            let ExternalUser { groups, seen, tokens, is_suspended, .. } = decode(Table::People, value)?;
+            let ExternalUser { groups, seen, mut tokens, account_tokens, is_suspended, .. } =
+                decode(Table::People, value)?;
+            for id in account_tokens {
+                tokens.extend(super::tokens::get(records, &id)?.map(|_| id));
+            }
+
             let subject = queries::parse_key_text(Table::People, key)?;
             Ok(ExternalUserView { subject, groups: (*groups).clone(), seen, tokens: tokens.len(), is_suspended })
         })

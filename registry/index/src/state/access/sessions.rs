@@ -15,6 +15,7 @@ use roadstead_protocol::access::messages::{
 };
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::time::Time;
 
 /// The most sessions of a person. The next one ends the oldest.
@@ -116,7 +117,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
         }
     }
     if put.identity.issuer_version.is_some()
-        && put.identity.proof.is_none()
+        && (put.identity.proof.is_none() || entry.level >= DRAFT_LEVEL)
         && let Some(replaced) = people::record_login(transaction, entry, put)?
         && get(transaction, &replaced.session, entry.time)?.is_none()
     {

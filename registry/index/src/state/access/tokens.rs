@@ -30,11 +30,21 @@ pub struct Token {
     /// The [`authors`] whose permissions bound it, besides those of its robot.
     #[serde(rename = "managers", default, skip_serializing_if = "Vec::is_empty")]
     pub repository_admins: Vec<u64>,
+    /// The one of the [`people`] who has made it while logged in as its account. It works only while the issuer stands for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub made_by: Option<String>,
 }
 
 impl Token {
     pub fn is_usable(&self, now: Time) -> bool {
         is_usable(false, self.expires, now)
+    }
+
+    /// Whether the person who has made it, if any, can still log in as its account.
+    pub fn is_vouched_for(&self, records: &dyn Records, now: Time) -> Result<bool, RecordsError> {
+        let Some(subject) = &self.made_by else { return Ok(true) };
+        let Some(person) = people::get_cached(records, subject)? else { return Ok(false) };
+        Ok(person.account.as_ref() == Some(&self.account) && person.is_usable(records, now)?)
     }
 }
 
@@ -77,6 +87,8 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
     for id in replaced {
         remove(transaction, &id);
     }
+
+    let made_by = people::adopt_token(transaction, entry, put)?;
     let token = Token {
         account: put.account.clone(),
         hash: put.hash.clone(),
@@ -86,6 +98,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
         limits: put.limits.clone(),
         last_used: None,
         repository_admins,
+        made_by,
     };
     transaction.save(Table::Tokens, put.id.as_bytes(), &token);
     Ok(Outcome::Done)

@@ -208,3 +208,35 @@ fn a_temporary_administrator_has_a_sample() {
     use crate::state::access::AccessCounters;
     super::check("access-counters", &AccessCounters { had_temporary_administrator: true, ..AccessCounters::default() });
 }
+
+#[test]
+fn a_token_that_a_person_has_made_for_an_account_can_be_read() {
+    use crate::state::access::{people, tokens};
+    use roadstead_protocol::access::groups::Groups;
+    let token = tokens::Token {
+        account: "bob".into(),
+        hash: Bytes::from_static(&[4; 32]),
+        description: String::new(),
+        created: TIME,
+        expires: None,
+        limits: None,
+        last_used: None,
+        repository_admins: Vec::new(),
+        made_by: Some(BOB.into()),
+    };
+    super::check("token-of-person-with-account", &token);
+
+    let person = people::ExternalUser {
+        name: None,
+        groups: Groups::new(),
+        issuer_version: IssuerVersion { issuer: "google".into(), version: 1 },
+        seen: TIME,
+        due: TIME,
+        tokens: Vec::new(),
+        is_suspended: false,
+        login: None,
+        account: Some("bob".into()),
+        account_tokens: vec!["00aa00aa00aa00aa".into()],
+    };
+    super::check("person-with-account", &person);
+}

@@ -6,9 +6,10 @@ use futures::future::join_all;
 use roadstead_config::{Access, AnonymousAccess};
 use roadstead_core::login::authenticate::{Authenticator, Credentials};
 use roadstead_protocol::access::secret::SessionSecret;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Company, text};
+use super::{Company, DORA, text};
+use crate::access::api;
 
 const TAGS: &str = "/v2/lib/app/tags/list";
 const OF_DEX: &str = "Refresh token is invalid or has already been claimed by another client.";
@@ -162,6 +163,42 @@ async fn a_person_who_is_disabled_at_the_provider_loses_tokens_without_using_a_b
 
     company.log_in(&["dev"]).await;
     client.get(TAGS).await.expect(200);
+}
+
+#[tokio::test]
+async fn the_tokens_that_a_person_has_made_for_an_account_end_with_the_login_and_no_others() {
+    let company = Company::start().await;
+    let provider = json!({
+        "issuer": company.url, "audiences": ["registry"], "nameClaim": "email",
+        "rules": [{ "claims": { "groups": "dev" }, "account": "bob" }, { "claims": {} }],
+    });
+    api(&company.team.root, "PUT", "issuers/google", &provider).await.expect(200);
+    company.team.root.push_image("team/app", "v1", "one").await;
+    let path = "/v2/team/app/tags/list";
+    let of_person = company.client(&company.log_in(&["dev"]).await).await;
+    let issued = company.team.token("users/bob", &json!({})).await;
+    let of_account = company.team.registry.as_user("token", issued["token"].as_str().unwrap());
+
+    for refusal in [json!({ "status": 400, "error": "invalid_grant" }), Value::Null] {
+        company.let_five_minutes_pass();
+        of_person.get(path).await.expect(200);
+
+        // The person is disabled, or no longer gets the account.
+        if refusal.is_null() {
+            company.claims.lock().unwrap()["groups"] = json!([]);
+        } else {
+            *company.claims.lock().unwrap() = refusal;
+        }
+        company.let_five_minutes_pass();
+        of_person.get(path).await.expect(401);
+        of_account.get(path).await.expect(200);
+        company.log_in(&["dev"]).await;
+    }
+
+    api(&company.team.root, "DELETE", &format!("people/{DORA}"), &Value::Null).await.expect(204);
+    company.log_in(&["dev"]).await;
+    of_person.get(path).await.expect(401);
+    of_account.get(path).await.expect(200);
 }
 
 #[tokio::test]
