@@ -31,6 +31,29 @@ async fn an_undo_goes_through_all_its_positions_and_can_be_repeated() {
 }
 
 #[tokio::test]
+async fn an_undo_fails_as_long_as_it_leaves_a_tag_of_its_position() {
+    let server = start(&[]).await;
+    push(&server, "build/app:7 prod/api:stable prod/web:stable prod/job:stable").await;
+    let release = position(
+        &server,
+        "promote build/app:7 prod/api:stable build/app:7 prod/web:stable build/app:7 prod/job:stable",
+    );
+    let later = position(&server, "tag delete prod/web:stable");
+    cli(&server, &format!("undo {release} --repository prod/api"), "").unwrap();
+
+    for _ in 0..2 {
+        let failure = cli(&server, &format!("undo {release}"), "").unwrap_err();
+        assert_has(&failure, &["prod/web:stable was left", &format!("only a part was reverted at {release}")]);
+        assert!(!failure.contains("prod/api") && !failure.contains("prod/job"), "{failure}");
+    }
+
+    for _ in 0..2 {
+        let output = cli(&server, &format!("undo {release} {later}"), "").unwrap();
+        assert!(!output.contains("was left"), "{output}");
+    }
+}
+
+#[tokio::test]
 async fn a_release_stays_in_place_when_its_sources_and_what_it_expected_are_gone() {
     let server = start(&[]).await;
     let old = server.client().push_image("prod/api", "stable", "old").await.to_string();
