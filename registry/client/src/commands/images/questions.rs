@@ -7,7 +7,7 @@ use anyhow::{bail, ensure};
 use clap::Args;
 
 use super::effect;
-use crate::api::{ApiClient, is_not_found, print_json};
+use crate::api::{ApiClient, is_not_found, print_json, print_warnings};
 use crate::commands::uses;
 use crate::terminal::{confirm, escape_invisible, print_line};
 use roadstead_api::images::{OverrideWriteOnce, TagMoveBody};
@@ -164,26 +164,31 @@ impl Confirmation {
     }
 
     /// Asks before a policy stops denying something, or protecting write-once tags. `None` deletes the policy.
+    ///
+    /// A script is told, and goes on: its file is the decision, as a custom resource is for the operator.
     pub async fn before_policy(self, client: &ApiClient, name: &str, after: Option<&Policy>) -> anyhow::Result<()> {
-        if !self.asks() {
-            return Ok(());
-        }
         let before = match client.call(Policies::get(name)).await {
             Err(error) if is_not_found(&error) => return Ok(()),
             named => named?.policy,
         };
+
         let lifted = lifted(&before, after);
         let line = |protection: &Protection<'_>| match protection {
             Protection::Deny { subject, repositories, verb } => {
-                format!("the policy {name} would no longer deny {} on {repositories} to {subject}", verb.into_str())
+                format!("this stops the policy {name} from denying {} on {repositories} to {subject}", verb.into_str())
             }
             Protection::WriteOnce { repositories, tags } => {
-                format!("the policy {name} would no longer make the tags {tags} in {repositories} write-once")
+                format!("this stops the policy {name} from making the tags {tags} in {repositories} write-once")
             }
         };
         let mut reasons: Vec<_> = lifted.iter().take(MAX_NAMED_ITEMS).map(line).collect();
         let more = lifted.len() - reasons.len();
         reasons.extend((more > 0).then(|| format!("and {more} more")));
+
+        if !self.asks() {
+            print_warnings(&reasons);
+            return Ok(());
+        }
         ask(&reasons, "Lift this protection?", "nothing was changed")
     }
 }

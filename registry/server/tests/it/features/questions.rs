@@ -29,7 +29,7 @@ async fn a_terminal_is_told_what_goes_and_what_protects_it_and_nothing_changes_w
         ("tag move prod/app:v1 app:1", &[protected, "moved"]),
         ("promote app:1 prod/app:v1", &[protected]),
         (&undo, &[protected, "deleted"]),
-        ("policy delete releases", &["deny pull on secret to anonymous", "v* in prod/** write-once"]),
+        ("policy delete releases", &["denying pull on secret to anonymous", "v* in prod/** write-once"]),
     ] {
         let (is_done, text) = typed(&server, command, "\n");
         assert_has(&text, &[parts, &["[y/N]"]].concat());
@@ -54,4 +54,19 @@ async fn there_is_no_question_for_a_script_with_yes_or_without_a_reason() {
     for command in ["tag delete prod/app:v1 --yes", "image delete app", "policy delete releases"] {
         cli(&server, command, "").unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_script_is_told_which_protections_it_lifts() {
+    let server = start(&[]).await;
+    for _ in 0..2 {
+        assert!(!cli(&server, "policy apply releases -", POLICY).unwrap().contains("stops"));
+    }
+
+    let without_deny = POLICY.lines().next().unwrap();
+    let applied = cli(&server, "policy apply releases -", without_deny).unwrap();
+    assert_has(&applied, &["stops the policy releases from denying pull on secret to anonymous"]);
+    assert!(!applied.contains("write-once"), "{applied}");
+
+    assert_has(&cli(&server, "policy delete releases --yes", "").unwrap(), &["v* in prod/** write-once"]);
 }
