@@ -427,11 +427,10 @@ pub struct Log {
     pub filter: String,
     /// A file to which a JSON line is appended for each answered request: the time, the subject, the client address, the action, the
     /// repository and reference (or account, group, policy, quota or issuer), the source of a mount, the status, and whether it was
-    /// allowed. The name of a failed login is in `tried`. Protect the file like passwords, since users sometimes type them as a name. The
+    /// allowed. The name in a rejected login is in `tried`, if a user or a robot of the registry has it. The
     /// file is opened again for each batch, so it can be renamed at any time.
     pub audit: Option<PathBuf>,
-    /// Writes the lines of `log.audit` to standard output, after the first two lines of `serve` and without the field `tried`. This needs
-    /// no file.
+    /// Writes the lines of `log.audit` to standard output, after the first two lines of `serve`. This needs no file.
     pub audit_stdout: bool,
 }
 

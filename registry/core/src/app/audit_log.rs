@@ -11,11 +11,14 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use http::StatusCode;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use crate::login::authenticate::Credentials;
 use roadstead_config::Log;
+use roadstead_index::Index;
+use roadstead_protocol::access::messages::GetCredentials;
 
 /// The maximum number of lines that wait to be written.
 const MAX_QUEUED_AUDIT_LINES: usize = 4096;
@@ -39,7 +42,7 @@ pub struct AuditLine<'a> {
     pub id: &'a str,
     /// The subject. `null` means that the caller is anonymous.
     pub who: Option<&'a str>,
-    /// The user name in the request, if the login failed.
+    /// The account whose login was rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tried: Option<&'a str>,
     pub from: IpAddr,
@@ -79,8 +82,18 @@ impl AuditedCaller {
         }
     }
 
-    pub fn tried(&self) -> Option<&str> {
-        self.tried.as_deref().filter(|_| self.known.is_none())
+    /// The name in a rejected login, if an account has it. Any other name may be a password that was typed in the wrong place.
+    pub async fn rejected_account(&self, index: &Index, status: StatusCode) -> Option<&str> {
+        // After other failures, the index may be unavailable, and the answer must not wait for it again.
+        let name = self.tried.as_deref().filter(|_| self.known.is_none() && status.is_client_error())?;
+
+        match index.query(GetCredentials { account: name.to_owned() }).await {
+            Ok(account) => account.map(|_| name),
+            Err(error) => {
+                tracing::warn!(%error, "could not look up the account of a rejected login for the audit log");
+                None
+            }
+        }
     }
 }
 
@@ -118,8 +131,7 @@ impl AuditLog {
 
     pub async fn write(&self, line: AuditLine<'_>) {
         send(self.file.as_ref(), &line).await;
-        // Many people can read the output of a container, and a user may have typed a password in place of a name.
-        send(self.stdout.as_ref(), &AuditLine { tried: None, ..line }).await;
+        send(self.stdout.as_ref(), &line).await;
     }
 }
 
@@ -146,7 +158,6 @@ async fn send(queue: Option<&mpsc::Sender<String>>, line: &AuditLine<'_>) {
 }
 
 fn open(file: &Path) -> std::io::Result<std::fs::File> {
-    // A user may have typed a password in place of a name.
     OpenOptions::new().create(true).append(true).mode(0o640).open(file)
 }
 

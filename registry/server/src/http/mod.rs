@@ -213,13 +213,14 @@ where
     response.body_mut().count(app.metrics.sent.clone());
     app.metrics.answered(name, response.status(), began.elapsed());
     if app.audit.is_on() {
+        let tried = audited.rejected_account(&app.index, response.status()).await;
         let status = response.status().as_u16();
         let action = action.as_ref().ok();
         let line = audit_log::AuditLine {
             time: roadstead_types::time::rfc3339(app.index.time()),
             id: &id,
             who: audited.known.as_deref(),
-            tried: audited.tried(),
+            tried,
             from: source.connection.peer.ip(),
             action: name,
             repository: action.and_then(Action::repository).map(RepositoryName::as_str),

@@ -379,7 +379,7 @@ async fn the_request_log_has_a_line_for_each_request() {
     let mut line = lines().remove(1);
     assert!(line.as_object_mut().unwrap().remove("time").unwrap().as_str().unwrap().ends_with('Z'));
     assert_eq!(line, expected);
-    // Further fields: the name of a failed login, the digest and the source of a mount, and the account of an API
+    // Further lines: failed logins without an account, the digest and the source of a mount, and the account of an API
     // request.
     let mallory = registry.as_user("mallory", "wrong-password");
     let mount = format!("/v2/team/app/blobs/uploads/?mount={}&from=other/app", Digest::of(b"x"));
@@ -390,14 +390,29 @@ async fn the_request_log_has_a_line_for_each_request() {
     crate::support::wait::eventually("all lines are there", async || lines().len() == 6).await;
     let said = |line: &Value, names: &[&str]| names.iter().map(|name| line[*name].clone()).collect::<Value>();
     let lines_now = lines();
-    assert_eq!(said(&lines_now[2], &["action", "who", "tried"]), json!(["check_version", null, "mallory"]));
-    assert_eq!(said(&lines_now[3], &["action", "who", "tried"]), json!(["issue_token", null, "mallory"]));
+    assert_eq!(said(&lines_now[2], &["action", "who", "tried"]), json!(["check_version", null, null]));
+    assert_eq!(said(&lines_now[3], &["action", "who", "tried"]), json!(["issue_token", null, null]));
     let mounted = said(&lines_now[4], &["repository", "reference", "source"]);
     assert_eq!(mounted, json!(["team/app", Digest::of(b"x").to_string(), "other/app"]));
     assert_eq!(said(&lines_now[5], &["action", "subject"]), json!(["api_get_account", "bob"]));
     std::fs::rename(&file, directory.path().join("audit.old")).unwrap();
     registry.get("/v2/").await.expect(401);
     crate::support::wait::eventually("a new file is created", async || lines().len() == 1).await;
+}
+
+#[tokio::test]
+async fn the_request_log_names_a_rejected_login_only_if_the_name_is_an_account() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("audit.jsonl");
+    let team = Team::with(|config| config.log.audit = Some(file.clone())).await;
+    for path in ["/v2/", "/token?scope=repository:a/b:pull"] {
+        team.registry.as_user("my-password", "bob").get(path).await.expect(401);
+        team.registry.as_user("bob", "wrong-password").get(path).await.expect(401);
+    }
+
+    let lines = || std::fs::read_to_string(&file).unwrap_or_default();
+    crate::support::wait::eventually("bob is named", async || lines().matches(r#""tried":"bob""#).count() == 2).await;
+    assert!(!lines().contains("my-password"), "{}", lines());
 }
 
 #[tokio::test]

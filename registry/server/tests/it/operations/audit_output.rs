@@ -11,7 +11,7 @@ use crate::support::server::roadstead;
 use crate::support::wait::{WAIT_TIMEOUT, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_audit_lines_follow_the_addresses_and_none_has_the_name_of_a_failed_login() {
+async fn only_audit_lines_follow_the_addresses_and_none_has_a_password_that_was_typed_as_a_name() {
     let data = tempfile::tempdir().unwrap();
     let file = data.path().join("audit.log");
     let mut command = Command::from(roadstead());
@@ -29,5 +29,5 @@ async fn only_audit_lines_follow_the_addresses_and_none_has_the_name_of_a_failed
     assert_eq!(json!([pull["repository"], pull["reference"], pull["status"]]), json!(["team/app", "v1", 404]));
     let login = next().await;
     assert!(login.contains(r#""status":401"#) && !login.contains("my-password"), "{login}");
-    eventually("the file has the name", async || std::fs::read_to_string(&file).unwrap().contains("my-password")).await;
+    eventually("the file has the line", async || std::fs::read_to_string(&file).unwrap().contains(&login)).await;
 }
