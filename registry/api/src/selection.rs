@@ -35,8 +35,8 @@ pub struct Selection {
     /// Only of these images, at most 1,000.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub digests: Option<Vec<String>>,
-    /// Only what was last pushed or moved before this time, in RFC 3339. For `untagged`, the default is `reclaim.grace_seconds` ago,
-    /// which spares the platforms of a running push.
+    /// Only what was last pushed, moved or pulled before this time, in RFC 3339. Pulls do not count with `keepImages`. For `untagged`,
+    /// the default is `reclaim.grace_seconds` ago for pushes, which spares the platforms of a running push, and 30 days ago for pulls.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub before: Option<String>,
     /// Keep an image that loses its last tag. Otherwise it is deleted with its platforms and attachments.
@@ -59,7 +59,7 @@ pub struct SelectionPreview {
     /// The number of matches that would stay, and the first 1,000 of them.
     pub spared_count: u64,
     pub spared: Vec<Spared>,
-    /// The number of untagged images that stay in addition, because they are too new for a selection without `before`.
+    /// The number of images that stay in addition, because they were pulled recently, or are too new for a selection without `before`.
     #[serde(default)]
     pub recent: u64,
     /// The number of further matches, which need another step.

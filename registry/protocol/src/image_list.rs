@@ -146,7 +146,8 @@ pub struct PlanDeletion {
     /// Only these images. `None` means all that match.
     pub digests: Option<BTreeSet<Digest>>,
     /// Only tags that were last pushed or moved before this time, or untagged images that were last pushed before it. Without it,
-    /// untagged images must be older than the grace period.
+    /// untagged images must be older than the grace period. Unless `keeps_images` is set, an image must not have been pulled since
+    /// either; for untagged images, the default is 30 days.
     pub before: Option<Time>,
     pub keeps_images: bool,
     /// Repositories that it cannot pull do not count for the freed bytes. `None` is an administrator on the host.
@@ -174,7 +175,7 @@ pub struct DeletionPlan {
     /// The number of tags or untagged images that match and stay, and the first of them.
     pub spared_count: u64,
     pub spared: Vec<(Selected, SpareReason)>,
-    /// The number of untagged images that stay because they are younger than the grace period.
+    /// The number of images that stay because of a recent pull, or because they are untagged and younger than the grace period.
     #[serde(default)]
     pub recent: u64,
     pub can_undo: bool,

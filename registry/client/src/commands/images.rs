@@ -71,7 +71,7 @@ pub(crate) enum TagCommand {
     Delete {
         /// A tag such as team/app:1.4, or a pattern such as 'team/app:pr-*'.
         tag: Hosted<Tags>,
-        /// Keep the images that lose their last tag by a pattern.
+        /// Keep the images that lose their last tag by a pattern. Pulls then do not count for --older-than.
         #[arg(long)]
         keep_images: bool,
         #[command(flatten)]
@@ -119,7 +119,8 @@ pub(crate) enum ImageCommand {
     Artifact(artifacts::ArtifactCommand),
     /// Delete the untagged images of a repository, except those that run.
     ///
-    /// Without --older-than, it keeps what was pushed within reclaim.grace_seconds, by default one day. A running push may need that.
+    /// Without --older-than, it keeps what was pushed within reclaim.grace_seconds, by default one day, since a running push may need
+    /// it. It also keeps what was pulled within 30 days.
     Prune {
         repository: Hosted<RepositoryName>,
         #[command(flatten)]

@@ -17,7 +17,7 @@ use roadstead_types::time::{self, Time};
 
 #[derive(Debug, Args)]
 pub(crate) struct SelectionArgs {
-    /// Only what was last pushed or moved longer ago than this, such as 30d, or before a time such as 2026-01-31T23:59:59Z.
+    /// Only what was last pushed, moved or pulled longer ago than this, such as 30d, or before a time such as 2026-01-31T23:59:59Z.
     #[arg(long, value_name = "AGE", value_parser = time_or_age)]
     pub older_than: Option<Time>,
     /// Show what would be deleted, and delete nothing.
@@ -38,8 +38,8 @@ fn print_preview(preview: &SelectionPreview, selection: &Selection, verb: &str) 
     let (images, freed) = (count(preview.images, "image"), display_size(preview.freed_bytes));
     print_line(&format!("{verb} {tags}{images}, which frees {freed}; {} kept", preview.spared_count));
     if preview.recent > 0 {
-        let recent = count(preview.recent, "recently pushed image");
-        print_line(&format!("also kept: {recent}, which a running push may need; --older-than sets another age"));
+        let recent = count(preview.recent, "recently pushed or pulled image");
+        print_line(&format!("also kept: {recent}, which clients may still need; --older-than sets another age"));
     }
     if preview.remaining > 0 {
         print_line(&format!("{} more match; further steps delete them by the same rules", preview.remaining));

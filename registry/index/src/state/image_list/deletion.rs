@@ -10,17 +10,25 @@ use crate::state::replications::local_changes;
 use crate::state::retention::usage::{self, UsageReader};
 use crate::state::statistics::space;
 use crate::state::{
-    CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, settings, tags, trial, write_once,
+    CommandError, Entry, catch_refusal, images, manifests, mirrors, repositories, retention, settings, tags, trial,
+    write_once,
 };
 use roadstead_protocol::changes::{Changed, SkipReason, Skipped};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, MAX_SELECTED, PlanDeletion, Selected, SpareReason};
+use roadstead_protocol::image_list::{
+    DeleteSelected, DeletionPlan, ImageFilter, MAX_SELECTED, PlanDeletion, Selected, SpareReason,
+};
+use roadstead_protocol::retention::{DAY_MS, Rules};
+use roadstead_protocol::uses::end_of_day;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 /// After this many changed records, a plan takes nothing more. Its undo then stays well within the limit of an entry.
 const MAX_PLANNED_CHANGES: usize = 60_000;
+
+/// Unless the selection has an age, an untagged image stays for this long after a pull.
+const DEFAULT_UNPULLED_MS: u64 = 30 * DAY_MS;
 
 struct Deleter<'d> {
     entry: &'d Entry<'d>,
@@ -148,6 +156,30 @@ fn last_push(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> R
     Ok(Some(last))
 }
 
+/// Finds the images that clients still pull. No cluster may report them, and a client that pins a digest needs no tag.
+struct RecentPulls {
+    usage: UsageReader,
+    since: Time,
+}
+
+impl RecentPulls {
+    /// `None` if pulls keep nothing: the images stay anyway, or the caller names tags whatever their age.
+    fn of(records: &dyn Records, query: &PlanDeletion, level: u32) -> Result<Option<Self>, RecordsError> {
+        let by_default = (query.filter == ImageFilter::Untagged).then(|| query.now.before(DEFAULT_UNPULLED_MS));
+        let Some(since) = query.before.or(by_default).filter(|_| !query.keeps_images) else { return Ok(None) };
+
+        let retentions = retention::of_repository(records, &query.repository)?;
+        let mut usage = UsageReader::new(records, query.now, level)?;
+        usage.readers = Rules::of(&retentions, query.repository.as_str()).readers();
+        Ok(Some(Self { usage, since }))
+    }
+
+    fn keep(&self, records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
+        let pulled = self.usage.read(records, name, digest, None)?.pulled;
+        Ok(pulled.is_some_and(|pulled| end_of_day(pulled) > self.since))
+    }
+}
+
 /// The matches that are old enough, the tags of one image together. Counts in `recent` what only the default age keeps.
 fn candidates(
     records: &dyn Records,
@@ -191,13 +223,24 @@ impl Query for PlanDeletion {
         let mut plan = DeletionPlan { is_partial: matches.is_partial, ..DeletionPlan::default() };
         trial(records, |transaction, entry| {
             let mut deleter = Deleter::new(records, entry, name, self.keeps_images)?;
+            let pulls = RecentPulls::of(records, self, entry.level)?;
             for image in by_image(&candidates(records, self, matches, &mut plan.recent)?) {
                 let planned = plan.selected.len();
                 if planned == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
                     plan.remaining += image.len() as u64;
                     continue;
                 }
-                for (selected, spared) in image.iter().cloned().zip(deleter.spare_reasons(transaction, image)?) {
+
+                let reasons = deleter.spare_reasons(transaction, image)?;
+                if let Some(pulls) = &pulls
+                    && reasons.contains(&None)
+                    && pulls.keep(records, name, &image[0].digest)?
+                {
+                    plan.recent += 1;
+                    continue;
+                }
+
+                for (selected, spared) in image.iter().cloned().zip(reasons) {
                     if let Some(reason) = spared {
                         plan.spared_count += 1;
                         plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));

@@ -92,7 +92,7 @@ texts! {
     silent_clusters: "These clusters have stopped reporting, so what they have started since is not kept:", "下列叢集已停止回報，因此不會保留它們之後啟動的映像檔：";
     more_match: "This is as much as one step can delete. Repeat it for the remaining matches:", "已達單次刪除的上限。請重複操作以刪除其餘符合項目：";
     spared_running: "A workload uses this image.", "有工作負載正在使用這個映像檔。";
-    spared_recent: "Recently pushed images stay, because they may belong to a running push:", "最近推送的映像檔會保留，因為它們可能屬於進行中的推送：";
+    spared_recent: "Recently pushed or pulled images stay, because clients may still need them:", "最近推送或拉取過的映像檔會保留，因為用戶端可能仍需要它們：";
     spared_write_once: "A policy protects it from changes.", "有原則禁止變更這個項目。";
     done_deleted_many: "The selection in {} was deleted.", "已刪除 {} 中選取的項目。";
 

@@ -38,13 +38,16 @@ async fn no_way_to_prune_takes_the_platform_of_a_running_push_by_default() {
     let digest = digest_of(&platform).to_string();
     client.put_manifest("app", &digest, &platform).await.expect(201);
 
-    assert_has(&cli(&server, "image prune app --yes", "").unwrap(), &["1 recently pushed image", "--older-than"]);
+    assert_has(
+        &cli(&server, "image prune app --yes", "").unwrap(),
+        &["1 recently pushed or pulled image", "--older-than"],
+    );
     for selection in [json!({ "untagged": true }), json!({ "untagged": true, "digests": [digest] })] {
         api(client, "POST", "selection/delete?repository=app", &selection).await.expect(200);
     }
     let form = [("untagged", "true"), ("all", "true")];
     let page = text(&Browser::new(client).post("/-/selection/app", &form).await.expect(200));
-    assert!(page.contains("a running push: 1") && !page.contains("name=\"expect\""), "{page}");
+    assert!(page.contains("still need them: 1") && !page.contains("name=\"expect\""), "{page}");
     assert_eq!(json(&server, "du --free-space")["matching"], 0);
 
     let index = json!({

@@ -6,7 +6,7 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, PlanDeletion, SpareReason};
-use roadstead_protocol::uses::{ImageUse, ReportImageUsage, UsedImage};
+use roadstead_protocol::uses::{ImageUse, RecordPulls, ReportImageUsage, UsedImage};
 
 fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPlan {
     world
@@ -163,4 +163,32 @@ fn an_untagged_image_is_pruned_a_grace_period_after_the_last_push_of_it_or_its_p
 
     world.ok(put(platform));
     assert_eq!(counts(&world, None), (0, 1));
+}
+
+#[test]
+fn a_selection_keeps_an_image_that_was_pulled_within_its_age() {
+    let mut world = world(DRAFT_LEVEL);
+    let pinned = world.push_image("a", b"pinned", &[]);
+    let tagged = world.push_image("a", b"tagged", &["pr-1"]);
+    world.push_image("a", b"idle", &[]);
+    world.later(100 * 24 * HOUR);
+    let manifests = vec![(name("a"), pinned), (name("a"), tagged)];
+    world.ok(Command::RecordPulls(RecordPulls { manifests, reader: None }));
+    let counts = |world: &World, filter, days: Option<u64>| {
+        let plan = plan(world, filter, days.map(|days| world.now.before(days * 24 * HOUR)));
+        (plan.selected.len(), plan.recent)
+    };
+
+    // Only the first pull of a day is recorded, so the image may have been pulled again just now.
+    world.later(1);
+    assert_eq!(counts(&world, ImageFilter::Untagged, Some(0)), (1, 1));
+
+    world.later(29 * 24 * HOUR);
+    assert_eq!(counts(&world, ImageFilter::Untagged, None), (1, 1));
+    assert_eq!(counts(&world, ImageFilter::Untagged, Some(7)), (2, 0));
+    assert_eq!(counts(&world, ImageFilter::typed("pr-*"), Some(60)), (0, 1));
+    assert_eq!(counts(&world, ImageFilter::typed("pr-*"), None), (1, 0));
+
+    world.later(2 * 24 * HOUR);
+    assert_eq!(counts(&world, ImageFilter::Untagged, None), (2, 0));
 }
