@@ -8,14 +8,14 @@ use super::manifests::ManifestRecord;
 use super::{images, manifests, settings, tag_history};
 use crate::db::keys;
 use crate::db::records::{Records, RecordsError, Table, decode, go_on_if, try_scan_prefix};
-use roadstead_protocol::feature_level::RESTORE_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
-/// The most deleted manifests of a repository that one deletion examines.
-const MAX_EXAMINED_MANIFESTS: usize = 20_000;
+/// The most deleted manifests of a repository that one deletion examines below [`DRAFT_LEVEL`].
+const MAX_EXAMINED_MANIFESTS: usize = if cfg!(test) { 200 } else { 20_000 };
 
 /// The tags of attachments (`sha256-<hex>.sig`) that were deleted with a deleted manifest or after it, and where they pointed.
 pub fn deleted_tags(
@@ -85,18 +85,23 @@ pub fn shared_with_deleted(
     name: &RepositoryName,
     image: &Digest,
 ) -> Result<BTreeSet<Digest>, RecordsError> {
-    if settings::level(records)? < RESTORE_LEVEL {
+    let level = settings::level(records)?;
+    if level < RESTORE_LEVEL {
         return Ok(BTreeSet::new());
     }
+
+    // The undo window bounds the scan. A limit would cost an image beyond it a platform, and a refusal would keep a leaked secret.
     let own = with_parts(records, name, vec![*image], None)?;
-    let (mut shared, mut examined) = (Vec::new(), 0);
+    let mut shared = Vec::new();
+    let mut examined = 0;
     try_scan_prefix(records, Table::DeletedManifests, &keys::repository(name), false, |key, value| {
         if keys::digest_at(key).is_some_and(|digest| !own.contains(&digest)) {
             let other: DeletedManifest = decode(Table::DeletedManifests, value)?;
             shared.extend(other.manifest.children.into_iter().filter(|child| own.contains(child)));
         }
         examined += 1;
-        Ok(go_on_if(examined < MAX_EXAMINED_MANIFESTS))
+        Ok(go_on_if(level >= DRAFT_LEVEL || examined < MAX_EXAMINED_MANIFESTS))
     })?;
+
     with_parts(records, name, shared, Some(image))
 }

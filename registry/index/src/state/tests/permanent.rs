@@ -97,3 +97,31 @@ fn a_large_repository_has_no_link_left_after_the_last_step_of_its_permanent_dele
     delete_now(&mut world, None);
     assert!(world.records.all().all(|((table, _), _)| *table != Table::Links));
 }
+
+#[test]
+fn a_permanent_deletion_keeps_the_platform_of_a_deleted_image_among_any_number_of_others() {
+    for (level, is_kept) in [(DRAFT_LEVEL, true), (RELEASE_0_4_LEVEL, false)] {
+        let mut world = world(level);
+        let platform = manifest("a", b"platform", &[], &[], &[]);
+        let listed = [(platform.digest, platform.bytes.len())];
+        world.ok(put(platform));
+        for number in 0..300 {
+            let other = world.push_image("a", format!("other {number}").as_bytes(), &[]);
+            world.ok(delete("a", Some(other)));
+        }
+
+        // Deleted manifests are examined in the order of their digests.
+        let indexes = (0..100).map(|number| manifest("a", &[number], &[], &listed, &["old"]));
+        let old = indexes.max_by_key(|index| index.digest.to_string()).unwrap();
+        let leak = manifest("a", b"leak", &[], &listed, &["leak"]);
+        let old_digest = old.digest;
+        let leak_digest = leak.digest;
+        world.ok(put(old));
+        world.ok(put(leak));
+
+        let position = changed(world.ok(delete("a", Some(old_digest)))).position;
+        delete_now(&mut world, Some(leak_digest));
+        world.ok(undo(position));
+        assert_eq!(target(&world, "a", "old"), is_kept.then_some(old_digest), "level {level}");
+    }
+}
