@@ -28,7 +28,7 @@ use crate::table::print_rows;
 use crate::terminal::{Progress, confirm, count, escape_invisible, print_line};
 use crate::times::time_or_age;
 use questions::{Confirmation, Deletion};
-use roadstead_api::browse::GetImage;
+use roadstead_api::browse::{GetImage, ImageBody};
 use roadstead_api::history::{DeletedManifestBody, ListDeleted, ListTagsAt, TagHistory};
 use roadstead_api::images::{Changes, DeleteImages, MoveTags, Permanent, TagMoveBody, TagMoves};
 use roadstead_api::parameters::{Limit, Value};
@@ -137,8 +137,8 @@ pub(crate) enum ImageCommand {
     Delete {
         /// The image, such as team/app:1.4 or team/app@sha256:…; a name alone means the whole repository.
         image: Hosted<ImageArgument>,
-        /// Free the space as soon as possible, for secrets that were pushed and for full disks. This cannot be undone. Also
-        /// frees what was deleted before.
+        /// Free the space as soon as possible, for secrets that were pushed and for full disks. This cannot be undone. For a
+        /// whole repository, it also frees what was deleted before.
         #[arg(long)]
         now: bool,
         /// Only show which tags would be deleted, and what that would free.
@@ -327,7 +327,7 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
             }
 
             let write_once = sure.before_deletion(&client, &image, what).await?;
-            let pushed = if now { time_of_push(&client, &image).await } else { None };
+            let found = if now { find_image(&client, &image).await } else { None };
             let request = DeleteImages { permanent: Permanent(now), write_once, image: image.clone() };
             let outcome =
                 if api.json && !now { Vec::new() } else { questions::outcome_lines(&client, &image, what).await };
@@ -335,7 +335,8 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
 
             questions::print_lines(&outcome);
             if now {
-                offer_backups(&client, pushed).await?;
+                name_copies(&image, found.as_ref());
+                offer_backups(&client, found.and_then(|found| time::parse(&found.pushed))).await?;
             }
             Ok(())
         }),
@@ -352,11 +353,21 @@ pub(crate) fn run_image(verb: ImageCommand) -> Result<(), Failure> {
     }
 }
 
-/// When an image was pushed to its repository. `None` for a whole repository.
-async fn time_of_push(client: &ApiClient, image: &ImageName) -> Option<Time> {
+/// `None` for a whole repository, and for an image that was deleted before.
+async fn find_image(client: &ApiClient, image: &ImageName) -> Option<ImageBody> {
     image.reference()?;
-    let found = client.call(GetImage { image: image.clone(), platform: None }).await.ok()?;
-    time::parse(&found.pushed)
+    client.call(GetImage { image: image.clone(), platform: None }).await.ok()
+}
+
+/// Prints the command that ends a permanent deletion at a second site. The site follows it as an ordinary deletion, since it also guards
+/// against a mistake or an attack here. It has no tag then, and this registry does not know its sites.
+fn name_copies(image: &ImageName, found: Option<&ImageBody>) {
+    let pinned =
+        found.map_or_else(|| image.to_string(), |found| format!("{}@{}", image.repository, found.summary.digest));
+    eprintln!(
+        "roadstead: if a second site or another registry has a copy, run `roadstead image delete {} --now` there too",
+        escape_invisible(&pinned)
+    );
 }
 
 /// Names the backups that may still contain what was deleted permanently, and offers to delete them. `pushed` is when the image came.

@@ -144,7 +144,10 @@ impl Confirmation {
         let preview = self.preview(client, &change).await?;
         reasons.extend(write_once_lines(&preview));
         if what == Deletion::Permanently {
-            reasons.push(format!("--now cannot be undone, and neither can earlier deletions in {}", image.repository));
+            reasons.push(match image.reference() {
+                Some(_) => "--now cannot be undone".to_owned(),
+                None => format!("--now cannot be undone, and neither can earlier deletions in {image}"),
+            });
             reasons.extend(effect::kept_lines(&preview, what));
         }
         if !self.asks() {

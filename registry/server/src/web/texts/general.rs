@@ -208,7 +208,7 @@ texts! {
     deletes_copy: "This deletes what the mirror has fetched, with its tags. You cannot undo it.", "這會刪除鏡像已擷取的內容及其標籤，而且無法復原。";
     deletes_image: "This deletes the image with all its tags, platforms and attachments. You can undo it for a limited time.", "這會刪除映像檔，以及其所有標籤、平台和附加項目。您可以在一定時間內復原。";
     deletes_repository: "This deletes all images and tags of the repository. You can undo it for a limited time.", "這會刪除儲存庫中的所有映像檔和標籤。您可以在一定時間內復原。";
-    delete_now: "Delete it permanently, and free the space now, also that of earlier deletions.", "永久刪除並立即釋放空間，包括先前刪除的內容。";
+    delete_now: "Delete it permanently, and free the space now. For a repository, that includes earlier deletions. Repeat this at a second site.", "永久刪除並立即釋放空間。若刪除的是儲存庫，也包括先前刪除的內容。請在第二站點重複此操作。";
     delete_restorable: "Delete it so that it can be restored.", "刪除，但可以在期限內還原。";
     cancel: "Cancel", "取消";
     protected: "This overrides a protection", "這會略過一項保護";
