@@ -5,8 +5,8 @@ use clap::Subcommand;
 use serde::Deserialize;
 
 use crate::Failure;
-use crate::api::ApiArgs;
 use crate::api::files::{display_name, read_document};
+use crate::api::{ApiArgs, is_not_found};
 use crate::resource::{FileArg, NoArgs, ResourceCommand, ResourceCommands};
 use crate::table::print_rows;
 use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas};
@@ -17,19 +17,18 @@ use roadstead_types::display::display_size;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuotaCommand {
-    /// Create or change a quota. Existing content is counted in the background.
+    /// Create or change a quota. A limit without an option keeps its value. Existing content is counted in the background.
     Set {
         name: String,
         /// The repositories that share the quota: names, with `*` for one component, and `**` at the end for everything
         /// below. Each value of `*` has its own quota.
         repositories: String,
-        /// The maximum size of all blobs and manifests, each digest counted once, such as 500MB or 10GiB. Default:
-        /// unlimited.
-        #[arg(long, value_name = "SIZE", value_parser = size)]
-        bytes: Option<u64>,
-        /// The maximum number of tags. Default: unlimited.
-        #[arg(long, value_name = "NUMBER")]
-        tags: Option<u64>,
+        /// The maximum size of all blobs and manifests, each digest counted once, such as 500MB or 10GiB, or `unlimited`.
+        #[arg(long, value_name = "SIZE", value_parser = |text: &str| Maximum::parse(text, size))]
+        bytes: Option<Maximum>,
+        /// The maximum number of tags, or `unlimited`.
+        #[arg(long, value_name = "NUMBER", value_parser = |text: &str| Maximum::parse(text, str::parse))]
+        tags: Option<Maximum>,
         #[command(flatten)]
         api: ApiArgs,
     },
@@ -37,13 +36,30 @@ pub(crate) enum QuotaCommand {
     Common(ResourceCommand<Quotas>),
 }
 
+/// A limit in an option. `None` is unlimited.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Maximum(Option<u64>);
+
+impl Maximum {
+    fn parse<E>(text: &str, number: impl Fn(&str) -> Result<u64, E>) -> Result<Self, E> {
+        (text != "unlimited").then(|| number(text)).transpose().map(Self)
+    }
+}
+
 pub(crate) fn run(verb: QuotaCommand) -> Result<(), Failure> {
     match verb {
         QuotaCommand::Common(verb) => verb.run(),
-        QuotaCommand::Set { name, repositories, bytes, tags, api } => {
-            let (request, body, api) = (Quotas::put(&name), QuotaBody { repositories, bytes, tags }, &api);
-            api.run(|client| async move { api.print(&client.send(request, &body).await?, Quotas::print_applied) })
-        }
+        QuotaCommand::Set { name, repositories, bytes, tags, ref api } => api.run(|client| async move {
+            let stored = match client.call(Quotas::get(&name)).await {
+                Err(error) if is_not_found(&error) => None,
+                stored => Some(stored?),
+            };
+            let bytes = bytes.map_or_else(|| stored.as_ref()?.bytes, |maximum| maximum.0);
+            let tags = tags.map_or_else(|| stored.as_ref()?.tags, |maximum| maximum.0);
+
+            let applied = client.send(Quotas::put(&name), &QuotaBody { repositories, bytes, tags }).await?;
+            api.print(&applied, Quotas::print_applied)
+        }),
     }
 }
 

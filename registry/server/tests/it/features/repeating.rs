@@ -117,3 +117,17 @@ async fn a_repeated_restore_does_not_move_the_tag_again() {
         }
     }
 }
+
+#[tokio::test]
+async fn setting_one_limit_of_a_quota_keeps_the_other() {
+    let server = start(&[]).await;
+    for (option, bytes, tags) in [
+        ("--bytes 1kB", Some(1000), None),
+        ("--tags 5", Some(1000), Some(5)),
+        ("--bytes unlimited", None, Some(5)),
+        ("--bytes 2kB --tags unlimited", Some(2000), None),
+    ] {
+        let quota = json(&server, &format!("quota set team team/** {option}"));
+        assert_eq!((quota["bytes"].as_u64(), quota["tags"].as_u64()), (bytes, tags), "{option}");
+    }
+}
