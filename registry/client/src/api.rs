@@ -28,6 +28,7 @@ use roadstead_api::endpoint::{Document, Endpoint};
 use roadstead_api::error_code::Code;
 use roadstead_api::origin::Origin;
 use roadstead_api::status::GetStatus;
+use roadstead_config::Config;
 use roadstead_config::input::certificates::tls_error;
 use roadstead_protocol::rpc::messages::{ApiCall, ApiReply};
 use roadstead_protocol::rpc::paths::{API_RPC_PATH, REGISTRY_STATUS_PATH};
@@ -116,13 +117,19 @@ impl ApiArgs {
         if let Some(url) = self.url.as_ref().filter(|_| self.config.data.is_none()) {
             return Ok(ApiClient::Http(self.remote(url).await?));
         }
-        if !self.config.names_a_registry()? {
+
+        let is_named = self.config.names_a_registry()?;
+        if !is_named && !has_data_directory() {
             let url = Registries::read()?
                 .default_url()
                 .map(str::to_owned)
                 .context("not logged in; run `roadstead login HOST`, or name a registry with --url or --data")?;
             return Ok(ApiClient::Http(self.remote(&url).await?.by_default()));
         }
+        if !is_named && let Some(url) = readable_logins().default_url() {
+            eprintln!("roadstead: using the registry in ./data; for {url}, where you are logged in, add --url");
+        }
+
         let config = self.config.clone().load()?;
         let local =
             [format!("http://{}", config.server.listen), format!("http://localhost:{}", config.server.listen.port())];
@@ -131,9 +138,7 @@ impl ApiArgs {
     }
 
     async fn remote(&self, address: &str) -> anyhow::Result<Remote> {
-        // A command that names its registry does not depend on the stored logins.
-        let registries =
-            Registries::read().inspect_err(|error| print_warnings([&format!("{error:#}")])).unwrap_or_default();
+        let registries = readable_logins();
         let (url, stored) = registries.find(address)?;
         let ca = files::read_ca_certificates(self.ca.as_ref())?.or_else(|| stored?.ca.clone());
         let token = secret_from_env("ROADSTEAD_TOKEN")?.filter(|token| !token.is_empty());
@@ -154,6 +159,16 @@ impl ApiArgs {
         remote.is_for_people = !self.json;
         Ok(remote)
     }
+}
+
+/// Whether `./data` exists. Where no registry can run, a directory of that name is something else.
+fn has_data_directory() -> bool {
+    cfg!(target_os = "linux") && Config::default().server.data.symlink_metadata().is_ok()
+}
+
+/// The stored logins, for a command that does not depend on them. It only warns if they cannot be read.
+fn readable_logins() -> Registries {
+    Registries::read().inspect_err(|error| print_warnings([&format!("{error:#}")])).unwrap_or_default()
 }
 
 /// The registry answered that it does not do what was asked.

@@ -81,14 +81,12 @@ impl Failure {
 }
 
 impl ConfigArgs {
-    /// Whether any option, variable or data directory speaks of a registry that runs here.
+    /// Whether any option or variable speaks of a registry that runs here.
     fn names_a_registry(&self) -> Result<bool, Failure> {
         let Self { config, set, listen, admin_listen, data } = self;
         let has_option =
             config.is_some() || !set.is_empty() || [listen, admin_listen, data].into_iter().any(Option::is_some);
-        // Where no registry can run, a directory of that name is something else.
-        let has_data = cfg!(target_os = "linux") && Config::default().server.data.symlink_metadata().is_ok();
-        Ok(has_option || !environment()?.is_empty() || has_data)
+        Ok(has_option || !environment()?.is_empty())
     }
 
     /// Reads all sources and validates the result.

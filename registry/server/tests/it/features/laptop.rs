@@ -140,6 +140,17 @@ async fn the_last_login_is_the_default_only_where_nothing_else_names_a_registry(
 }
 
 #[tokio::test]
+async fn a_command_says_when_a_data_directory_takes_the_place_of_the_login() {
+    let (remote, local, laptop) = (registry().await, registry().await, Laptop::new());
+    std::os::unix::fs::symlink(local.data(), laptop.0.path().join("data")).unwrap();
+    assert!(!laptop.run("user list").unwrap().contains("./data"));
+
+    laptop.log_in(&remote, PASSWORD).unwrap();
+    assert_has(&laptop.run("user list").unwrap(), &["using the registry in ./data", remote.url()]);
+    assert!(!laptop.run("user list --data data").unwrap().contains("./data"));
+}
+
+#[tokio::test]
 async fn the_host_in_a_name_is_removed_if_it_is_the_own_and_never_selects_another_registry() {
     let (other, server, laptop) = (registry().await, registry().await, Laptop::new());
     laptop.log_in(&other, PASSWORD).unwrap();
