@@ -9,7 +9,7 @@ use crate::db::records::{
     Records, RecordsError, Table, Transaction, exists, go_on_if, has_prefix, load, scan_prefix, scan_prefix_decoded,
 };
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
 use roadstead_protocol::mirror::{
     DefinedMirror, GroupRoute, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror,
 };
@@ -124,6 +124,7 @@ pub fn put(
     if others.len() >= MAX_MIRRORS {
         return Err(Refusal::AccessInvalid { reason: format!("there are {MAX_MIRRORS} mirrors already") }.into());
     }
+    let stops_publishing = before.as_ref().is_some_and(|before| is_made_private(&before.mirror, mirror));
     let had_upstream = before.as_ref().is_some_and(|before| before.mirror.has_upstream());
     let mut limits = before.map(|before| before.limits).unwrap_or_default();
     limits.retain(|url, _| mirror.from.iter().any(|source| source.url == *url));
@@ -142,10 +143,20 @@ pub fn put(
     {
         return Err(Refusal::MirrorHasPushed { repository }.into());
     }
+
+    if stops_publishing && entry.level >= DRAFT_LEVEL {
+        restrictions::set_all(transaction, &defined.name)?;
+    }
     let outcome = save(transaction, &defined)?;
     update_routes(transaction)?;
     pins::begin(transaction, entry, &defined.name)?;
     Ok(outcome)
+}
+
+/// Whether an address stays, and no longer lets anonymous clients pull what only the account sees.
+fn is_made_private(before: &Mirror, after: &Mirror) -> bool {
+    let was_public = |url: &str| before.from.iter().any(|source| source.is_public && source.url == url);
+    after.from.iter().any(|source| !source.is_public && was_public(&source.url))
 }
 
 /// A repository under the name of a mirror with content that was not fetched. Below [`RELEASE_0_3_LEVEL`], one fetched manifest hides the others.

@@ -3,12 +3,13 @@
 //! A restriction outlives the content of its repository and its mirror, because the history of its tags and its events do, too.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::super::access::content_hash::{ContentHash, HashCache};
-use super::super::{CommandError, settings};
+use super::super::{CommandError, manifests, repositories, settings};
 use super::MirrorKey;
 use super::definitions::{self, Summary};
 use crate::db::records::{Records, RecordsError, Table, Transaction, load, scan_prefix};
@@ -64,6 +65,25 @@ pub fn set(
         None => {}
     }
     if was_restricted == cause.is_some() { Ok(()) } else { update_hash(transaction, &key) }
+}
+
+/// Restricts all repositories of a mirror, each because of one of its manifests. Those that the upstream shows to everyone open again.
+pub fn set_all(transaction: &mut Transaction<'_>, mirror: &str) -> Result<(), RecordsError> {
+    let prefix = format!("{mirror}/");
+    let mut names = Vec::new();
+    repositories::visit_with_prefix(transaction, prefix.as_bytes(), &prefix, &mut |name| {
+        names.push(name);
+        ControlFlow::Continue(())
+    })?;
+
+    for name in names {
+        if get(transaction, &name)?.is_none()
+            && let Some(digest) = manifests::digests(transaction, &name, 1)?.first()
+        {
+            set(transaction, &name, Some(digest))?;
+        }
+    }
+    Ok(())
 }
 
 pub fn lift(

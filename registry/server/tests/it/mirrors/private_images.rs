@@ -72,6 +72,21 @@ async fn a_repository_that_has_become_public_opens_for_anonymous_callers() {
 }
 
 #[tokio::test]
+async fn cached_private_images_close_when_their_address_is_no_longer_public() {
+    let (team, upstream, _file) = with_private_repository().await;
+    define(&team.registry, "docker.io", &format!("from: [{{url: '{}', public: true}}]", upstream.url())).await;
+    let private = upstream.add_image("corp/app", "v1", small("private"));
+    pull(&team.registry, PRIVATE, "v1", &private).await;
+    pull(&team.registry, APP, "v1", &upstream.add_image("library/app", "v1", small("public"))).await;
+
+    define(&team.registry, "docker.io", &format!("from: {}", upstream.url())).await;
+    team.registry.get(&manifest_path(PRIVATE, "v1")).await.expect(401);
+    eventually("it is open", async || team.registry.get(&manifest_path(APP, "v1")).await.status == 200).await;
+    team.registry.get(&blob_path(PRIVATE, private.layer_digest)).await.expect(401);
+    pull(&team.carol, PRIVATE, "v1", &private).await;
+}
+
+#[tokio::test]
 async fn a_wrong_password_does_not_stop_the_pulls_of_public_images() {
     let (team, upstream, _file) = with_private_repository().await;
     upstream.change(|habits| habits.password = "other".into());
