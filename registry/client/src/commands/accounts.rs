@@ -274,7 +274,7 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
         }
         UserCommand::Password(NameArgs { name, api }) => api.run(|client| async move {
             let password = read_new_secret(&prompt(&name))?;
-            client.send(SetPassword { name }, &NewPassword { password }).await
+            set_password(&client, name, password).await
         }),
         UserCommand::First { name, token, api } => {
             let api = api.without_login();
@@ -293,6 +293,23 @@ pub(crate) fn user(verb: UserCommand) -> Result<(), Failure> {
             })
         }),
     }
+}
+
+/// Also names the tokens of the user: someone who knew the old password may have created one.
+async fn set_password(client: &ApiClient, name: String, password: String) -> anyhow::Result<()> {
+    // The list comes first, since the caller may log in with the old password. A refusal of the change says more than one of the list.
+    let listed = client.call(ListTokens { kind: User, name: name.clone() }).await;
+    client.send(SetPassword { name: name.clone() }, &NewPassword { password }).await?;
+
+    let tokens = listed.map_err(|error| error.context("set the password, but could not list the tokens"))?.tokens;
+    if !tokens.is_empty() {
+        let ids: Vec<_> = tokens.iter().map(|token| escape_invisible(&token.id)).collect();
+        eprintln!(
+            "roadstead: these tokens stay valid: {}; if the old password has leaked, revoke each with `roadstead token delete ID --account {name}`",
+            ids.join(" ")
+        );
+    }
+    Ok(())
 }
 
 pub(crate) fn robot(verb: RobotCommand) -> Result<(), Failure> {

@@ -151,6 +151,17 @@ async fn a_command_says_when_a_data_directory_takes_the_place_of_the_login() {
 }
 
 #[tokio::test]
+async fn a_new_password_names_the_tokens_that_outlive_the_old_one() {
+    let (server, laptop) = (registry().await, Laptop::new());
+    assert_eq!(cli(&server, "user password bob", PASSWORD).unwrap(), "");
+
+    let token = super::json(&server, "token create --account bob");
+    let own_change = format!("user password bob --url {} --user bob", server.url());
+    let output = laptop.run_with(&own_change, "another password", &[("ROADSTEAD_PASSWORD", PASSWORD)]).unwrap();
+    assert_has(&output, &[token["id"].as_str().unwrap(), "roadstead token delete ID --account bob"]);
+}
+
+#[tokio::test]
 async fn the_host_in_a_name_is_removed_if_it_is_the_own_and_never_selects_another_registry() {
     let (other, server, laptop) = (registry().await, registry().await, Laptop::new());
     laptop.log_in(&other, PASSWORD).unwrap();
