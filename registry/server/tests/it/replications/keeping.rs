@@ -64,8 +64,11 @@ async fn a_restored_copy_of_a_second_site_deletes_nothing_until_it_is_told_to_fo
 #[tokio::test]
 async fn a_second_site_prunes_nothing() {
     let (primary, second) = pair().await;
-    primary.client().delete("/v2/app/manifests/1").await.expect(202);
-    arrives(&second, "app", "1", None).await;
+    // No client pulls this image at the site, since that would keep it anyway.
+    primary.client().push_image("app", "2", "two").await;
+    primary.client().delete("/v2/app/manifests/2").await.expect(202);
+    eventually("the site follows", async || inventory(&second).await == inventory(&primary).await).await;
+
     let prune = || cli(&second, "image prune app --older-than 1s", "");
     eventually("the untagged image is old enough", async || prune().is_err()).await;
     assert_has(&prune().unwrap_err(), &["at its source"]);
