@@ -10,6 +10,8 @@ import { logIn, test } from "./runner.mjs";
 
 export const pages = ["/-/space", "/-/space/unused/team/app?days=0", "/-/usage"];
 
+const authorization = `Basic ${Buffer.from(`root:${process.env.PASSWORD}`).toString("base64")}`;
+
 /** Pushes an image with a layer of so many random bytes. */
 function push(image, bytes) {
   const folder = mkdtempSync(join(tmpdir(), "roadstead-space-"));
@@ -22,6 +24,9 @@ function push(image, bytes) {
 
 for (const [repository, bytes] of [["bulky/large", 9e6], ["bulky/small", 2e6]]) {
   push(`${repository}:latest`, bytes);
+  // crane asks for a tag before it replaces it. That counts as a pull, which would keep the image.
+  const answer = await fetch(`${url}/v2/${repository}/manifests/latest`, { method: "DELETE", headers: { authorization } });
+  check(answer.ok, `could not delete the tag of ${repository}: ${answer.status}`);
   push(`${repository}:latest`, 1e5);
 }
 
@@ -68,7 +73,6 @@ await test("the list of unused images leads to the preview of their deletion", a
 });
 
 // Other tests expect their own images at the top of the ranking.
-const authorization = `Basic ${Buffer.from(`root:${process.env.PASSWORD}`).toString("base64")}`;
 for (const repository of ["bulky/large", "bulky/small"]) {
   const answer = await fetch(`${url}/api/v1/images?repository=${repository}&now=true`, { method: "DELETE", headers: { authorization } });
   check(answer.ok, `could not delete ${repository}: ${answer.status}`);
