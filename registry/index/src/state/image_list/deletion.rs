@@ -27,7 +27,7 @@ use roadstead_types::time::Time;
 /// After this many changed records, a plan takes nothing more. Its undo then stays well within the limit of an entry.
 const MAX_PLANNED_CHANGES: usize = 60_000;
 
-/// Unless the selection has an age, an untagged image stays for this long after a pull.
+/// In a selection of all untagged images that has no age, an image stays for this long after a pull.
 const DEFAULT_UNPULLED_MS: u64 = 30 * DAY_MS;
 
 struct Deleter<'d> {
@@ -163,9 +163,10 @@ struct RecentPulls {
 }
 
 impl RecentPulls {
-    /// `None` if pulls keep nothing: the images stay anyway, or the caller names tags whatever their age.
+    /// `None` if pulls keep nothing: the images stay anyway, or the caller names tags or digests and gives no age.
     fn of(records: &dyn Records, query: &PlanDeletion, level: u32) -> Result<Option<Self>, RecordsError> {
-        let by_default = (query.filter == ImageFilter::Untagged).then(|| query.now.before(DEFAULT_UNPULLED_MS));
+        let is_prune = query.filter == ImageFilter::Untagged && query.digests.is_none();
+        let by_default = is_prune.then(|| query.now.before(DEFAULT_UNPULLED_MS));
         let Some(since) = query.before.or(by_default).filter(|_| !query.keeps_images) else { return Ok(None) };
 
         let retentions = retention::of_repository(records, &query.repository)?;

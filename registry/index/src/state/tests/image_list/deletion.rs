@@ -189,6 +189,17 @@ fn a_selection_keeps_an_image_that_was_pulled_within_its_age() {
     assert_eq!(counts(&world, ImageFilter::typed("pr-*"), Some(60)), (0, 1));
     assert_eq!(counts(&world, ImageFilter::typed("pr-*"), None), (1, 0));
 
+    let by_digest = PlanDeletion {
+        repository: name("a"),
+        filter: ImageFilter::Untagged,
+        digests: Some([pinned].into()),
+        before: None,
+        keeps_images: false,
+        caller: None,
+        now: world.now,
+    };
+    assert_eq!(world.ask(by_digest).unwrap().images, 1);
+
     world.later(2 * 24 * HOUR);
     assert_eq!(counts(&world, ImageFilter::Untagged, None), (2, 0));
 }
