@@ -44,8 +44,8 @@ pub struct Mirror {
     /// How long after `fresh` a tag is still served if the upstream fails. Defaults to `forever`.
     #[serde(default, skip_serializing_if = "Nullable::is_absent")]
     pub stale: Nullable<String>,
-    /// What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` deletes it if
-    /// the mirror first saw its image less than two weeks ago. Defaults to `recent` for a new mirror; an existing one keeps its value.
+    /// What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` keeps it only
+    /// if the upstream still had it two weeks after the mirror first saw its image. Defaults to `recent` for a new mirror; an existing one keeps its value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vanished: Option<Vanished>,
     /// How long an image is retained without a pull. Defaults to `30d`.

@@ -58,7 +58,7 @@ pub const DRAFT_LEVEL: u32 = 13;
 
 /// The draft of [`DRAFT_LEVEL`] that this build reads and writes. Increase it when you change what that level stores, or what its entries
 /// do: data of another draft is refused.
-pub const DRAFT: u32 = 18;
+pub const DRAFT: u32 = 19;
 
 /// The level of the newest release. A leader raises the level up to this one by itself, and never to a draft.
 pub const RELEASED_LEVEL: u32 = RELEASE_0_4_LEVEL;
