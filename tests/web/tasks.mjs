@@ -40,11 +40,11 @@ async function api(method, path, body) {
   return text && JSON.parse(text);
 }
 
-/** Pushes an image with one file of random bytes. */
+/** Pushes an image with one file of random bytes, and returns its name with its digest. */
 function pushRandom(image, bytes) {
   writeFileSync(`${directory}/content`, randomBytes(bytes));
   execFileSync("tar", ["-cf", "layer.tar", "content"], { cwd: directory });
-  crane(["append", "--new_layer", "layer.tar", "--new_tag", image]);
+  return crane(["append", "--new_layer", "layer.tar", "--new_tag", image]);
 }
 
 const page = await open();
@@ -77,9 +77,9 @@ function task(name, start, steps) {
   });
 }
 
-// A tag that has moved leaves an image without a tag.
-pushRandom(`${host}/nightly/build:latest`, 3_000_000);
-const superseded = digest("nightly/build:latest");
+// An image without a tag. Asking for its tag, as crane does before it replaces one, would count as a pull and keep the image.
+const [, superseded] = pushRandom(`${host}/nightly/build:latest`, 3_000_000).split("@");
+crane(["delete", `${host}/nightly/build:latest`]);
 pushRandom(`${host}/nightly/build:latest`, 1_000_000);
 crane(["copy", `${host}/team/app:1.3`, `${host}/shop/cart:v2.11.0-rc.1`]);
 
