@@ -133,10 +133,10 @@ fn settings(registry: &Registry, problems: &mut Vec<ValidationError>) {
             continue;
         }
 
-        let is_known = all_keys().contains(key);
+        let is_unknown = !key.contains('=') && !all_keys().contains(key);
         let alone = load::Sources { set: vec![setting], ..load::Sources::default() };
         report(match load::load(&alone) {
-            Err(typo) if !is_known => typo.with_place("spec.settings").to_string(),
+            Err(typo) if is_unknown => typo.with_place("spec.settings").to_string(),
             _ => format!("spec.settings: {key} is set by the operator, from other fields of the spec"),
         });
     }
