@@ -1359,8 +1359,8 @@ spec:
                       type: string
                     vanished:
                       description: |-
-                        What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` deletes it if
-                        the mirror first saw its image less than two weeks ago. Defaults to `recent` for a new mirror; an existing one keeps its value.
+                        What happens to a tag that the upstream has deleted: `keep` serves it with a warning, and `follow` deletes it. `recent` keeps it only
+                        if the upstream still had it two weeks after the mirror first saw its image. Defaults to `recent` for a new mirror; an existing one keeps its value.
                       enum:
                       - keep
                       - follow

@@ -327,7 +327,11 @@ fn index_template_hash(registry: &Registry) -> String {
 #[test]
 fn new_bucket_credentials_replace_the_pods() {
     let with = |keys: Option<&str>| {
-        let keys = CredentialChecksums { index: keys.map(str::to_owned), clients: keys.map(str::to_owned) };
+        let keys = CredentialChecksums {
+            index: keys.map(str::to_owned),
+            clients: keys.map(str::to_owned),
+            generated_key: None,
+        };
         let decisions = PlanDecisions { keys, ..decisions(&s3()) };
         let objects = build(&s3(), &operator_config(), &decisions);
         let pods = objects.iter().filter(|object| matches!(object.kind.kind, "StatefulSet" | "Deployment"));
