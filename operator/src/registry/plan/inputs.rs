@@ -127,7 +127,12 @@ fn volumes(registry: &Registry, observed: &Observed) -> IndexState {
 /// Whether the rollout of an image is over, also for the pods that serve clients. A feature level may need more than the index nodes:
 /// secrets are encrypted with a key that older pods do not have.
 fn has_one_image(observed: &Observed) -> bool {
-    let containers = observed.pods.iter().filter_map(|pod| pod.spec.as_ref()).flat_map(|spec| &spec.containers);
+    // Kubernetes keeps pods that it has evicted.
+    let alive = observed.pods.iter().filter(|pod| {
+        let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+        !matches!(phase, Some("Failed" | "Succeeded"))
+    });
+    let containers = alive.filter_map(|pod| pod.spec.as_ref()).flat_map(|spec| &spec.containers);
     let images: BTreeSet<_> =
         containers.filter(|container| container.name == CONTAINER).map(|container| &container.image).collect();
     images.len() <= 1
@@ -205,6 +210,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rollout_is_over_when_no_pod_of_another_image_runs() {
+        let pod = |image: &str, phase: &str| {
+            let pod = json!({ "spec": { "containers": [{ "name": CONTAINER, "image": image }] }, "status": { "phase": phase } });
+            serde_json::from_value(pod).unwrap()
+        };
+        for (phase, is_over) in [("Running", false), ("Pending", false), ("Failed", true)] {
+            let observed = Observed { pods: vec![pod("new", "Running"), pod("old", phase)], ..Observed::default() };
+            assert_eq!(has_one_image(&observed), is_over, "{phase}");
+        }
+    }
 
     #[test]
     fn older_volumes_belong_to_a_deleted_registry() {

@@ -78,13 +78,14 @@ fn observed_state(registry: &Registry, templates: &[(&str, &str)]) -> ObservedSt
 
 #[test]
 fn an_upgrade_of_the_operator_restarts_no_pods() {
-    // The hashes of the three releases.
+    // The hashes of the four releases.
     for (registry, templates) in [
         (s3 as fn() -> Registry, vec![("r-index", "b856a62ae0688604"), ("r", "e842d995ad2c1387")]),
         (claim, vec![("r", "b23269918ecb9c76")]),
         (s3, vec![("r-index", "b856a62ae0688604"), ("r", "0be427322a2cc64a")]),
         (s3, vec![("r-index", "b856a62ae0688604"), ("r", "23ed2cdac486af36")]),
         (claim, vec![("r", "2cbd3ce539a19520")]),
+        (claim, vec![("r", "df495f75ed558968")]),
     ] {
         let mut registry = registry();
         // The API server has stored the default of these releases.
