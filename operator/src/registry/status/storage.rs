@@ -21,7 +21,7 @@ pub(super) fn is_unused(registry: &Registry, observed: &Observed, found: &Findin
         return false;
     }
 
-    let workload = workload(registry, observed).filter(|_| found.is_applied(registry) && !found.is_changed);
+    let workload = workload(registry, observed).filter(|_| !found.is_changed);
     let Some(template) = workload.as_ref().and_then(template_hash) else { return true };
     !pods_of_clients(registry, observed).into_iter().any(|pod| {
         let is_current = pod.annotations().get(TEMPLATE_ANNOTATION).is_some_and(|own| own == template);

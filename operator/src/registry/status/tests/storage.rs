@@ -94,7 +94,8 @@ fn the_storage_counts_as_unused_until_a_pod_of_the_current_spec_has_served_from_
         ("a pod serves", pod_of("current", None), None),
         ("the bucket fails later", pod_of("current", Some("CrashLoopBackOff")), None),
     ] {
-        let status = status(&registry, &observed(&[pod], &deployment), &Findings::default(), &now());
+        let found = Findings { failed: Some("the Ingress is refused".into()), ..Findings::default() };
+        let status = status(&registry, &observed(&[pod], &deployment), &found, &now());
         assert_eq!(status.storage_unused, is_unused, "{what}");
         registry.status = Some(status);
     }
