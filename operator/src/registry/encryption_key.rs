@@ -70,6 +70,7 @@ mod tests {
         let first = EncryptionKey::of(&registry(), &BTreeMap::new()).unwrap();
         let secret: Secret = serde_json::from_value(first.new_secret.unwrap().value).unwrap();
         assert_eq!(secret.metadata.owner_references, None);
+        assert!(!secret.metadata.labels.as_ref().unwrap().contains_key("app.kubernetes.io/instance"));
         assert_eq!(BASE64_STANDARD.decode(text(&secret, "key").unwrap()).unwrap().len(), 32);
 
         let again = EncryptionKey::of(&registry(), &[("r-encryption-key".to_owned(), secret)].into()).unwrap();

@@ -230,6 +230,11 @@ pub fn outliving(mut object: Object) -> Object {
     if let Some(metadata) = object.value["metadata"].as_object_mut() {
         metadata.remove("ownerReferences");
     }
+    // Argo CD prunes an object without an owner if this label names one of its Applications:
+    // <https://argo-cd.readthedocs.io/en/stable/user-guide/resource_tracking/>.
+    if let Some(labels) = object.value["metadata"]["labels"].as_object_mut() {
+        labels.remove("app.kubernetes.io/instance");
+    }
     object
 }
 
