@@ -1,36 +1,25 @@
 //! Deletes orphans: accounts, policies and other definitions whose objects were deleted while their Registry did not exist. The volumes and
 //! backups of a Registry outlive it, so they would come back with it. While it exists, finalizers prevent that.
 
+mod kinds;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use futures::future::BoxFuture;
-use kube::api::{ApiResource, DynamicObject};
+use kube::api::DynamicObject;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::events::EventType;
 use kube::runtime::{Config, watcher};
 use kube::{Api, ResourceExt};
-use roadstead_api::accounts::DeleteAccount;
-use roadstead_api::exceptions::Exception;
-use roadstead_api::gates::Gate;
-use roadstead_api::issuers::Issuers;
 use roadstead_api::managed_by::{ListManagedBy, ManagedKind};
-use roadstead_api::policies::Policies;
-use roadstead_api::quotas::Quotas;
-use roadstead_api::replications::Replications;
-use roadstead_api::retention::Retentions;
-use roadstead_api::stored::Stored;
-use roadstead_api::webhooks::Webhooks;
-use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 
-use super::document::ReconciledKind;
+use self::kinds::{Ending, ManagingKind};
 use super::leader_lookup::{self, AdminClientCache, Unavailable};
-use super::{AccessResource, EVENT_ACTION, ReconcileError};
-use crate::crd::document::Document;
-use crate::crd::{Registry, RegistryRobot, RegistryUser};
+use super::{EVENT_ACTION, ReconcileError};
+use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api, list_summaries};
 use crate::registry::admin_client::AdminClient;
@@ -46,46 +35,6 @@ const APPLY_GRACE: Duration = Duration::from_secs(30);
 /// The time between two searches, which also find objects whose finalizer was removed by hand.
 const SEARCH_INTERVAL: Duration = Duration::from_mins(10);
 const SEARCH_TIMEOUT: Duration = Duration::from_mins(2);
-
-type Deletion<'a> = BoxFuture<'a, Result<(), ReconcileError>>;
-
-/// A kind of object that manages something in a registry. A release is none: its record only keeps it from being made twice.
-struct ManagingKind {
-    resource: ApiResource,
-    /// Its plural in the API of the registry.
-    plural: &'static str,
-    delete: for<'a> fn(&'a AdminClient, String) -> Deletion<'a>,
-}
-
-impl ManagingKind {
-    /// Access ends first, so that it never outlasts the rules that restrict it.
-    fn all() -> [Self; 10] {
-        [
-            Self::of::<RegistryRobot>(|client, name| delete_account(client, AccountKind::Robot, name)),
-            Self::of::<RegistryUser>(|client, name| delete_account(client, AccountKind::User, name)),
-            Self::of_document::<Issuers>(),
-            Self::of_document::<Webhooks>(),
-            Self::of_document::<Replications>(),
-            Self::of_document::<Retentions>(),
-            Self::of_document::<Stored<Exception>>(),
-            Self::of_document::<Policies>(),
-            Self::of_document::<Quotas>(),
-            Self::of_document::<Stored<Gate>>(),
-        ]
-    }
-
-    fn of<K: AccessResource>(delete: for<'a> fn(&'a AdminClient, String) -> Deletion<'a>) -> Self {
-        Self { resource: ApiResource::erase::<K>(&()), plural: K::KIND, delete }
-    }
-
-    fn of_document<R: ReconciledKind>() -> Self {
-        Self::of::<Document<R>>(|client, name| Box::pin(async move { client.call(R::delete(&name)).await.map(drop) }))
-    }
-}
-
-fn delete_account(admin_client: &AdminClient, kind: AccountKind, name: String) -> Deletion<'_> {
-    Box::pin(async move { admin_client.call(DeleteAccount { kind, name }).await.map(drop) })
-}
 
 /// Something in a registry that an object manages.
 struct Managed<'k> {
@@ -113,8 +62,15 @@ pub(super) async fn delete_orphans(
 
     let mut result = Ok(());
     for Managed { kind, name, object, .. } in managed.into_iter().filter(|managed| !managed.has_object) {
-        match (kind.delete)(admin_client, name.clone()).await {
-            Ok(()) => {
+        match (kind.end)(admin_client, name.clone()).await {
+            Ok(Ending::GuardStays) => {
+                let message = format!(
+                    "{object} no longer exists, but the restrictions of {}/{name} stay in force: apply the object, or delete that in the registry",
+                    kind.plural
+                );
+                operator.warn_once(registry, EVENT_ACTION, &[Problem::new("GuardStays", message)]).await;
+            }
+            Ok(Ending::Deleted) => {
                 let note = format!("{}/{name} in the registry, since {object} no longer exists", kind.plural);
                 operator.publish_event(registry, EVENT_ACTION, EventType::Normal, "Deleted", &note).await;
             }

@@ -6,7 +6,7 @@ use super::super::AccessResource;
 use super::super::orphans::delete_orphans;
 use super::world::World;
 use super::{ROBOT, USER, world};
-use crate::crd::{Registry, RegistryPolicy, RegistryRobot, RegistryUser, RegistryWebhook};
+use crate::crd::{Registry, RegistryPolicy, RegistryRetention, RegistryRobot, RegistryUser, RegistryWebhook};
 
 const POLICY: &str = "registrypolicies/team";
 
@@ -70,6 +70,28 @@ async fn what_a_deleted_object_has_made_is_deleted_when_its_registry_is_back() {
 
     world.delete(&format!("images/{USER}"));
     assert_eq!(survivors(&world, Value::Null).await, ["users/by-hand"]);
+}
+
+#[tokio::test]
+async fn an_orphan_loses_what_it_grants_or_deletes_and_keeps_what_it_protects() {
+    let world = managed_world().await;
+    let denial = json!({ "subjects": ["everyone"], "repositories": ["secret/**"], "deny": ["pull"] });
+    let grant = json!({ "subjects": ["everyone"], "repositories": ["team/**"], "role": "pull" });
+    world.change(POLICY, &json!({ "spec": { "rules": [grant, denial] } }));
+    world.reconcile::<RegistryPolicy>(POLICY).await.unwrap();
+    let removal = json!([{ "tags": ["*"], "idleFor": "2w" }]);
+    let spec = json!({ "registry": "images", "repositories": ["team/**"], "keep": ["v*"], "remove": removal, "mode": "Remove" });
+    world.object("registryretentions", "RegistryRetention", "old", &spec);
+    world.reconcile::<RegistryRetention>("registryretentions/old").await.unwrap();
+
+    world.delete(&format!("images/{POLICY}"));
+    world.delete("images/registryretentions/old");
+    survivors(&world, Value::Null).await;
+
+    assert_eq!(world.in_registry("policies/team")["rules"], json!([denial]));
+    let retention = &world.in_registry("retentions/old")["definition"];
+    assert!(retention["keep"] == json!(["v*"]) && retention["mode"] == "Report", "{retention}");
+    assert!(world.writes().contains(&"event GuardStays".to_owned()));
 }
 
 #[tokio::test]
