@@ -65,8 +65,8 @@ var permissionRules = []rule{
 			}
 		}
 	}},
-	{"the operator writes only the status of Registries and RegistryBackups, and finalizers of the other custom resources", func(c *chart, r *report) {
-		allowed := []string{"roadstead.dev/registries/finalizers update"}
+	{"the operator writes only a default and the status of Registries, the status of RegistryBackups, and finalizers of the other custom resources", func(c *chart, r *report) {
+		allowed := []string{"roadstead.dev/registries/finalizers update", "roadstead.dev/registries patch"}
 		files, _ := filepath.Glob(filepath.Join(c.dir, "files", "crds", "*.yaml"))
 		for _, file := range files {
 			plural := strings.TrimSuffix(filepath.Base(file), ".yaml")

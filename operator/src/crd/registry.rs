@@ -184,9 +184,8 @@ fn eighty() -> i32 {
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Access {
-    /// Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. A new Registry
-    /// has `Nothing`. If you remove the field, clients that could pull still can, but they can do no more. `status.anonymous` has the value
-    /// in force.
+    /// Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. The operator
+    /// fills in `Nothing` for a new Registry. If you remove the field later, clients that could pull still can, but they can do no more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anonymous: Option<Anonymous>,
     /// Accepts tokens of the ServiceAccounts of this cluster.

@@ -5,8 +5,6 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::registry::Anonymous;
-
 /// The observed state of a Registry.
 #[derive(KubeSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -41,9 +39,6 @@ pub struct RegistryStatus {
     /// Whether no Pod has served clients from the storage yet. Until then, you can correct the name of its bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_unused: Option<bool>,
-    /// Permissions of clients without an account.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub anonymous: Option<Anonymous>,
     /// The host names that this Registry holds. No other Registry is exposed under them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hostnames: Vec<String>,

@@ -60,6 +60,12 @@ pub const ROLES: [Role; 9] = [
             ),
             rule(
                 ROADSTEAD_GROUP,
+                &["registries"],
+                &["patch"],
+                "Fill in spec.access.anonymous where it is missing. Nothing else is patched.",
+            ),
+            rule(
+                ROADSTEAD_GROUP,
                 &["registrypreloads"],
                 &["list", "watch"],
                 "Read the preloads. Without preloads.enabled, their status only says so.",

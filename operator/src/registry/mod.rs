@@ -1,6 +1,7 @@
 //! The controller of the custom resource `Registry`.
 
 pub mod admin_client;
+mod anonymous_default;
 pub mod build;
 pub mod certificates;
 pub mod controller;

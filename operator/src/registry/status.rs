@@ -23,7 +23,6 @@ use crate::kubernetes::names::{CONTAINER, Component, Names};
 use crate::kubernetes::pod_state::is_ready;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
-use crate::registry::build::ObservedState;
 use crate::registry::certificates::in_use::CertificateState;
 use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;
@@ -114,7 +113,6 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
         index,
         storage: Some(registry.spec.storage.location()),
         storage_unused: storage::is_unused(registry, observed, found).then_some(true),
-        anonymous: Some(ObservedState::of(registry, observed).anonymous(registry)),
         hostnames: exposure::held_hosts(registry, found),
         restore_id: registry.restore_id(),
         endpoints: endpoints(registry, observed, &names, found.has_trust),

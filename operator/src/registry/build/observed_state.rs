@@ -88,12 +88,10 @@ fn own_object(registry: &Registry, observed: &Observed, kind: &str, name: &str) 
     is_own.then(|| to_json(object))
 }
 
-/// The setting of the pods that serve clients. The status has it while their workload is being recreated.
+/// The setting of the pods that serve clients.
 fn anonymous_so_far(registry: &Registry, observed: &Observed) -> Option<Anonymous> {
     let kind = if registry.spec.is_single() { "StatefulSet" } else { "Deployment" };
-    let Some(workload) = own_object(registry, observed, kind, &Names::of(registry).registry()) else {
-        return registry.status.as_ref()?.anonymous;
-    };
+    let workload = own_object(registry, observed, kind, &Names::of(registry).registry())?;
 
     let name = variable_name("access.anonymous");
     let variables = workload.pointer("/spec/template/spec/containers/0/env")?.as_array()?;

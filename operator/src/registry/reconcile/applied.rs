@@ -14,13 +14,12 @@ use crate::kubernetes::names::Names;
 use crate::kubernetes::object::Object;
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
-use crate::registry::build::ObservedState;
 use crate::registry::certificates::rotation;
 use crate::registry::controller::{EVENT_ACTION, Reconciler};
 use crate::registry::execute::{Executor, StepError};
 use crate::registry::plan::Step;
 use crate::registry::scanning::{Scanners, ScannersApplied};
-use crate::registry::{first_admin, mirror_access};
+use crate::registry::{anonymous_default, first_admin, mirror_access};
 use crate::runtime::clock::now;
 use crate::runtime::reconcile_error::ReconcileError;
 
@@ -60,6 +59,9 @@ impl Reconciler {
         if registry.spec.configures_nodes() && is_withdrawn {
             outcome.add(self.apply_node_trust(registry, desired).await);
         }
+        if !registry.spec.paused {
+            outcome.add(self.fill_in_anonymous(registry, desired).await);
+        }
         if registry.spec.paused {
             // Nothing else is written.
         } else if desired.validated.is_valid() {
@@ -79,6 +81,11 @@ impl Reconciler {
             self.rollouts.note_change(&registry.uid().unwrap_or_default(), now());
         }
         outcome
+    }
+
+    async fn fill_in_anonymous(&self, registry: &Registry, desired: &Desired) -> Result<bool, String> {
+        let filled = anonymous_default::fill_in(&self.operator.client, registry, desired.anonymous).await;
+        filled.map_err(|error| format!("could not write the default of spec.access.anonymous: {}", error_text(&error)))
     }
 
     async fn apply_objects(&self, registry: &Registry, desired: &Desired) -> Result<bool, String> {
@@ -216,6 +223,5 @@ async fn are_mirrors_closed(registry: &Registry, desired: &Desired) -> bool {
     let were_closed = registry.condition("NodesTrust").is_some_and(|nodes| nodes.reason == "MirrorsClosed");
     let Some(admin_client) = desired.admin_client(registry) else { return were_closed };
 
-    let anonymous = ObservedState::of(registry, &desired.validated.observed).anonymous(registry);
-    mirror_access::is_closed_to_nodes(registry, anonymous, &admin_client).await.unwrap_or(were_closed)
+    mirror_access::is_closed_to_nodes(registry, desired.anonymous, &admin_client).await.unwrap_or(were_closed)
 }

@@ -9,6 +9,7 @@ use super::IndexNodes;
 use super::constraints::Constraints;
 use super::validated::Validated;
 use crate::crd::Registry;
+use crate::crd::registry::Anonymous;
 use crate::kubernetes::object::Object;
 use crate::registry::admin_client::AdminClient;
 use crate::registry::build::{
@@ -22,6 +23,8 @@ pub(super) struct Desired {
     pub constraints: Constraints,
     /// Connects to the index nodes, once there is a certificate for it.
     pub dialer: Option<Arc<dyn Dialer>>,
+    /// What clients without an account may do.
+    pub anonymous: Anonymous,
     pub objects: Vec<Object>,
     pub view: IndexState,
     pub plan: Plan,
@@ -68,7 +71,8 @@ impl Desired {
         objects.extend(encryption_key.and_then(|key| key.new_secret.clone()));
         objects.extend(build(registry, settings, &decisions));
         let plan = if registry.spec.is_single() { plan::plan_single(&view) } else { plan::plan(&view) };
-        Self { validated, constraints, dialer: index.dialer, objects, view, plan }
+        let anonymous = decisions.observed.anonymous(registry);
+        Self { validated, constraints, dialer: index.dialer, anonymous, objects, view, plan }
     }
 
     /// A client of the leader, if there is one.
