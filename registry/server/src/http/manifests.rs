@@ -61,8 +61,8 @@ pub async fn get(call: &HandlerContext, repository: RepositoryName, reference: R
         }
         Lookup::NoRepository => return Err(tags::unknown_repository()),
     };
-    if manifest.is_damaged {
-        repair::refuse_if_pushing(call, &repository)?;
+    if head {
+        repair::check_head(call, &repository, manifest.is_damaged).await?;
     }
 
     let asked = Asked::new(&reference, head);

@@ -100,6 +100,20 @@ async fn an_image_with_a_lost_layer_is_missing_for_clients_that_push_and_for_no_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_registry_without_its_store_confirms_no_image_to_a_client_that_pushes() {
+    let bucket = FakeS3::start().await;
+    let (server, _) = start(&bucket).await;
+    let head = async |agent| {
+        server.client().request("HEAD", "/v2/a/manifests/old").header("user-agent", agent).send().await.status
+    };
+    assert_eq!(head("crane/v0.20.0").await, 200);
+
+    bucket.edit(|objects| objects.retain(|_, _| false));
+    crate::support::wait::eventually("the loss is noticed", async || head("crane/v0.20.0").await == 503).await;
+    assert_eq!(head("containerd/v2.1.0").await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_upload_replaces_a_bad_copy_that_nothing_has_read_yet() {
     let spoilers: [fn(&FakeS3, &str); 3] = [
         |bucket, key| drop(bucket.edit(|objects| objects.remove(key))),
