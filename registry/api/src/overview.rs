@@ -64,6 +64,9 @@ pub enum FindingKind {
 /// The heading of a finding, and the page of the web UI that deals with it.
 pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, String) {
     let (english, chinese, address) = match kind {
+        FindingKind::IndexNode if name.is_empty() => {
+            ("Images have lost or damaged layers", "映像檔的映像層遺失或損毀", "/-/registry")
+        }
         FindingKind::IndexNode => ("An index node has a problem", "索引節點發生問題", "/-/registry"),
         FindingKind::NoAdministrator => ("There is no administrator", "尚無管理員", "/-/users"),
         FindingKind::OpenAccess if !name.is_empty() => {

@@ -54,6 +54,9 @@ pub struct StorageBody {
     pub blobs: u64,
     /// The size of all blobs. Each is stored once.
     pub bytes: u64,
+    /// Blobs whose objects are known to be missing or damaged.
+    #[serde(default)]
+    pub damaged_blobs: u64,
     pub uploads: u64,
     /// Objects that the registry is about to delete from the store.
     pub reclaimable_objects: u64,

@@ -287,6 +287,9 @@ pub struct Status {
     /// The newest closed day (`yyyymmdd`); 0 when there is none.
     pub closed_day: u32,
     pub counts: Counts,
+    /// The number of blobs that are marked as damaged.
+    #[serde(default)]
+    pub damaged_blobs: u64,
     /// The feature level in force.
     #[serde(default)]
     pub level: u32,

@@ -105,6 +105,14 @@ fn print_status(status: StatusBody) {
         ));
         print_line("To end that, apply them again at level 12. To keep it, set `vulnerabilities.noPackages: Allow`.");
     }
+    if storage.damaged_blobs > 0 {
+        println!();
+        print_line(&format!(
+            "Blobs that are lost or damaged: {}. Images that need them cannot be pulled.",
+            storage.damaged_blobs
+        ));
+        print_line("`roadstead backup verify` and the log name what to push again.");
+    }
     if !webhooks_without_key.is_empty() {
         println!();
         print_line(&format!(

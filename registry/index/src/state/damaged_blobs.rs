@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use super::{blobs, manifests, settings};
 use crate::db::keys;
-use crate::db::records::{Records, RecordsError, Table, Transaction, exists};
+use crate::db::records::{Records, RecordsError, Table, Transaction, exists, load};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -31,6 +31,10 @@ pub fn count(transaction: &mut Transaction<'_>, digest: &Digest, is_damaged: boo
     let change = if is_damaged { 1 } else { -1 };
     settings::add_to_counter(transaction, &key, change)?;
     settings::add_to_counter(transaction, &total_key(), change).map(drop)
+}
+
+pub fn total(records: &dyn Records) -> Result<u64, RecordsError> {
+    Ok(load(records, Table::Counts, &total_key())?.unwrap_or_default())
 }
 
 /// Whether a manifest, or one that it lists, needs a damaged blob.

@@ -378,6 +378,7 @@ impl Query for GetStatus {
             next_condemned: queue::next_condemned(records)?,
             closed_day: clock.closed_day,
             counts: settings::counts(records)?,
+            damaged_blobs: super::damaged_blobs::total(records)?,
             level: settings::level(records)?,
         })
     }

@@ -41,6 +41,7 @@ impl Handler for GetOverview {
         let backups = status.backups.iter().filter(|backup| backup.complete);
         let last_backup = backups.filter_map(|backup| time::parse(&backup.created)).max();
         let general = [
+            (Kind::IndexNode, status.storage.damaged_blobs > 0, "roadstead backup verify"),
             (
                 Kind::NoAdministrator,
                 !has_administrator(context.index).await?,

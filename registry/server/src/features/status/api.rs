@@ -35,6 +35,7 @@ impl Handler for api::GetStatus {
                 manifests: counts.manifests,
                 blobs: counts.blobs,
                 bytes: counts.blob_bytes,
+                damaged_blobs: status.damaged_blobs,
                 uploads: counts.uploads,
                 reclaimable_objects: counts.condemned,
                 deleted_manifests: counts.deleted_manifests,
