@@ -1,15 +1,24 @@
-//! Admin RPCs for backups, served by the leader: create, list and delete.
+//! Admin RPCs for backups, served by the leader: create, list and delete, and act on what a verification has found.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::body::Incoming;
 
 use super::backups::{BackupError, Backups};
+use crate::damage;
 use roadstead_protocol::rpc::Caller;
 use roadstead_protocol::rpc::client::causes;
 use roadstead_protocol::rpc::messages::{CreateBackup, Fault};
-use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
+use roadstead_protocol::rpc::paths::{
+    BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH, MARK_LOST_PATH,
+};
 use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
+
+/// How long a call waits for the search for lost blobs, which goes on afterwards.
+const SEARCH_WAIT: Duration = Duration::from_secs(5);
 
 /// Handles the RPCs for backups.
 #[derive(Debug)]
@@ -37,9 +46,28 @@ impl CallHandler for BackupRpcHandler {
                 self.0.delete(&name).await.map_err(|error| fault(&error))?;
                 encode_answer(&())
             }
+            MARK_LOST_PATH => encode_answer(&mark_lost(&self.0).await?),
             _ => Err(Fault::NoSuchCall),
         }
     }
+}
+
+/// Returns whether the search is finished.
+async fn mark_lost(backups: &Backups) -> Result<bool, Fault> {
+    let index = backups.index().clone();
+    let store = Arc::clone(backups.store());
+    let search = tokio::spawn(async move {
+        // Another store says nothing about these blobs.
+        super::owner::check_owner(store.as_ref(), index.cluster()).await?;
+        let lost = damage::mark_missing(&index, store.as_ref()).await;
+        tracing::info!(?lost, "finished the search for lost blobs");
+        lost
+    });
+
+    let unavailable = |error: &dyn std::error::Error| Fault::Unavailable { reason: causes(error) };
+    let Ok(ended) = tokio::time::timeout(SEARCH_WAIT, search).await else { return Ok(false) };
+    ended.map_err(|error| unavailable(&error))?.map_err(|error| unavailable(&error))?;
+    Ok(true)
 }
 
 fn fault(error: &BackupError) -> Fault {

@@ -92,6 +92,10 @@ impl Backups {
         Self { index, store, writing: Arc::default() }
     }
 
+    pub(super) const fn store(&self) -> &Arc<dyn Store> {
+        &self.store
+    }
+
     pub const fn index(&self) -> &Index {
         &self.index
     }

@@ -27,4 +27,6 @@ pub const BACKUP_NOW_PATH: &str = "/admin/backup/now";
 pub const BACKUP_LIST_PATH: &str = "/admin/backup/list";
 /// Asks which backups this process writes.
 pub const BACKUP_WRITING_PATH: &str = "/admin/backup/writing";
+/// Marks the blobs whose objects the store lacks. The answer is whether that is finished.
+pub const MARK_LOST_PATH: &str = "/admin/backup/mark-lost";
 pub const BACKUP_DELETE_PATH: &str = "/admin/backup/delete";

@@ -21,7 +21,9 @@ use roadstead_index::metrics::IndexMetrics;
 use roadstead_protocol::command::StoredSnapshot;
 use roadstead_protocol::query::PinnedBackup;
 use roadstead_protocol::rpc::messages::CreateBackup;
-use roadstead_protocol::rpc::paths::{BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH};
+use roadstead_protocol::rpc::paths::{
+    BACKUP_DELETE_PATH, BACKUP_LIST_PATH, BACKUP_NOW_PATH, BACKUP_WRITING_PATH, MARK_LOST_PATH,
+};
 use roadstead_store::Store;
 use roadstead_store::instrumented::StoreMetrics;
 
@@ -31,6 +33,8 @@ const BACKUP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const BACKUP_STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long `list` waits for the leader to report how long backups are retained.
 const BACKUP_RETENTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long `verify` waits for a registry, which need not run.
+const MARK_LOST_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
@@ -287,12 +291,33 @@ async fn verify(config: &Config, name: Option<String>, cluster: Option<String>, 
             }
         }
     }
+    if reports.values().any(|report| !report.images.is_empty()) {
+        report_loss(config).await;
+    }
+
     let damaged = reports.values().filter(|report| !report.problems.is_empty()).count();
     if reports.is_empty() {
         bail!("could not verify anything: cluster {cluster} has neither an archive nor a backup");
     }
     anyhow::ensure!(damaged == 0, "{damaged} of {} are damaged", reports.len());
     Ok(())
+}
+
+/// Makes the registry mark its lost blobs. Until then it confirms them to clients, which then do not upload them.
+async fn report_loss(config: &Config) {
+    let call = async { AdminClient::new(config).await?.call_leader::<_, bool>(MARK_LOST_PATH, &()).await };
+    let answer = tokio::time::timeout(MARK_LOST_TIMEOUT, call).await.context("it does not answer");
+    match answer.and_then(|answer| answer) {
+        Ok(true) => {}
+        Ok(false) => {
+            eprintln!("the registry is still looking for its lost blobs; push once its log says that it has finished")
+        }
+        Err(error) => {
+            eprintln!(
+                "could not tell the registry which blobs are lost: {error:#}; before you push, verify again where it runs"
+            );
+        }
+    }
 }
 
 #[cfg(test)]

@@ -85,6 +85,16 @@ async fn the_images_that_need_a_missing_layer_are_named() {
     let said = fail(&["backup", "verify"], &set, server.data()).await;
     let images: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("  push again: ")).collect();
     assert_eq!(images, ["a:multi", "a:single", &format!("b@{untagged}")], "{said}");
+
+    // No pull has failed yet, and still a client is asked for the layer.
+    let layer = format!("/v2/a/blobs/{}", roadstead_types::digest::Digest::of(LARGE.as_bytes()));
+    client.request("HEAD", &layer).send().await.expect(404);
+    let run = |command| cli(&server, command, "").unwrap();
+    assert_has(&run("status"), &["lost or damaged: 1"]);
+    assert_has(&run("overview"), &["lost or damaged layers"]);
+
+    client.push_blob("a", LARGE.as_bytes()).await;
+    assert!(!run("overview").contains("lost or damaged"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
