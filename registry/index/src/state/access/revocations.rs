@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use self::guards::Guards;
 use super::super::query::Query;
-use super::super::{CommandError, Entry, catch_refusal, settings};
+use super::super::{CommandError, Entry, catch_refusal, deliveries, settings};
 use super::accounts::{self, Account};
 use super::authors::{self, Author};
 use super::issuers::IssuerRecord;
@@ -26,7 +26,7 @@ use roadstead_protocol::access::messages::{AccessChange, AuditEntry, GetFirstAdm
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::resource::ResourceChange;
-use roadstead_protocol::webhook::ListWebhooks;
+use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
 use roadstead_types::time::Time;
 
 /// What grants access in a later state.
@@ -40,7 +40,7 @@ pub struct LaterAccess {
     policies: BTreeMap<String, Policy>,
     issuers: BTreeMap<String, IssuerRecord>,
     authors: Vec<(u64, Author)>,
-    webhooks: BTreeSet<String>,
+    webhooks: BTreeMap<String, WebhookRecord>,
     signing_keys: BTreeSet<String>,
     guards: Guards,
     counters: AccessCounters,
@@ -95,7 +95,7 @@ impl LaterAccess {
             policies: all(records, Table::Policies)?,
             issuers: all(records, Table::Issuers)?,
             authors: authors::all(records)?,
-            webhooks: ListWebhooks.answer(records)?.into_iter().map(|(name, _)| name).collect(),
+            webhooks: ListWebhooks.answer(records)?.into_iter().collect(),
             signing_keys: keys::all(records)?.into_iter().map(|key| key.id).collect(),
             guards: Guards::read(records)?,
             counters: load_counters(records)?,
@@ -112,7 +112,7 @@ impl LaterAccess {
             || self.people.contains_key(name)
             || self.policies.contains_key(name)
             || self.issuers.contains_key(name)
-            || self.webhooks.contains(name)
+            || self.webhooks.contains_key(name)
             || self.guards.has_name(name)
     }
 
@@ -322,11 +322,21 @@ impl Carrier<'_, '_> {
         Ok(())
     }
 
+    /// A URL or a secret that was replaced may have leaked. The later receiver gets no more than its own definition says.
     fn webhooks(&mut self) -> Result<(), CommandError> {
-        for (name, _) in ListWebhooks.answer(self.transaction)? {
-            if !self.later.webhooks.contains(&name) && !self.exempt.contains(&name) {
+        let mut all = ListWebhooks.answer(self.transaction)?;
+        all.retain(|(name, _)| !self.exempt.contains(name));
+
+        for (name, restored) in all {
+            let Some(later) = self.later.webhooks.get(&name) else {
                 let deletion = ResourceChange::DeleteWebhook { name: name.clone() };
                 self.delete("webhook", &name, &AccessChange::Resource(Box::new(deletion)))?;
+                continue;
+            };
+            if later.revision != restored.revision && later.webhook.secrets != restored.webhook.secrets {
+                let record = WebhookRecord { webhook: later.webhook.clone(), ..restored };
+                self.transaction.save(Table::Webhooks, &deliveries::key(&name), &record);
+                self.lines.push(format!("webhook {name}: changed"));
             }
         }
         Ok(())

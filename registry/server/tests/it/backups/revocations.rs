@@ -229,3 +229,21 @@ async fn an_unknown_name_to_revive_is_refused_before_anything_changes() {
     assert_eq!(bucket.keys(), before);
     assert_eq!(pull_with(&serve(set, data.path()).await, &token).await, 200);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_receiver_of_a_webhook_does_not_come_back() {
+    let set = without_archive();
+    let data = tempfile::tempdir().unwrap();
+    let mut server = start(&set, data.path()).await;
+    let apply = |url: &str| {
+        cli(&server, "webhook apply deploy -", &format!("{{url: '{url}', repositories: [quiet/**]}}")).unwrap()
+    };
+    apply("https://leaked.example.test/");
+    run(&server, "backup now --name nightly");
+    apply("https://renewed.example.test/");
+    server.kill();
+
+    assert_has(&succeed(&IN_PLACE, &set, data.path()).await, &["webhook deploy: changed"]);
+    let server = serve(set, data.path()).await;
+    assert_has(&run(&server, "webhook show deploy --json"), &["renewed.example.test"]);
+}
