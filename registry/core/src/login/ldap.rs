@@ -120,10 +120,18 @@ impl LdapClient {
         self.recent_logins.insert(key, Arc::clone(identity));
     }
 
-    /// Checks that the LDAP server answers, and accepts the account that searches.
+    /// Checks that the LDAP server answers, accepts the account that searches, and has the bases of its searches.
     pub async fn check(&self) -> Result<(), LdapError> {
         let mut connection = self.connect().await?;
-        self.bind_as_service(&mut connection).await
+        self.bind_as_service(&mut connection).await?;
+
+        // Without that account, only users may be able to read their groups.
+        let group_base = self.config.group_base.as_ref().filter(|_| self.config.bind_dn.is_some());
+        for base in self.config.user_base.iter().chain(group_base) {
+            // `1.1` asks for no attributes (RFC 4511, section 4.5.1.8).
+            search(&mut connection, base, "(objectClass=*)", "1.1", 1).await?;
+        }
+        Ok(())
     }
 
     /// Authenticates a user. `None` means that the LDAP server rejected the login.
