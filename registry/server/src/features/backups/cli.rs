@@ -310,7 +310,7 @@ async fn report_loss(config: &Config) {
     match answer.and_then(|answer| answer) {
         Ok(true) => {}
         Ok(false) => {
-            eprintln!("the registry is still looking for its lost blobs; push once its log says that it has finished")
+            eprintln!("the registry is still looking for its lost blobs; push once its log says that it has finished");
         }
         Err(error) => {
             eprintln!(
