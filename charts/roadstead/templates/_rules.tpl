@@ -5,6 +5,10 @@
 - apiGroups: [roadstead.dev]
   resources: [registries, registrybackups]
   verbs: [get, list, watch]
+# Fill in spec.access.anonymous where it is missing. Nothing else is patched.
+- apiGroups: [roadstead.dev]
+  resources: [registries]
+  verbs: [patch]
 # Read the preloads. Without preloads.enabled, their status only says so.
 - apiGroups: [roadstead.dev]
   resources: [registrypreloads]

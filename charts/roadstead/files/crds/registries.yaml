@@ -67,9 +67,8 @@ spec:
                 properties:
                   anonymous:
                     description: |-
-                      Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. A new Registry
-                      has `Nothing`. If you remove the field, clients that could pull still can, but they can do no more. `status.anonymous` has the value
-                      in force.
+                      Permissions of clients without an account. Each value includes the ones before it: `Nothing`, `Pull`, `Push`, `Delete`. The operator
+                      fills in `Nothing` for a new Registry. If you remove the field later, clients that could pull still can, but they can do no more.
                     enum:
                     - Nothing
                     - Pull
@@ -3745,18 +3744,6 @@ spec:
               observedGeneration: -1
             description: The observed state of a Registry.
             properties:
-              anonymous:
-                description: Permissions of clients without an account.
-                enum:
-                - Nothing
-                - Pull
-                - Push
-                - Delete
-                - nothing
-                - pull
-                - push
-                - delete
-                type: string
               conditions:
                 description: |-
                   Conditions of the registry: `Ready`, `Progressing`, `Degraded`, `QuorumAvailable`, `Spread`, `StorageReachable`,
