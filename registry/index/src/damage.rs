@@ -102,6 +102,16 @@ pub async fn verify(store: &Arc<dyn Store>, segments: &[Segment]) -> Result<(), 
     chunks.try_for_each(|_| std::future::ready(Ok(()))).await
 }
 
+impl Index {
+    /// Marks all blobs whose objects the store lacks, unless it is the store of another cluster.
+    pub(crate) async fn mark_lost_blobs(&self, store: &dyn Store) -> Result<(), DamageError> {
+        owner::check_owner(store, self.cluster()).await?;
+        let lost = mark_missing(self, store).await?;
+        tracing::info!(lost, "finished the search for lost blobs; a push of a lost blob repairs it");
+        Ok(())
+    }
+}
+
 /// Marks all blobs whose objects the store lacks, and returns their number.
 pub(crate) async fn mark_missing(index: &Index, store: &dyn Store) -> Result<usize, DamageError> {
     let listed = ListedBlobObjects::list(store, &index.cluster().id).await?;

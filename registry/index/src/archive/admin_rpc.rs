@@ -8,7 +8,6 @@ use bytes::Bytes;
 use hyper::body::Incoming;
 
 use super::backups::{BackupError, Backups};
-use crate::damage;
 use roadstead_protocol::rpc::Caller;
 use roadstead_protocol::rpc::client::causes;
 use roadstead_protocol::rpc::messages::{CreateBackup, Fault};
@@ -56,13 +55,7 @@ impl CallHandler for BackupRpcHandler {
 async fn mark_lost(backups: &Backups) -> Result<bool, Fault> {
     let index = backups.index().clone();
     let store = Arc::clone(backups.store());
-    let search = tokio::spawn(async move {
-        // Another store says nothing about these blobs.
-        super::owner::check_owner(store.as_ref(), index.cluster()).await?;
-        let lost = damage::mark_missing(&index, store.as_ref()).await;
-        tracing::info!(?lost, "finished the search for lost blobs");
-        lost
-    });
+    let search = tokio::spawn(async move { index.mark_lost_blobs(store.as_ref()).await });
 
     let unavailable = |error: &dyn std::error::Error| Fault::Unavailable { reason: causes(error) };
     let Ok(ended) = tokio::time::timeout(SEARCH_WAIT, search).await else { return Ok(false) };
