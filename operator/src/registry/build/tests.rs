@@ -8,6 +8,7 @@ mod cache;
 mod exposure;
 mod mirrors;
 mod placement;
+mod restore;
 mod restricted;
 mod scanners;
 mod storage;
@@ -390,29 +391,6 @@ fn the_plan_determines_the_number_of_pods() {
     assert_eq!(claim["storageClassName"], "slow", "the storage class is immutable");
     assert_eq!(spec_of("Deployment").unwrap()["replicas"], 0);
     assert!(spec_of("ConfigMap").is_none(), "clients use the public CAs");
-}
-
-#[test]
-fn a_backup_is_only_restored_before_the_bootstrap() {
-    let mut registry = s3();
-    let set = |registry: &Registry, restores: bool| {
-        let decisions = PlanDecisions { is_bootstrapped: !restores, restores, ..decisions(registry) };
-        let objects = build(registry, &operator_config(), &decisions);
-        objects.into_iter().find(|object| object.kind.kind == "StatefulSet").unwrap().value
-    };
-    assert_eq!(set(&registry, true)["spec"]["template"]["spec"].get("initContainers"), None);
-    registry.spec.bootstrap = serde_json::from_value(json!({ "backup": "monday", "takeOver": true })).unwrap();
-    let (before, after) = (set(&registry, true), set(&registry, false));
-    assert_eq!(read_back::<StatefulSet>(&before), before);
-    let restores = &before["spec"]["template"]["spec"]["initContainers"][0];
-    let args = ["restore", "--if-empty", "--only-as=r-index-0.r-index.ns.svc:5001", "--backup=monday", "--take-over"];
-    assert_eq!(restores["args"], json!(args));
-    let template = serde_json::from_value(before["spec"]["template"].clone()).unwrap();
-    assert_eq!(restricted::violations(&template), Vec::<String>::new());
-    assert_eq!(after["spec"]["template"]["spec"].get("initContainers"), None);
-    assert_eq!(template_hash(&before), template_hash(&after), "the end of the restore restarts no pods");
-    registry.spec.bootstrap = serde_json::from_value(json!({ "archive": { "position": 7 } })).unwrap();
-    assert_eq!(set(&registry, true)["spec"]["template"]["spec"]["initContainers"][0]["args"][3], "--position=7");
 }
 
 #[test]

@@ -80,31 +80,3 @@ fn no_proxy_learns_of_a_host_name_that_another_registry_holds() {
     assert_eq!(proxied(vec!["other.example.com".into()]), 3);
     assert_eq!(proxied(vec!["r.example.com".into()]), 0);
 }
-
-#[test]
-fn only_a_new_registry_gets_an_id_for_its_restore() {
-    let id = |status: Value| {
-        let mut registry = claim();
-        registry.spec.bootstrap = serde_json::from_value(json!({ "backup": "nightly", "takeOver": true })).unwrap();
-        registry.status = serde_json::from_value(status).unwrap();
-        let set = index_stateful_set(
-            &registry,
-            &operator_config(),
-            &PlanDecisions { restores: true, ..decisions(&registry) },
-        );
-        let variables = set.value["spec"]["template"]["spec"]["initContainers"][0]["env"].as_array().unwrap().clone();
-        variables
-            .into_iter()
-            .find(|variable| variable["name"] == "RESTORE_ONCE_ID")
-            .map(|variable| variable["value"].clone())
-    };
-    let conditions = json!([{ "type": "Ready", "status": "True", "reason": "Serving", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" }]);
-
-    assert_eq!(id(json!({ "observedGeneration": -1 })), Some(json!("0a0b")));
-    assert_eq!(id(json!({ "conditions": conditions, "restoreId": "0a0b" })), Some(json!("0a0b")));
-    assert_eq!(
-        id(json!({ "conditions": conditions })),
-        None,
-        "an id would repeat its restore, and lose the later pushes"
-    );
-}
