@@ -90,6 +90,28 @@ impl Content {
     }
 }
 
+/// New blobs whose digests cost next to nothing: they differ only in their last bytes.
+pub struct Variants {
+    beginning: Content,
+    hasher: Sha256,
+}
+
+impl Variants {
+    pub fn new(size: u64) -> Self {
+        let beginning = Content::unique(size);
+        let mut hasher = Sha256::new();
+        beginning.all().for_each(|piece| hasher.update(&piece));
+        Self { beginning, hasher }
+    }
+
+    /// The size, the digest and the pieces of a blob that no registry has yet.
+    pub fn another(&self) -> (u64, String, impl Iterator<Item = Bytes> + Send + use<>) {
+        let end = Bytes::copy_from_slice(&rand::random::<[u8; 16]>());
+        let digest = format!("sha256:{}", hex::encode(self.hasher.clone().chain_update(&end).finalize()));
+        (self.beginning.size + end.len() as u64, digest, self.beginning.all().chain([end]))
+    }
+}
+
 /// The SHA-256 digest of some bytes.
 pub fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", hex::encode(Sha256::digest(bytes)))

@@ -56,6 +56,8 @@ pub enum Baseline {
     Distribution,
     ZotCommit,
     Etcd,
+    Before,
+    Minimal,
     /// No other product: the ratio is an absolute value.
     Absolute,
     /// Another figure of roadstead.
@@ -122,6 +124,8 @@ impl Target {
             Baseline::Distribution => of(Product::Distribution),
             Baseline::ZotCommit => of(Product::ZotCommit),
             Baseline::Etcd => of(Product::Etcd),
+            Baseline::Before => of(Product::Before),
+            Baseline::Minimal => of(Product::Minimal),
             Baseline::Absolute => Some((Product::Roadstead, 1.0)),
             Baseline::OwnFigure(other) => {
                 measured.spread(Product::Roadstead, other).map(|spread| (Product::Roadstead, spread.median))

@@ -1,7 +1,7 @@
 //! An HTTP/1.1 client with persistent connections, plain or over TLS, as clients of registries use it.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
@@ -14,7 +14,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 use crate::tls::Records;
 
@@ -46,6 +46,19 @@ impl Endpoint {
     pub async fn connect(&self) -> Result<Connection> {
         let stream =
             TcpStream::connect(self.address).await.with_context(|| format!("could not connect to {}", self.address))?;
+        self.handshake(stream).await
+    }
+
+    /// Connects from another address of the loopback interface.
+    pub async fn connect_from(&self, source: Ipv4Addr) -> Result<Connection> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        let stream =
+            socket.connect(self.address).await.with_context(|| format!("could not connect to {}", self.address))?;
+        self.handshake(stream).await
+    }
+
+    async fn handshake(&self, stream: TcpStream) -> Result<Connection> {
         stream.set_nodelay(true)?;
         let mut builder = Builder::new();
         // Reads large bodies in large pieces.
@@ -61,7 +74,8 @@ impl Endpoint {
                 let name = ServerName::IpAddress(self.address.ip().into());
                 let (stream, session) =
                     connector.connect(name, stream).await.context("TLS handshake failed")?.into_inner();
-                let (sender, driver) = builder.handshake(TokioIo::new(Records::new(stream, session)?)).await?;
+                let records = Records::new(stream, session.dangerous_extract_secrets()?)?;
+                let (sender, driver) = builder.handshake(TokioIo::new(records)).await?;
                 tokio::spawn(driver);
                 sender
             }

@@ -31,8 +31,9 @@ use anyhow::{Result, ensure};
 use clap::Parser;
 
 use crate::cases::Plan;
+use crate::cases::floods::Flood;
 use crate::runner::Results;
-use crate::server::Programs;
+use crate::server::{Programs, minimal};
 
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -46,14 +47,17 @@ struct Arguments {
     quick: bool,
     #[arg(long, default_value = "5")]
     runs: NonZero<usize>,
+    /// Only these floods of P43 to P45.
+    #[arg(long, value_delimiter = ',')]
+    floods: Vec<Flood>,
     /// Directory for the data of the registries during the benchmark.
     #[arg(long)]
     data: PathBuf,
     /// JSON file with all results. Cases that are not measured keep their results there.
     #[arg(long)]
     results: PathBuf,
-    /// Page to write from the results of P32. Its plots go into a directory of the same name next to it.
-    #[arg(long)]
+    /// Page to write from the results of P32 and P45. Its plots go into a directory of the same name next to it.
+    #[arg(long, conflicts_with_all = ["quick", "floods"])]
     page: Option<PathBuf>,
     /// File to write with all figures and targets.
     #[arg(long)]
@@ -61,15 +65,17 @@ struct Arguments {
 }
 
 impl Arguments {
-    const fn plan(&self) -> Plan {
+    fn plan(&self) -> Plan {
+        let floods = self.floods.clone().leak();
         if self.quick {
-            Plan { divisor: 10, runs: 1, time: Duration::from_secs(2), fill_timeout: Duration::from_secs(30) }
+            Plan { divisor: 10, runs: 1, time: Duration::from_secs(2), fill_timeout: Duration::from_secs(30), floods }
         } else {
             Plan {
                 divisor: 1,
                 runs: self.runs.get(),
                 time: Duration::from_secs(5),
                 fill_timeout: Duration::from_mins(2),
+                floods,
             }
         }
     }
@@ -82,9 +88,16 @@ fn main() -> Result<()> {
     {
         return proxy(numbers);
     }
-    let arguments = Arguments::parse();
-    // One thread runs all clients, so they never use more than one CPU.
+    // One thread runs all clients but those of floods, so they never use more than one CPU.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if let [verb, rest @ ..] = raw_arguments.as_slice()
+        && verb == minimal::VERB
+    {
+        return runtime.block_on(minimal::serve(rest));
+    }
+
+    let mut arguments = Arguments::parse();
+    arguments.programs.minimal = Some(std::env::current_exe()?);
     let results = runtime.block_on(measure(&arguments))?;
     if let Some(path) = &arguments.page {
         page::write(path, &results)?;
@@ -120,7 +133,7 @@ async fn measure(arguments: &Arguments) -> Result<Results> {
     for case in cases {
         if arguments.only.is_empty() || arguments.only.iter().any(|wanted| wanted == case.id) {
             let measured = runner::run(&case, programs, &plan, &arguments.data).await?;
-            results.insert(measured, programs);
+            results.insert(measured);
             results.write(&arguments.results)?;
         }
     }
@@ -142,6 +155,8 @@ mod tests {
         };
         assert_eq!(parse(&["--zot", "/bin/sh"]).unwrap().runs.get(), 5);
         assert!(parse(&["--runs", "0"]).unwrap_err().contains("--runs"));
+        assert!(parse(&["--floods", "rain"]).unwrap_err().contains("large-pulls"));
+        assert!(parse(&["--floods", "tags", "--page", "page.md"]).unwrap_err().contains("cannot be used with"));
         for no_program in ["/nowhere", "/etc", "/etc/passwd"] {
             assert!(parse(&["--zot", no_program]).unwrap_err().contains("not an executable file"));
         }

@@ -66,21 +66,32 @@ impl Connection {
     /// Pushes a blob with POST and one PUT.
     pub async fn push(&mut self, repository: &str, content: Content, digest: &str) -> Result<Pushed> {
         let started_at = Instant::now();
-        let at = self.start_upload(repository).await?;
         let ended = std::sync::Arc::new(std::sync::Mutex::new(Instant::now()));
         let last = std::sync::Arc::clone(&ended);
-        let body = stream_body(content.all().inspect(move |_| {
+        let pieces = content.all().inspect(move |_| {
             if let Ok(mut last) = last.lock() {
                 *last = Instant::now();
             }
-        }));
+        });
+        self.push_pieces(repository, content.size, digest, pieces).await?;
+        let finish = ended.lock().map_or_else(|_| started_at.elapsed(), |last| last.elapsed());
+        Ok(Pushed { took: started_at.elapsed(), finish })
+    }
+
+    /// Like [`Self::push`], for any bytes.
+    pub async fn push_pieces(
+        &mut self,
+        repository: &str,
+        size: u64,
+        digest: &str,
+        pieces: impl Iterator<Item = Bytes> + Send + 'static,
+    ) -> Result<()> {
+        let at = self.start_upload(repository).await?;
         let path = with_digest(&at, digest);
         let spec =
             RequestSpec { content_type: Some("application/octet-stream"), ..RequestSpec::new(Method::PUT, &path) };
-        let response = self.send(spec, content.size, body).await?;
-        let finish = ended.lock().map_or_else(|_| started_at.elapsed(), |last| last.elapsed());
-        read_response(response).await?.expect(StatusCode::CREATED)?;
-        Ok(Pushed { took: started_at.elapsed(), finish })
+        let response = self.send(spec, size, stream_body(pieces)).await?;
+        read_response(response).await?.expect(StatusCode::CREATED).map(drop)
     }
 
     /// Pushes a blob with POST, a PATCH for each chunk, and an empty PUT.

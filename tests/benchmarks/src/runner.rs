@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::calibrate::{calibrate, wait_for_disk};
-use crate::cases::{Case, Plan, Work, Workload, clusters, production};
+use crate::cases::{Case, Plan, Work, Workload, clusters, floods, production};
 use crate::figure::{CaseResult, Figures};
 use crate::process::taskset;
 use crate::server::{Product, Programs, Server, ServerSettings};
@@ -27,6 +27,9 @@ pub struct Row {
     /// The machine of this case. Empty means the machine of [`Results`].
     #[serde(default)]
     pub machine: String,
+    /// The versions of this case. Empty means those of [`Results`].
+    #[serde(default)]
+    pub versions: Vec<(Product, String)>,
     /// CPU steal as a share of the CPU time that was wanted. `None` means it was not recorded.
     #[serde(default)]
     pub stolen: Option<f64>,
@@ -70,13 +73,16 @@ impl Results {
     }
 
     /// Adds the results of a case and replaces its earlier ones.
-    pub fn insert(&mut self, row: Row, programs: &Programs) {
+    pub fn insert(&mut self, row: Row) {
         let before = std::mem::replace(&mut self.machine, machine());
         for known in self.rows.iter_mut().filter(|known| known.machine.is_empty()) {
             known.machine.clone_from(&before);
         }
-        let known = |product: &Product| programs.of(*product).map(|program| (*product, version(program)));
-        self.versions = Product::ALL.iter().filter_map(known).collect();
+        let before = std::mem::replace(&mut self.versions, row.versions.clone());
+        for known in self.rows.iter_mut().filter(|known| known.versions.is_empty()) {
+            known.versions.clone_from(&before);
+        }
+
         self.rows.retain(|known| known.measured.id != row.measured.id);
         self.rows.push(row);
         let number = |row: &Row| row.measured.id[1..].parse::<u32>().unwrap_or_default();
@@ -96,7 +102,17 @@ pub async fn run(case: &Case, programs: &Programs, plan: &Plan, data: &Path) -> 
     let stolen = Some(cpu_ticks.steal_share());
     taskset(std::process::id(), &all)?;
     let calibration = [before, calibrate(data)?];
-    Ok(Row { measured: measured?, is_quick: plan.divisor > 1, calibration, time: now(), machine: machine(), stolen })
+    let known = |product: &Product| programs.of(*product).map(|program| (*product, version(program)));
+    let versions = Product::ALL.iter().filter(|product| **product != Product::Minimal).filter_map(known).collect();
+    Ok(Row {
+        measured: measured?,
+        is_quick: plan.divisor > 1,
+        calibration,
+        time: now(),
+        machine: machine(),
+        versions,
+        stolen,
+    })
 }
 
 /// Measures a case. If the case needs it, each run first waits until the disk is nearly as fast as in `reference`.
@@ -110,6 +126,7 @@ pub async fn measure_case(
     let new = match case.work {
         Work::Registries(new) => new,
         Work::Clusters => return clusters::measure_case(programs, plan, data).await,
+        Work::Floods(setup) => return floods::measure_case(case, setup, programs, plan, data).await,
         Work::Production(measure) => return production::measure_case(case, measure, programs, plan, data).await,
     };
     let directory = tempfile::tempdir_in(data)?;
@@ -184,6 +201,10 @@ fn version(program: &Path) -> String {
     let output = Command::new(program).arg("--version").output();
     let text = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
     let text = text.lines().next().unwrap_or("unknown");
+    // zot prints a line of its log.
+    if let Some(commit) = serde_json::from_str::<serde_json::Value>(text).unwrap_or_default()["commit"].as_str() {
+        return format!("zot {commit}");
+    }
     // Some programs print their own path first.
     text.trim_start_matches(&*program.to_string_lossy()).trim().to_owned()
 }

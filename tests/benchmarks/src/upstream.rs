@@ -20,6 +20,9 @@ use crate::remote::{Pace, RemoteServer};
 
 const BYTES_PER_SECOND: f64 = 100e6;
 const DELAY: Duration = Duration::from_millis(20);
+/// The blobs of this repository begin after [`SLOW_DELAY`].
+pub const SLOW_REPOSITORY: &str = "slow/model";
+const SLOW_DELAY: Duration = Duration::from_secs(20);
 const PIECE_BYTES: u64 = 256 << 10;
 
 /// An image, which every repository of the upstream has under its digest and under the hex part of that as a tag.
@@ -91,6 +94,9 @@ async fn answer(shared: Arc<Shared>, request: Request<Incoming>) -> Result<Respo
         let status = if name.is_empty() { StatusCode::OK } else { StatusCode::NOT_FOUND };
         return response.status(status).body(full_body(Bytes::new()));
     };
+    if request.method() == Method::GET && request.uri().path().contains(SLOW_REPOSITORY) {
+        tokio::time::sleep(SLOW_DELAY).await;
+    }
     let response = response.header("content-type", "application/octet-stream").header("content-length", content.size);
     let length = if request.method() == Method::HEAD { 0 } else { content.size };
     let pieces = (0..length).step_by(PIECE_BYTES as usize).flat_map(move |start| content.pieces(start, PIECE_BYTES));

@@ -66,6 +66,13 @@ pub fn download(object: &Object, range: Option<&str>) -> Result<Response<Object>
 }
 
 impl Objects {
+    pub fn copy_prefix(&mut self, from: &str, to: &str) {
+        let copy =
+            |(key, object): (&String, &Object)| Some((format!("{to}{}", key.strip_prefix(from)?), object.clone()));
+        let copies: Vec<_> = self.objects.iter().filter_map(copy).collect();
+        self.objects.extend(copies);
+    }
+
     pub fn answer(&mut self, request: &Parts, mut body: Object) -> Result<Response<Object>> {
         let query: HashMap<_, _> = form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes()).collect();
         let parameter = |name: &str| query.get(name).map(|value| &**value);

@@ -72,6 +72,11 @@ impl Bucket {
         self.shared.sent.swap(0, Ordering::Relaxed)
     }
 
+    /// Copies the objects below one prefix to another.
+    pub fn copy_prefix(&self, from: &str, to: &str) {
+        self.shared.objects.lock().unwrap_or_else(PoisonError::into_inner).copy_prefix(from, to);
+    }
+
     /// Makes one connection in twenty send 2 MB/s, or ends that.
     pub fn set_slow_connections(&self, has_some: bool) {
         self.shared.has_slow_connections.store(has_some, Ordering::Relaxed);

@@ -132,6 +132,24 @@ pub async fn images(
     Ok((done, incomplete_note(done, &numbers, "images")))
 }
 
+/// Like [`images`], with several tags for each image, which roadstead takes in one request.
+pub async fn images_with_tags(
+    server: &Server,
+    plan: &Plan,
+    repository: &str,
+    numbers: Range<usize>,
+    tags: usize,
+) -> Result<(usize, Option<String>)> {
+    let mut connections = server.endpoint.connect_many(CLIENTS).await?;
+    let done = for_each_number(&mut connections, plan, &numbers, async |connection, number| {
+        let (_, _, manifest) = manifest_at(number);
+        let query: Vec<_> = (number * tags..(number + 1) * tags).map(|number| format!("tag={}", tag(number))).collect();
+        connection.put_manifest(repository, &format!("{}?{}", manifest.digest, query.join("&")), &manifest).await
+    })
+    .await?;
+    Ok((done, incomplete_note(done, &numbers, "images")))
+}
+
 /// The repository, the tag and the content of a manifest that [`manifests`] pushes.
 pub fn manifest_at(number: usize) -> (String, String, Manifest) {
     (repository_of(number), tag(number % MANIFESTS_PER_REPOSITORY), image(&format!("manifest {number}")))

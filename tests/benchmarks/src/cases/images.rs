@@ -34,8 +34,12 @@ pub const SMALL: Case = Case {
 struct Images;
 
 pub async fn push(connection: &mut Connection, repository: &str, tag: &str) -> Result<()> {
-    let layer = Content::unique(LAYER);
-    let bytes: Vec<u8> = layer.all().flatten().collect();
+    push_of_size(connection, repository, tag, LAYER).await
+}
+
+/// Pushes a new image with one layer of this size.
+pub async fn push_of_size(connection: &mut Connection, repository: &str, tag: &str, size: u64) -> Result<()> {
+    let bytes = Content::unique(size).all().collect::<Vec<_>>().concat();
     let layer = connection.push_bytes(repository, bytes.into()).await?;
     let config = format!("{{\"of\":\"{}\",\"fill\":\"{}\"}}", layer.digest, "x".repeat(900));
     let config = connection.push_bytes(repository, Bytes::from(config)).await?;

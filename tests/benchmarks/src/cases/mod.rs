@@ -1,4 +1,4 @@
-//! The benchmark cases P1 to P42: what each does, its figures and its targets.
+//! The benchmark cases P1 to P47: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
@@ -7,6 +7,7 @@ pub mod clusters;
 mod deletions;
 mod events;
 pub mod fill;
+pub mod floods;
 mod free_space;
 mod growth;
 pub mod images;
@@ -45,6 +46,8 @@ pub struct Plan {
     pub time: Duration,
     /// The timeout for filling a registry over its API.
     pub fill_timeout: Duration,
+    /// The floods to measure. Empty means all.
+    pub floods: &'static [floods::Flood],
 }
 
 impl Plan {
@@ -117,6 +120,8 @@ pub enum Work {
     Clusters,
     /// Starts its own processes for each run: see [`production`].
     Production(production::Measure),
+    /// See [`floods`].
+    Floods(floods::Setup),
 }
 
 /// The workload of a case on one registry.
@@ -172,6 +177,11 @@ pub fn all() -> Vec<Case> {
         objects::OBJECTS,
         production::clouds::CASE,
         free_space::FREE_SPACE,
+        floods::ON_A_DIRECTORY,
+        floods::ON_A_BUCKET,
+        floods::BESIDE_PEERS,
+        production::comparison::CASE,
+        pushes::PROCESSOR,
     ]
 }
 
@@ -201,7 +211,7 @@ mod tests {
         let (programs, data) = (programs(), tempfile::tempdir().unwrap());
         let server =
             Server::start(Product::Roadstead, &programs, &ServerSettings::default(), data.path()).await.unwrap();
-        let plan = Plan { divisor: 1, runs: 1, time: Duration::ZERO, fill_timeout: Duration::ZERO };
+        let plan = Plan { divisor: 1, runs: 1, time: Duration::ZERO, fill_timeout: Duration::ZERO, floods: &[] };
         let (done, note) = fill::manifests(&server, &plan, 100..300).await.unwrap();
         assert_eq!((done, &*note.unwrap()), (100, "only 100 of 300 manifests: filling the registry took too long"));
     }
@@ -211,7 +221,7 @@ mod tests {
     async fn every_case_measures_all_its_figures() {
         let programs = programs();
         let time = Duration::from_millis(50);
-        let plan = Plan { divisor: 10_000, runs: 1, time, fill_timeout: Duration::from_mins(1) };
+        let plan = Plan { divisor: 10_000, runs: 1, time, fill_timeout: Duration::from_mins(1), floods: &[] };
         let data = tempfile::tempdir().unwrap();
         for case in all().into_iter().filter(|case| case.needs.s3.is_none() && !matches!(case.work, Work::Clusters)) {
             let measured = runner::measure_case(&case, &programs, &plan, data.path(), None).await.unwrap();

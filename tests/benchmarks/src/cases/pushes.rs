@@ -1,4 +1,4 @@
-//! P6, P7 and P21: pushes of large blobs, whole, in chunks, and concurrent.
+//! P6, P7, P21 and P47: pushes of large blobs, whole, in chunks, and concurrent.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -26,7 +26,7 @@ pub const WHOLE: Case = Case {
         Target { figure: "GB/s", better: Better::Higher, baseline: Baseline::ZotCommit, ratio: 2.0 },
     ],
     limit: Some(("GB/s", "file write and sync, GB/s")),
-    work: Work::Registries(|| Box::new(Push { chunk: None })),
+    work: Work::Registries(|| Box::new(Push { size: SIZE, chunk: None })),
 };
 
 pub const IN_CHUNKS: Case = Case {
@@ -38,7 +38,22 @@ pub const IN_CHUNKS: Case = Case {
     figures: &["GB/s", "finish, ms"],
     targets: &[Target { figure: "GB/s", better: Better::Higher, baseline: Baseline::BestOther, ratio: 2.0 }],
     limit: Some(("GB/s", "file write and sync, GB/s")),
-    work: Work::Registries(|| Box::new(Push { chunk: Some(CHUNK) })),
+    work: Work::Registries(|| Box::new(Push { size: SIZE, chunk: Some(CHUNK) })),
+};
+
+const PROCESSOR_TIME: &str = "processor, s/GB";
+
+pub const PROCESSOR: Case = Case {
+    id: "P47",
+    title: "CPU time of a push of 512 MiB over TLS",
+    description: "a push as in P6, over TLS 1.3 with AES-128-GCM. The minimal server only receives, decrypts, hashes and writes the \
+                  blob, with `O_DIRECT`. The CPU time is that of the process, in the kernel too",
+    needs: Needs { tls: true, ..Needs::NONE },
+    products: &[Product::Roadstead, Product::Minimal],
+    figures: &[PROCESSOR_TIME, "GB/s"],
+    targets: &[Target { figure: PROCESSOR_TIME, better: Better::Lower, baseline: Baseline::Minimal, ratio: 1.5 }],
+    limit: None,
+    work: Work::Registries(|| Box::new(Push { size: SIZE / 2, chunk: None })),
 };
 
 /// The steps of P21: figure, number of clients, and size of each blob.
@@ -68,6 +83,7 @@ pub const MEMORY: Case = Case {
 };
 
 struct Push {
+    size: u64,
     chunk: Option<u64>,
 }
 
@@ -78,15 +94,20 @@ impl Workload for Push {
     }
 
     async fn measure(&mut self, server: &mut Server, plan: &Plan, _: usize) -> Result<Figures> {
-        let content = Content::unique(plan.size(SIZE));
+        let content = Content::unique(plan.size(self.size));
         let digest = content.digest();
         let mut connection = server.endpoint.connect().await?;
+        let cpu_before = server.process.cpu_time()?;
         let pushed = match self.chunk {
             None => connection.push(REPOSITORY, content, &digest).await?,
             Some(chunk) => connection.push_in_chunks(REPOSITORY, content, &digest, chunk).await?,
         };
+        let cpu = server.process.cpu_time()?.saturating_sub(cpu_before);
+
+        let gigabytes = content.size as f64 / 1e9;
         Ok(figures([
-            ("GB/s", content.size as f64 / 1e9 / pushed.took.as_secs_f64()),
+            (PROCESSOR_TIME, cpu.as_secs_f64() / gigabytes),
+            ("GB/s", gigabytes / pushed.took.as_secs_f64()),
             ("finish, ms", pushed.finish.as_secs_f64() * 1e3),
         ]))
     }

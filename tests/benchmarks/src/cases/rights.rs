@@ -59,9 +59,12 @@ struct Rules {
     runs: Vec<Figures>,
 }
 
+/// The password of each [`user`].
+pub const PASSWORD: &str = "the password of a benchmark";
+
 /// A new user with a token, as an `Authorization` header.
 pub async fn user(server: &Server, name: &str, options: &[&str]) -> Result<String> {
-    server.administer(&[&["user", "create", name], options].concat(), "the password of a benchmark\n").await?;
+    server.administer(&[&["user", "create", name], options].concat(), &format!("{PASSWORD}\n")).await?;
     Ok(format!("Bearer {}", server.administer(&["token", "create", "--account", name], "").await?))
 }
 

@@ -1,5 +1,6 @@
-//! Writes the page of benchmarks from one run of P32.
+//! Writes the page of benchmarks from one run of P32, and one of P45 if there is any.
 
+mod floods;
 mod limits;
 mod plot;
 mod preloads;
@@ -11,6 +12,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
+use crate::cases::floods::BESIDE_PEERS;
 use crate::cases::production::rollout::{self, CASE};
 use crate::figure::Spread;
 use crate::runner::{Results, Row};
@@ -83,7 +85,12 @@ pub fn write(path: &Path, results: &Results) -> Result<()> {
     let row = results.row(CASE.id).with_context(|| format!("the page needs the results of {}", CASE.id))?;
     let (plots, products) = (path.with_file_name(name), row.measured.products());
     std::fs::create_dir_all(&plots)?;
-    let mut page = format!("{HEAD}\n{}\n", describe_run(results, row));
+    let rounds = row.measured.runs.iter().filter(|(product, _)| *product == Product::Roadstead).count();
+    let mut page = format!(
+        "{HEAD}\n{}, in {rounds} rounds in which the products take turns. A figure is the median, with the minimum and the maximum in \
+         parentheses.\n",
+        describe_run(results, row)
+    );
     let names: Vec<_> = products.iter().map(|product| product.name()).collect();
     for Section { title, plot, text, figures } in SECTIONS {
         std::fs::write(plots.join(format!("{plot}.svg")), plot::bars(figures, &row.measured))?;
@@ -97,23 +104,27 @@ pub fn write(path: &Path, results: &Results) -> Result<()> {
     for (product, error) in &row.measured.missing {
         writeln!(page, "\n{} could not be measured: {error}.", product.name())?;
     }
+    write!(page, "\n{TAIL}")?;
+
+    if let Some(row) = results.row(BESIDE_PEERS.id) {
+        let (section, plot) = floods::section(results, row, &format!("{name}/floods.svg"))?;
+        std::fs::write(plots.join("floods.svg"), plot)?;
+        page.push_str(&section);
+    }
+
     let (section, plot) = preloads::section(&format!("{name}/preloads.svg"))?;
     std::fs::write(plots.join("preloads.svg"), plot)?;
-    Ok(std::fs::write(path, format!("{page}\n{TAIL}{section}"))?)
+    Ok(std::fs::write(path, page + &section)?)
 }
 
+/// The machine, the versions and the time of a case, without a full stop.
 fn describe_run(results: &Results, row: &Row) -> String {
+    let machine = if row.machine.is_empty() { &results.machine } else { &row.machine };
+    let versions = if row.versions.is_empty() { &results.versions } else { &row.versions };
     let products = row.measured.products();
-    let versions = results.versions.iter().filter(|(product, _)| products.contains(product));
+    let versions = versions.iter().filter(|(product, _)| products.contains(product));
     let versions: Vec<_> = versions.map(|(_, version)| &**version).collect();
-    let rounds = row.measured.runs.iter().filter(|(product, _)| *product == Product::Roadstead).count();
-    format!(
-        "Machine: {}. Versions: {}. Measured {}, in {rounds} rounds in which the products take turns. A figure is the median, with the \
-         minimum and the maximum in parentheses.",
-        results.machine,
-        versions.join(", "),
-        row.time
-    )
+    format!("Machine: {machine}. Versions: {}. Measured {}", versions.join(", "), row.time)
 }
 
 fn format_spread(spread: Spread) -> String {
@@ -163,6 +174,30 @@ mod tests {
         ] {
             assert_eq!(format_number(value), text);
         }
+    }
+
+    #[test]
+    fn a_run_of_the_floods_changes_only_their_section() {
+        let published = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
+        let mut results = Results::read(&published.join("benchmarks/results.json")).unwrap();
+        let mut row = results.rows[0].clone();
+        row.measured.id = BESIDE_PEERS.id.to_owned();
+        row.measured.runs =
+            vec![(Product::Roadstead, BESIDE_PEERS.figures.iter().map(|name| ((*name).to_owned(), 7.0)).collect())];
+        row.versions = vec![(Product::Roadstead, "a later version".to_owned())];
+        results.insert(row);
+
+        let directory = tempfile::tempdir().unwrap();
+        write(&directory.path().join("benchmarks.md"), &results).unwrap();
+        let sections = |directory: &Path| -> (Vec<String>, Vec<String>) {
+            let page = std::fs::read_to_string(directory.join("benchmarks.md")).unwrap();
+            page.split("\n## ").map(str::to_owned).partition(|section| section.starts_with("Beside a noisy client"))
+        };
+        let (floods, others) = sections(directory.path());
+        assert_eq!(others, sections(&published).1);
+        assert!(
+            floods[0].contains("a later version") && floods[0].contains("push tags | **7.00 / 7.00 / 7.00** (7) |")
+        );
     }
 
     #[test]

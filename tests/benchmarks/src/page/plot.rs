@@ -27,7 +27,7 @@ const fn color(product: Product) -> &'static str {
         Product::Distribution => OTHER_COLOR,
         Product::ZotCommit => "#868e96",
         Product::Zot => "#ced4da",
-        Product::Etcd => "#91a7ff",
+        Product::Etcd | Product::Before | Product::Minimal => "#91a7ff",
     }
 }
 

@@ -136,6 +136,8 @@ fn describe_target(target: &Target) -> String {
         Baseline::Distribution => " distribution",
         Baseline::ZotCommit => " zot with commit",
         Baseline::Etcd => " etcd",
+        Baseline::Before => " the earlier program",
+        Baseline::Minimal => " the minimal server",
         Baseline::Absolute => return format!("{} {word} {}", target.figure, format_number(target.ratio)),
         Baseline::OwnFigure(other) => {
             return format!("{} {word} {} × {other}", target.figure, format_number(target.ratio));
@@ -173,6 +175,7 @@ mod tests {
             calibration: Default::default(),
             time: "now".to_owned(),
             machine: machine.to_owned(),
+            versions: Vec::new(),
             stolen: Some(0.07),
         };
         let results = Results {

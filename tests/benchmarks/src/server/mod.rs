@@ -2,6 +2,7 @@
 
 mod cluster;
 mod distribution;
+pub mod minimal;
 mod roadstead;
 mod zot;
 
@@ -22,7 +23,7 @@ use crate::s3::{S3, Store};
 use crate::tls::Certificate;
 
 pub use cluster::{Cluster, NODES};
-pub use roadstead::{MIRROR, mirror_settings, roadstead_settings};
+pub use roadstead::{BUCKET_PREFIX, MIRROR, mirror_settings, roadstead_settings};
 
 /// A product, with its durability settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,10 +35,15 @@ pub enum Product {
     Zot,
     /// Not a registry. Compared for replicated writes only.
     Etcd,
+    /// An earlier build of roadstead.
+    Before,
+    /// Not a registry: see [`minimal`].
+    Minimal,
 }
 
 impl Product {
-    pub const ALL: [Self; 5] = [Self::Roadstead, Self::Distribution, Self::ZotCommit, Self::Zot, Self::Etcd];
+    pub const ALL: [Self; 7] =
+        [Self::Roadstead, Self::Distribution, Self::ZotCommit, Self::Zot, Self::Etcd, Self::Before, Self::Minimal];
     pub const REGISTRIES: [Self; 4] = [Self::Roadstead, Self::Distribution, Self::ZotCommit, Self::Zot];
 
     pub const fn name(self) -> &'static str {
@@ -47,17 +53,20 @@ impl Product {
             Self::ZotCommit => "zot, commit",
             Self::Zot => "zot",
             Self::Etcd => "etcd",
+            Self::Before => "before",
+            Self::Minimal => "minimal server",
         }
     }
 
     /// What is synced to disk when a push is acknowledged.
     pub const fn durability(self) -> &'static str {
         match self {
-            Self::Roadstead => "blobs and the log of the index are synced",
+            Self::Roadstead | Self::Before => "blobs and the log of the index are synced",
             Self::Distribution => "files are synced, their directories are not",
             Self::ZotCommit => "blobs and manifests are synced (`commit: true`)",
             Self::Zot => "nothing is synced (the default)",
             Self::Etcd => "the log is synced on a majority of the members",
+            Self::Minimal => "the file is synced",
         }
     }
 }
@@ -68,6 +77,12 @@ pub struct Programs {
     /// The release build of `roadstead`.
     #[arg(long, value_parser = program)]
     pub roadstead: PathBuf,
+    /// An earlier release build of `roadstead`, with which P46 compares it.
+    #[arg(long, value_parser = program)]
+    pub before: Option<PathBuf>,
+    /// This program, which is also the minimal server.
+    #[arg(skip)]
+    pub minimal: Option<PathBuf>,
     /// The `registry` program of distribution.
     #[arg(long, value_parser = program)]
     pub distribution: Option<PathBuf>,
@@ -104,6 +119,8 @@ impl Programs {
             Product::Distribution => self.distribution.as_deref(),
             Product::Zot | Product::ZotCommit => self.zot.as_deref(),
             Product::Etcd => self.etcd.as_deref(),
+            Product::Before => self.before.as_deref(),
+            Product::Minimal => self.minimal.as_deref(),
         }
     }
 }
@@ -256,7 +273,8 @@ struct StartOptions {
 impl StartOptions {
     fn process(&self, product: Product) -> Result<Process> {
         let command = match product {
-            Product::Roadstead => roadstead::command(self)?,
+            Product::Roadstead | Product::Before => roadstead::command(self)?,
+            Product::Minimal => minimal::command(self)?,
             Product::Distribution => distribution::command(self)?,
             Product::ZotCommit => zot::command(self, true)?,
             Product::Zot => zot::command(self, false)?,

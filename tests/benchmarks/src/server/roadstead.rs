@@ -13,6 +13,9 @@ use crate::tls::Certificate;
 /// The name of the mirror.
 pub const MIRROR: &str = "upstream";
 
+/// The prefix of the objects in a bucket.
+pub const BUCKET_PREFIX: &str = "roadstead";
+
 /// The settings of a mirror, whose definition is written into `directory`.
 pub fn mirror_settings(directory: &Path, upstream: SocketAddr) -> Result<Vec<String>> {
     let file = std::path::absolute(directory.join("mirrors.yaml"))?;
@@ -30,7 +33,7 @@ pub fn roadstead_settings(certificate: Option<&Certificate>, bucket: Option<&S3>
             "storage.kind=s3".to_owned(),
             format!("storage.s3.endpoint={endpoint}"),
             format!("storage.s3.bucket={bucket}"),
-            "storage.s3.prefix=roadstead".to_owned(),
+            format!("storage.s3.prefix={BUCKET_PREFIX}"),
             "storage.s3.region=us-east-1".to_owned(),
             "storage.s3.path_style=true".to_owned(),
             format!("storage.s3.access_key_id={access_key}"),

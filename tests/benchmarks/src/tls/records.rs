@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 
 use anyhow::{Result, bail};
 use aws_lc_rs::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use rustls::{ClientConnection, ConnectionTrafficSecrets};
+use rustls::{ConnectionTrafficSecrets, ExtractedSecrets};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -38,8 +38,7 @@ pub struct Records {
 }
 
 impl Records {
-    pub fn new(socket: TcpStream, session: ClientConnection) -> Result<Self> {
-        let secrets = session.dangerous_extract_secrets()?;
+    pub fn new(socket: TcpStream, secrets: ExtractedSecrets) -> Result<Self> {
         Ok(Self {
             socket,
             opening: Direction::new(secrets.rx)?,
@@ -206,7 +205,7 @@ mod tests {
         let stream = TcpStream::connect(address).await?;
         let name = ServerName::IpAddress(address.ip().into());
         let (stream, session) = TlsConnector::from(certificate.client()).connect(name, stream).await?.into_inner();
-        let (mut from, mut to) = split(Records::new(stream, session)?);
+        let (mut from, mut to) = split(Records::new(stream, session.dangerous_extract_secrets()?)?);
         // The sizes are not multiples of a record or a buffer.
         let content: Vec<u8> = (0..3_000_001_u32).map(|number| (number % 251) as u8).collect();
         let mut back = vec![0; content.len()];

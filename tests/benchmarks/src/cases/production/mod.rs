@@ -1,6 +1,7 @@
 //! Cases on what users run: two registry processes on a bucket, with TLS. Roadstead also has three index nodes, and needs a robot's token.
 
 pub mod clouds;
+pub mod comparison;
 pub mod crowds;
 pub mod model;
 pub mod rollout;
@@ -46,11 +47,25 @@ pub async fn measure_case(
     data: &Path,
 ) -> Result<CaseResult> {
     let mut measured = CaseResult { id: case.id.to_owned(), ..CaseResult::default() };
-    let rounds = least_disturbed(plan.runs, async |_| {
+    let rounds = least_disturbed(plan.runs, async |turn| {
+        // No product always follows another.
+        let mut products = case.products.to_vec();
+        if turn % 2 == 1 {
+            products.reverse();
+        }
+
         let mut round = Vec::new();
-        for product in case.products.iter().copied().filter(|product| programs.of(*product).is_some()) {
+        for product in products {
+            let Some(program) = programs.of(product) else { continue };
             let directory = tempfile::tempdir_in(data)?;
-            match measure(Run { product, programs, plan, directory: directory.path() }).await {
+            let run = Run { product, programs, plan, directory: directory.path() };
+            let figures = if product == Product::Before {
+                let programs = &Programs { roadstead: program.to_owned(), ..programs.clone() };
+                measure(Run { product: Product::Roadstead, programs, ..run }).await
+            } else {
+                measure(run).await
+            };
+            match figures {
                 Ok(figures) => {
                     println!("{}", case.line(product, &figures));
                     round.push((product, figures));

@@ -84,6 +84,15 @@ pub const CASE: Case = Case {
 };
 
 async fn measure(run: Run<'_>) -> Result<Figures> {
+    let mut all = on_a_bucket(run).await?;
+    if run.product == Product::Roadstead {
+        all.extend(from_a_directory(run).await?);
+    }
+    Ok(all)
+}
+
+/// Measures the figures of the page.
+pub(super) async fn on_a_bucket(run: Run<'_>) -> Result<Figures> {
     let bucket = Bucket::start()?;
     let mut deployment = Deployment::start(run, &bucket.access, &[]).await?;
     let mut all = large_layer(run, &bucket, &mut deployment).await?;
@@ -103,10 +112,6 @@ async fn measure(run: Run<'_>) -> Result<Figures> {
         (SMALL_IMAGE, run_clients(&mut connections[..1], until, push).await?.quantile_micros(0.5) / 1e3),
         (SMALL_IMAGES, run_clients(&mut connections, until, push).await?.per_second()),
     ]));
-    drop(deployment);
-    if run.product == Product::Roadstead {
-        all.extend(from_a_directory(run).await?);
-    }
     Ok(all)
 }
 
