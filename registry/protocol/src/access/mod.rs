@@ -4,6 +4,7 @@
 pub mod authorize;
 pub mod compiled;
 pub mod delegation;
+pub mod denial;
 pub mod directory;
 pub mod issuer;
 pub mod managed_area;

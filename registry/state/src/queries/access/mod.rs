@@ -4,6 +4,7 @@ pub mod accounts;
 mod audit;
 mod authorization;
 mod delegation;
+mod denial;
 mod directory;
 mod obstacles;
 mod sessions;
