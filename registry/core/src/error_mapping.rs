@@ -233,7 +233,8 @@ impl From<Refusal> for ApiError {
                         "未完成的推送所留下的映像層也會計入，可用 `roadstead du` 查看"
                     )
                 });
-                forbidden(Message::clauses([refusal.message()].into_iter().chain(hint))).detail(detail)
+                let message = Message::clauses([refusal.message()].into_iter().chain(hint));
+                forbidden(message).detail(detail).reason(FailureReason::QuotaExceeded)
             }
             Refusal::EvidenceUnavailable { .. } | Refusal::NeedsDecisions { .. } => {
                 temporary_failure(refusal.message(), refusal)

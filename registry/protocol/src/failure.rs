@@ -43,6 +43,8 @@ pub enum FailureReason {
     WriteOnce,
     /// A gate does not admit the image.
     GateRefused,
+    /// The request would exceed a quota.
+    QuotaExceeded,
     /// The sender gave no reason, or one that this version does not know. Treat it as the general case.
     #[default]
     #[serde(other)]
