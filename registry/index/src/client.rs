@@ -28,6 +28,7 @@ use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Outcome, Reque
 use roadstead_protocol::failure::Failure;
 use roadstead_protocol::feature_level::MAX_SUPPORTED_LEVEL;
 use roadstead_protocol::query::{Cluster, GetStatus};
+use roadstead_protocol::rpc::client::Peer;
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_store::Store;
 use roadstead_types::time::Time;
@@ -213,6 +214,14 @@ impl Index {
                 members.into_iter().map(|member| member.name).zip(statuses).collect()
             }
             Backend::Remote(remote) => remote.node_statuses().await,
+        }
+    }
+
+    /// The index nodes that a process without one knows.
+    pub(crate) fn remote_nodes(&self) -> Vec<Peer> {
+        match &self.inner.backend {
+            Backend::Local(_) => Vec::new(),
+            Backend::Remote(remote) => remote.nodes(),
         }
     }
 

@@ -5,6 +5,7 @@
 //! or the network. Code outside this crate must not depend on how the state is stored, and only [`raft`] may name
 //! openraft.
 
+pub mod activity;
 pub mod archive;
 pub mod atomic_file;
 mod binds;

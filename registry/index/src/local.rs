@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+use super::activity::Collector;
 use super::binds::Binds;
 use super::clock::{IndexClock, WallClock};
 use super::free_space::FreeSpace;
@@ -66,6 +67,7 @@ struct Inner {
     space: FreeSpace,
     gap: UseGap,
     binds: Binds,
+    activity: Collector,
     archive_error: Mutex<Option<String>>,
     raise_error: Mutex<Option<String>>,
     encryption_keys: OnceLock<Vec<String>>,
@@ -103,6 +105,7 @@ impl LocalIndex {
             barrier,
             gap: UseGap::open(space.directory()),
             binds: Binds::default(),
+            activity: Collector::new(wall()),
             archive_error: Mutex::default(),
             raise_error: Mutex::default(),
             encryption_keys: OnceLock::new(),
@@ -115,6 +118,10 @@ impl LocalIndex {
         let local = Self { inner: Arc::new(inner) };
         tokio::spawn(run_barriers(Arc::downgrade(&local.inner), waiting));
         Ok(local)
+    }
+
+    pub(super) fn activity(&self) -> &Collector {
+        &self.inner.activity
     }
 
     pub(super) fn report_bind(&self, report: BindReport) -> BindState {

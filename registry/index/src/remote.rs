@@ -164,6 +164,10 @@ impl RemoteIndex {
         self.inner.nodes.statuses().await
     }
 
+    pub(crate) fn nodes(&self) -> Vec<Peer> {
+        self.inner.nodes.peers()
+    }
+
     /// The cluster that the index nodes belong to now, if it is a different one than when this process started, as
     /// after a restore. This process would write objects to that cluster's store under the wrong names.
     pub fn replaced_by(&self) -> Option<&Cluster> {
@@ -455,7 +459,12 @@ async fn send_queries(
     let attempt = |peer: Peer, queries: Vec<EncodedQuery>| {
         let inner = &inner;
         async move {
-            let message = QueryBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), queries };
+            let message = QueryBatch {
+                cluster: inner.cluster.id.clone(),
+                epoch: Some(inner.cluster.epoch),
+                queries,
+                reports: true,
+            };
             let replies: QueryReplies = peer.call(QUERIES_PATH, &message, attempt_timeout).await?;
             inner.clock.advance_to(replies.time);
             Ok(replies.replies)

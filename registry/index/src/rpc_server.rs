@@ -19,7 +19,7 @@ use super::error::IndexError;
 use super::local::{self, LocalIndex};
 use super::raft::NodeError;
 use super::raft::rpc_handler::handle_raft_call;
-use super::{cluster_monitor, feature_level};
+use super::{activity, cluster_monitor, feature_level};
 use crate::state::queries::catalog;
 use roadstead_protocol::command::{Reply, Sender};
 use roadstead_protocol::failure::Failure;
@@ -29,8 +29,9 @@ use roadstead_protocol::rpc::messages::{
     JoinReply, MembershipChange, NodeStatus, QueryBatch, QueryReplies, ReplaceNodeId, SubmittedCommand,
 };
 use roadstead_protocol::rpc::paths::{
-    ACCEPT_TIME_PATH, BINDS_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, CLUSTER_INFO_PATH, COMMANDS_PATH, JOIN_PATH,
-    QUERIES_PATH, RAISE_LEVEL_PATH, REPLACE_PATH, STATUS_PATH, TAKE_SNAPSHOT_PATH, TRANSFER_LEADERSHIP_PATH,
+    ACCEPT_TIME_PATH, ACTIVITY_PREFIX, BINDS_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, CLUSTER_INFO_PATH,
+    COMMANDS_PATH, JOIN_PATH, QUERIES_PATH, RAISE_LEVEL_PATH, REPLACE_PATH, STATUS_PATH, TAKE_SNAPSHOT_PATH,
+    TRANSFER_LEADERSHIP_PATH,
 };
 use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
@@ -128,8 +129,12 @@ impl NodeRpcServer {
         }
     }
 
-    async fn queries(&self, queries: QueryBatch) -> Result<QueryReplies, Fault> {
+    async fn queries(&self, caller: Role, queries: QueryBatch) -> Result<QueryReplies, Fault> {
         self.check_cluster(&queries.cluster, queries.epoch)?;
+        if caller == Role::Registry && !queries.reports {
+            self.local.activity().record_old_process(self.local.host_time());
+        }
+
         let budget = AnswerBudget::default();
         let replies =
             join_all(queries.queries.iter().map(|encoded| async { budget.take(self.answer_query(encoded).await?) }))
@@ -300,7 +305,7 @@ impl CallHandler for NodeRpcServer {
             COMMANDS_PATH => {
                 encode_answer(&self.commands(caller.role, decode_call(&read_message(body).await?)?).await?)
             }
-            QUERIES_PATH => encode_answer(&self.queries(decode_call(&read_message(body).await?)?).await?),
+            QUERIES_PATH => encode_answer(&self.queries(caller.role, decode_call(&read_message(body).await?)?).await?),
             BINDS_PATH => {
                 let report = decode_call(&read_message(body).await?)?;
                 self.local.node().check_leader()?;
@@ -309,6 +314,9 @@ impl CallHandler for NodeRpcServer {
             CLUSTER_INFO_PATH => encode_answer(&self.cluster_info()?),
             STATUS_PATH => encode_answer(&self.status()),
             REPLACE_PATH => encode_answer(&self.replace(caller, &decode_call(&read_message(body).await?)?).await?),
+            _ if path.starts_with(ACTIVITY_PREFIX) => {
+                activity::handle_call(&self.local, path, body, |cluster| self.check_cluster(cluster, None)).await
+            }
             _ if path.starts_with("/raft/") => {
                 let local = &self.local;
                 handle_raft_call(local.node(), path, body, || local.time(), local.space()).await

@@ -5,6 +5,7 @@
 //! and [`gate`]; [`access`], whose changes include the definitions of features; [`command`], which lists the commands of all; [`rpc`].
 
 pub mod access;
+pub mod activity;
 pub mod browse;
 pub mod changes;
 pub mod command;

@@ -135,6 +135,10 @@ impl IndexNodes {
         lock(&self.known).clone()
     }
 
+    pub(super) fn peers(&self) -> Vec<Peer> {
+        self.all().iter().map(|address| self.peer(address)).collect()
+    }
+
     async fn cluster_at(&self, address: &str) -> Result<Cluster, CallError> {
         Ok(self.peer(address).call::<(), ClusterInfo>(CLUSTER_INFO_PATH, &(), NODE_PROBE_TIMEOUT).await?.cluster)
     }

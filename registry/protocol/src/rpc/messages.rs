@@ -114,6 +114,9 @@ pub struct QueryBatch {
     #[serde(default)]
     pub epoch: Option<u64>,
     pub queries: Vec<EncodedQuery>,
+    /// Whether the version of the sender reports its [activity](crate::activity).
+    #[serde(default)]
+    pub reports: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -9,6 +9,12 @@ pub const BINDS_PATH: &str = "/index/binds";
 /// Asks the leader for what `roadstead status` shows. Every process may, since it could query each part by itself.
 pub const REGISTRY_STATUS_PATH: &str = "/index/status";
 
+/// The calls by which index nodes add up the traffic and the refusals of all processes: see [`crate::activity`].
+pub const ACTIVITY_PREFIX: &str = "/index/activity/";
+pub const ACTIVITY_REPORT_PATH: &str = "/index/activity/report";
+pub const ACTIVITY_WAIT_PATH: &str = "/index/activity/wait";
+pub const ACTIVITY_SUMMARY_PATH: &str = "/index/activity/summary";
+
 /// Asks an index node whether its directory store has the probe that the caller has written. Every process may.
 pub const PROBE_PATH: &str = "/store/probe";
 
