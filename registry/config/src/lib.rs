@@ -430,8 +430,9 @@ pub struct Log {
     /// The log levels, for everything or per module, such as `warn,roadstead=debug`.
     pub filter: String,
     /// A file to which a JSON line is appended for each answered request: the time, the subject, the client address, the action, the
-    /// repository and reference (or account, group, policy, quota or issuer), the source of a mount, the status, and whether it was
-    /// allowed. The name in a rejected login is in `tried`, if a user or a robot of the registry has it. The
+    /// repository and reference (or account, group, policy, quota or issuer), the source of a mount, the status, whether it was
+    /// allowed, the `reason` of a refusal, the bytes `received` and `sent`, and the `seconds` until the response ended, which is when the
+    /// line is written. The name in a rejected login is in `tried`, if a user or a robot of the registry has it. The
     /// file is opened again for each batch, so it can be renamed at any time.
     pub audit: Option<PathBuf>,
     /// Writes the lines of `log.audit` to standard output, after the first two lines of `serve`. This needs no file.

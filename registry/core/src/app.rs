@@ -1,5 +1,6 @@
 //! [`App`]: the shared state of all request handlers. `serve` creates it once.
 
+pub mod activity;
 pub mod audit_log;
 pub mod cache_tasks;
 pub mod pull_counter;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use crate::admission::Admission;
 use crate::listener::drain::Drain;
 use crate::login::authenticate::Authenticator;
+use activity::Activity;
 use audit_log::AuditLog;
 use pull_counter::PullCounter;
 use pull_recorder::PullRecorder;
@@ -27,6 +29,7 @@ pub struct App {
     pub index: Index,
     pub auth: Authenticator,
     pub audit: AuditLog,
+    pub activity: Activity,
     pub store: Arc<dyn Store>,
     /// The same store, for downloads and for what they will ask for.
     pub cache: BlobCache,

@@ -1,7 +1,7 @@
 //! The audit log: one JSON line in a file or on standard output for each answered request, including reads and rejected requests. Changes
 //! are also recorded in the index, in their order (`registry/state/src/features/audit.rs`).
 //!
-//! A line that cannot be written is reported in the process log. Requests wait if lines arrive faster than the file can
+//! A line is written when its response has ended. One that cannot be written is reported in the process log. Requests wait if lines arrive faster than the file can
 //! take them.
 
 use std::fs::OpenOptions;
@@ -9,16 +9,22 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use http::StatusCode;
 use serde::Serialize;
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 
 use crate::login::authenticate::Credentials;
 use roadstead_config::Log;
 use roadstead_index::Index;
+use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::GetCredentials;
+use roadstead_protocol::activity::refusals::RefusalReason;
+use roadstead_types::repository_name::RepositoryName;
 
 /// The maximum number of lines that wait to be written.
 const MAX_QUEUED_AUDIT_LINES: usize = 4096;
@@ -34,32 +40,46 @@ pub struct AuditLog {
     is_stdout_free: Arc<OnceLock<()>>,
 }
 
-/// One line of the audit log.
+/// One line of the audit log, as far as it is known when the response begins.
 #[derive(Debug, Serialize)]
-pub struct AuditLine<'a> {
+pub struct AuditLine {
     pub time: String,
     /// The `X-Request-Id` of the answer.
-    pub id: &'a str,
+    pub id: String,
     /// The subject. `null` means that the caller is anonymous.
-    pub who: Option<&'a str>,
+    pub who: Option<String>,
     /// The account whose login was rejected.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tried: Option<&'a str>,
+    pub tried: Option<String>,
     pub from: IpAddr,
-    pub action: &'a str,
+    pub action: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub repository: Option<&'a str>,
+    pub repository: Option<RepositoryName>,
     /// A tag, a digest, or the ID of an upload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<String>,
     /// The repository that a blob is mounted from.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<&'a str>,
+    pub source: Option<RepositoryName>,
     /// The account, group, policy, quota or issuer in the path.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub subject: Option<&'a str>,
+    pub subject: Option<String>,
     pub status: u16,
     pub allowed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<RefusalReason>,
+    /// Bytes of the request body that were read.
+    pub received: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct FinishedLine {
+    #[serde(flatten)]
+    line: Box<AuditLine>,
+    /// Bytes of the response body that were sent.
+    sent: u64,
+    /// From the head of the request to the end of the response.
+    seconds: f64,
 }
 
 /// Marks a response that claims something does not exist, because the caller may not know whether it does.
@@ -72,6 +92,21 @@ pub struct AuditedCaller {
     /// The subject.
     pub known: Option<String>,
     tried: Option<String>,
+    /// The caller is known, or known to be anonymous, and its request is counted.
+    pub is_identified: bool,
+    /// The caller of a handler that has failed.
+    pub refused: Option<Box<Caller>>,
+    /// The first repository for which the caller has asked for a token.
+    pub scope: Option<RepositoryName>,
+    /// `None` if the request has no body.
+    pub upload: Option<Arc<Upload>>,
+}
+
+/// What a request shares with its body, which is wrapped before the caller is known.
+#[derive(Debug, Default)]
+pub struct Upload {
+    pub subject: OnceLock<String>,
+    pub bytes: AtomicU64,
 }
 
 impl AuditedCaller {
@@ -131,9 +166,20 @@ impl AuditLog {
         self.file.is_some() || self.stdout.is_some()
     }
 
-    pub async fn write(&self, line: AuditLine<'_>) {
-        send(self.file.as_ref(), &line).await;
-        send(self.stdout.as_ref(), &line).await;
+    /// Waits while the lines arrive faster than they are written. Each request does that before it sends its response.
+    pub async fn wait_for_room(&self) {
+        for queue in self.file.iter().chain(&self.stdout) {
+            drop(queue.reserve().await);
+        }
+    }
+
+    /// Does not wait, since a response may end by being dropped.
+    pub fn write(&self, line: Box<AuditLine>, sent: u64, duration: Duration) {
+        let seconds = duration.as_micros() as f64 / 1e6;
+        match serde_json::to_string(&FinishedLine { line, sent, seconds }) {
+            Ok(text) => self.file.iter().chain(&self.stdout).for_each(|queue| send(queue, format!("{text}\n"))),
+            Err(error) => tracing::error!(%error, "could not serialize a line of the audit log"),
+        }
     }
 }
 
@@ -151,11 +197,13 @@ fn start_writer(write: impl Fn(&str) + Send + 'static) -> mpsc::Sender<String> {
     sender
 }
 
-async fn send(queue: Option<&mpsc::Sender<String>>, line: &AuditLine<'_>) {
-    let Some(queue) = queue else { return };
-    match serde_json::to_string(line) {
-        Ok(text) => drop(queue.send(text + "\n").await), // the writer runs as long as the process
-        Err(error) => tracing::error!(%error, "could not serialize a line of the audit log"),
+/// The writer runs as long as the process, so its queue is never closed.
+fn send(queue: &mpsc::Sender<String>, text: String) {
+    if let Err(TrySendError::Full(text)) = queue.try_send(text)
+        && let Ok(runtime) = tokio::runtime::Handle::try_current()
+    {
+        let queue = queue.clone();
+        runtime.spawn(async move { queue.send(text).await });
     }
 }
 

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use http_body::{Frame, SizeHint};
 use prometheus::IntCounter;
@@ -54,6 +55,19 @@ impl Body {
 
     pub(super) fn count(&mut self, sent: IntCounter) {
         self.sent = Some(sent);
+    }
+
+    /// The length of content that is passed on in one piece. `None` for a stream.
+    pub(super) fn length_in_memory(&self) -> Option<u64> {
+        self.remaining().filter(|_| matches!(self.content, Content::Full(_)))
+    }
+
+    /// Tells `observer` the length of each piece of a stream. It is dropped with the body.
+    pub(super) fn observe(&mut self, mut observer: impl FnMut(u64) + Send + 'static) {
+        if let Content::Stream { stream, .. } | Content::Endless(stream) = &mut self.content {
+            let unobserved = std::mem::replace(stream, Box::pin(futures::stream::empty()));
+            *stream = Box::pin(unobserved.inspect_ok(move |piece| observer(piece.len() as u64)));
+        }
     }
 
     /// The number of bytes left to send, if it is known.

@@ -8,6 +8,8 @@
 mod authenticate;
 mod dispatch;
 mod finish;
+mod meter;
+mod refusal;
 mod resolve;
 
 use std::sync::Arc;
@@ -15,7 +17,6 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::BodyExt;
 use tracing::Instrument;
 
 use super::action::Action;
@@ -29,7 +30,6 @@ use authenticate::Login;
 use dispatch::{RepeatableBody, dispatch};
 use finish::finish;
 use resolve::{ResolvedRequest, resolve};
-use roadstead_core::app::App;
 use roadstead_core::app::audit_log::AuditedCaller;
 use roadstead_core::error_mapping::unavailable;
 use roadstead_core::listener::ClientConnection;
@@ -49,9 +49,10 @@ where
     let mirrors = services.mirrors.definitions.current().await;
     let (parts, body) = request.into_parts();
     let mut request = resolve(app, &mirrors, parts, connection);
-    let (body, unread) = UnreadBody::split(counted(app, body), &request.headers);
-
     let mut audited = AuditedCaller::default();
+    let body = meter::count_received(app, &request, body, &mut audited);
+    let (body, unread) = UnreadBody::split(body, &request.headers);
+
     let reply = answer(&services, &mirrors, &mut request, body, &mut audited).await;
     if reply.is_err() {
         unread.drain().await;
@@ -64,20 +65,6 @@ where
 pub fn starting_up_response(method: &Method) -> Response<Body> {
     let error = unavailable(anyhow::anyhow!("no index node has answered yet")).reason(FailureReason::Starting);
     finish::complete_response(Err(error), method, &resolve::request_id())
-}
-
-/// Counts the bytes of a body while it is read.
-fn counted<B>(app: &App, body: B) -> RequestBody
-where
-    B: http_body::Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    let received = app.metrics.received.clone();
-    let body = body.map_frame(move |frame| {
-        received.inc_by(frame.data_ref().map_or(0, |data| data.len() as u64));
-        frame
-    });
-    RequestBody::new(body.map_err(Into::into))
 }
 
 /// Answers the requests that need no caller or bring their own login, and passes the others on to the next stages.
@@ -130,6 +117,7 @@ async fn answer_caller(
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
+        audited.refused = Some(Box::new(call.context.caller.clone()));
 
         // After a 401, nothing was read or changed.
         let Some(cache_key) = login.cache_key.filter(|_| error.status == StatusCode::UNAUTHORIZED) else {

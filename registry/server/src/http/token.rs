@@ -163,6 +163,7 @@ pub async fn issue(
     }
 
     audited.record_name(&credentials);
+    audited.scope = request.scopes.iter().find_map(TokenScope::repository_verbs).map(|(name, _)| name);
     let credentials = if credentials.is_placeholder() && !post { Credentials::None } else { credentials };
     let Granted { mut authentication, access, is_stale } =
         grant_access(app, &credentials, &request.scopes, source).await?;

@@ -20,6 +20,7 @@ use crate::process::admin_socket::AdminSocket;
 use roadstead_client::peers;
 use roadstead_config::Config;
 use roadstead_core::app::App;
+use roadstead_core::app::activity::Activity;
 use roadstead_core::app::audit_log::AuditLog;
 use roadstead_core::app::pull_counter::PullCounter;
 use roadstead_core::app::pull_recorder::PullRecorder;
@@ -259,7 +260,8 @@ async fn app(
     let cache = roadstead_store::open::open_cache(&config, Arc::clone(&store), cache_metrics).await;
     let pulls = PullRecorder::default();
     let pull_counts = PullCounter::default();
-    Ok(Arc::new(App { config, index, auth, audit, store, cache, metrics, pulls, pull_counts, drain }))
+    let activity = Activity::default();
+    Ok(Arc::new(App { config, index, auth, audit, activity, store, cache, metrics, pulls, pull_counts, drain }))
 }
 
 fn audit(config: &Config) -> anyhow::Result<AuditLog> {

@@ -188,6 +188,7 @@ pub async fn run_registry_process(
     let app = Arc::new(App {
         config,
         audit: roadstead_core::app::audit_log::AuditLog::default(),
+        activity: roadstead_core::app::activity::Activity::default(),
         auth,
         index,
         cache: roadstead_store::cache::BlobCache::disabled(Arc::clone(&store)),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
 
+use super::meter;
 use super::resolve::ResolvedRequest;
 use crate::http::action::Action;
 use crate::http::service::Services;
@@ -59,11 +60,11 @@ impl Login {
         let ResolvedRequest { headers, source, .. } = request;
 
         let Authentication { mut caller, is_strict, cache_key, .. } = self.identify(app, source).await?;
+        meter::identify(app, request, audited, caller.subject.as_deref());
         if source.needs_login && caller.subject.is_none() {
             return Err(denial_error(Denial::Unauthenticated));
         }
         self.cache_key = cache_key;
-        audited.known.clone_from(&caller.subject);
 
         app.auth.add_cluster_grants(&mut caller, || access::possible_permissions(action)).await?;
         let mut context = RequestContext::new(Arc::clone(app), caller, is_strict);

@@ -1,5 +1,7 @@
 //! The last stage of a request: completes its response, and records it in the metrics and the logs.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use http::header::{
@@ -9,6 +11,7 @@ use http::header::{
 use http::{Method, Response, StatusCode};
 
 use super::resolve::ResolvedRequest;
+use super::{meter, refusal};
 use crate::http::action::Action;
 use crate::http::body::Body;
 use crate::http::response::{self, HandlerResult};
@@ -16,23 +19,26 @@ use crate::http::{access, cors, download, location};
 use roadstead_core::api_error::ApiError;
 use roadstead_core::app::App;
 use roadstead_core::app::audit_log::{AuditLine, AuditedCaller, Concealed};
-use roadstead_types::repository_name::RepositoryName;
+use roadstead_protocol::activity::refusals::RefusalReason;
 
 const API_VERSION: HeaderName = HeaderName::from_static("docker-distribution-api-version");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 pub(super) async fn finish(
-    app: &App,
+    app: &Arc<App>,
     request: &ResolvedRequest,
     mut reply: HandlerResult,
     audited: &AuditedCaller,
     began: Instant,
 ) -> Response<Body> {
     let ResolvedRequest { parts, span, .. } = request;
-    if let Err(error) = &mut reply
-        && error.status == StatusCode::UNAUTHORIZED
-    {
-        add_challenge(app, request, error);
+    let mut reason = None;
+    if let Err(error) = &mut reply {
+        // Boxed, like all that only some requests wait for, so that the others do not pay for its size.
+        reason = Some(Box::pin(refusal::record(app, request, audited, error)).await);
+        if error.status == StatusCode::UNAUTHORIZED {
+            add_challenge(app, request, error);
+        }
     }
 
     let mut response = span.in_scope(|| complete_response(reply, &parts.method, &request.id));
@@ -42,10 +48,12 @@ pub(super) async fn finish(
     response.body_mut().count(app.metrics.sent.clone());
     app.metrics.answered(request.action_name(), status, began.elapsed());
 
+    let mut line = None;
     if app.audit.is_on() {
         let is_concealed = response.extensions().get::<Concealed>().is_some();
-        audit(app, request, audited, status, is_concealed).await;
+        line = Some(Box::pin(audit_line(app, request, audited, status, reason, is_concealed)).await);
     }
+    meter::count_sent(app, request, audited, response.body_mut(), line, began).await;
 
     span.in_scope(|| {
         tracing::debug!(status = status.as_u16(), method = %parts.method, path = parts.uri.path(), "answered");
@@ -80,26 +88,34 @@ fn add_headers(app: &App, request: &ResolvedRequest, response: &mut Response<Bod
 }
 
 /// `is_concealed` says that the request was denied, although its status says "not found".
-async fn audit(app: &App, request: &ResolvedRequest, audited: &AuditedCaller, status: StatusCode, is_concealed: bool) {
+async fn audit_line(
+    app: &App,
+    request: &ResolvedRequest,
+    audited: &AuditedCaller,
+    status: StatusCode,
+    reason: Option<RefusalReason>,
+    is_concealed: bool,
+) -> Box<AuditLine> {
     let tried = audited.rejected_account(&app.index, status).await;
     let status = status.as_u16();
     let action = request.action.as_ref().ok();
 
-    let line = AuditLine {
+    Box::new(AuditLine {
         time: roadstead_types::time::rfc3339(app.index.time()),
-        id: &request.id,
-        who: audited.known.as_deref(),
-        tried,
+        id: request.id.clone(),
+        who: audited.known.clone(),
+        tried: tried.map(str::to_owned),
         from: request.source.connection.peer.ip(),
         action: request.action_name(),
-        repository: action.and_then(Action::repository).map(RepositoryName::as_str),
+        repository: action.and_then(Action::repository).cloned(),
         reference: action.and_then(Action::reference),
-        source: action.and_then(Action::source).map(RepositoryName::as_str),
-        subject: action.and_then(Action::subject),
+        source: action.and_then(Action::source).cloned(),
+        subject: action.and_then(Action::subject).map(str::to_owned),
         status,
         allowed: !matches!(status, 401 | 403 | 421) && !is_concealed,
-    };
-    app.audit.write(line).await;
+        reason: reason.or(is_concealed.then_some(RefusalReason::Denied)),
+        received: audited.upload.as_ref().map_or(0, |upload| upload.bytes.load(Ordering::Relaxed)),
+    })
 }
 
 /// Completes a response: adds the JSON of an error and the common headers, and removes the body for HEAD.

@@ -21,7 +21,7 @@ use crate::process::open::{self, OpenRegistry};
 use crate::process::readiness::{Dependencies, IndexDependency};
 use roadstead_client::peers;
 use roadstead_config::{AnonymousAccess, Config, Role};
-use roadstead_core::app::{App, cache_tasks};
+use roadstead_core::app::{App, activity, cache_tasks};
 use roadstead_core::listener::ConnectionLimits;
 use roadstead_core::listener::accept::{self, ListenerService};
 use roadstead_core::listener::drain::{Drain, Signals};
@@ -157,6 +157,8 @@ pub(crate) async fn serve(mut process: Process, config: Config) -> anyhow::Resul
     background.push(tokio::spawn(async move {
         tokio::join!(recording.pulls.run(&recording.index, &stop), recording.pull_counts.run(&recording.index, &stop));
     }));
+
+    background.push(tokio::spawn(activity::reporter::run(Arc::clone(&app), address.port(), stop_background.clone())));
 
     let caching = Arc::clone(&app);
     let stop = stop_background.clone();

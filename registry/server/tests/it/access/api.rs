@@ -375,8 +375,9 @@ async fn the_request_log_has_a_line_for_each_request() {
     };
     crate::support::wait::eventually("both lines are there", async || lines().len() == 2).await;
     let expected = json!({ "id": id, "who": null, "from": "127.0.0.1", "action": "delete_tag", "repository": "team/app",
-        "reference": "v1", "status": 401, "allowed": false });
+        "reference": "v1", "status": 401, "allowed": false, "reason": "challenge", "received": 0, "sent": answer.body.len() });
     let mut line = lines().remove(1);
+    assert!(line.as_object_mut().unwrap().remove("seconds").unwrap().as_f64().unwrap() > 0.0);
     assert!(line.as_object_mut().unwrap().remove("time").unwrap().as_str().unwrap().ends_with('Z'));
     assert_eq!(line, expected);
     // Further lines: failed logins without an account, the digest and the source of a mount, and the account of an API

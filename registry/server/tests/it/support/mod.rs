@@ -34,10 +34,10 @@ use roadstead::features::mirrors::Mirrors;
 use roadstead::http::service::ApiHandler;
 use roadstead::http::service::Services;
 use roadstead_config::Config;
-use roadstead_core::app::App;
 use roadstead_core::app::audit_log::AuditLog;
 use roadstead_core::app::pull_recorder::PullRecorder;
 use roadstead_core::app::request_metrics::HttpMetrics;
+use roadstead_core::app::{App, activity};
 use roadstead_core::listener::ConnectionLimits;
 use roadstead_core::listener::accept::{self, ListenerService};
 use roadstead_core::listener::drain::Drain;
@@ -49,6 +49,7 @@ use roadstead_index::client::IndexOptions;
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_types::digest::Digest;
 use serde_json::{Value, json};
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 pub const OCI_IMAGE: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -62,6 +63,7 @@ pub struct Registry {
     pub mirrors: Arc<Mirrors>,
     client: Client,
     server: tokio::task::JoinHandle<()>,
+    _reporting: DropGuard,
     _directory: tempfile::TempDir,
 }
 
@@ -101,6 +103,7 @@ impl Registry {
         let app = Arc::new(App {
             config,
             audit,
+            activity: activity::Activity::default(),
             auth,
             index: index.clone(),
             store: Arc::new(store.clone()),
@@ -112,6 +115,8 @@ impl Registry {
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
+        let reporting = CancellationToken::new();
+        tokio::spawn(activity::reporter::run(Arc::clone(&app), address.port(), reporting.clone()));
         let handler = ApiHandler::default();
         let services = Services::open(app, &metrics).await.unwrap();
         let mirrors = Arc::clone(&services.mirrors);
@@ -126,7 +131,16 @@ impl Registry {
         };
         let server = tokio::spawn(accept::run(listener, service));
         let client = Client::new(&format!("http://{address}"));
-        Self { address, store, index, mirrors, client, server, _directory: directory }
+        Self {
+            address,
+            store,
+            index,
+            mirrors,
+            client,
+            server,
+            _reporting: reporting.drop_guard(),
+            _directory: directory,
+        }
     }
 }
 
