@@ -255,6 +255,8 @@ const pages = [
   "/-/replications",
   "/-/notes/team/app",
   "/-/audit",
+  "/-/traffic",
+  "/-/refusals",
   "/-/overview",
   "/-/registry",
   "/nothing/here",

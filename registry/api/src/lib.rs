@@ -2,6 +2,7 @@
 //! line, the web UI and the operator all use that declaration. Comments on endpoints, types and fields are also in the description.
 
 pub mod accounts;
+pub mod activity;
 pub mod artifacts;
 pub mod audit;
 pub mod browse;
@@ -53,6 +54,7 @@ pub mod webhooks;
 /// All endpoints. The server does not compile without a handler for each.
 pub type AllEndpoints = endpoint::list![
     accounts::Endpoints,
+    activity::Endpoints,
     artifacts::Endpoints,
     audit::Endpoints,
     browse::Endpoints,

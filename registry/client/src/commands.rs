@@ -4,6 +4,7 @@
 //! configuration, so a restart without a change cannot help.
 
 mod accounts;
+mod activity;
 mod archives;
 mod audit;
 mod events;
@@ -154,9 +155,15 @@ enum ClientCommand {
     Status(status::StatusArgs),
     /// Show what needs attention, such as open access, failing webhooks and expiring robots.
     Overview(ApiArgs),
+    /// Show the accounts and repositories with the most requests and bytes in the last minutes.
+    ///
+    /// RECEIVED and SENT are the bytes of bodies, as the registry sees them. Transfers count while they run.
+    Traffic(activity::TrafficArgs),
+    /// Show the refused requests of the last hour with their reasons, such as why a pull was told "not found".
+    Refusals(activity::RefusalsArgs),
     /// Show the audit log, oldest first: changes, and what gates have refused.
     ///
-    /// Most requests that lack a permission are only in the file that log.audit names.
+    /// `roadstead refusals` shows the requests that lack a permission.
     Audit(audit::AuditArgs),
     /// Print the script with which a shell completes commands and options.
     Completions(shell_help::CompletionsArgs),
@@ -258,6 +265,8 @@ fn dispatch(verb: ClientCommand, server: &ServerCommands) -> Result<(), Failure>
         ClientCommand::Exception(verb) => verb.run(),
         ClientCommand::Status(arguments) => status::run(arguments),
         ClientCommand::Overview(api) => overview::run(&api),
+        ClientCommand::Traffic(arguments) => activity::traffic(arguments),
+        ClientCommand::Refusals(arguments) => activity::refusals(arguments),
         ClientCommand::Audit(arguments) => audit::run(arguments),
         ClientCommand::Completions(arguments) => {
             print!("{}", shell_help::completions(command(server), &arguments));

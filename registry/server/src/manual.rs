@@ -21,6 +21,7 @@ pub static GUIDES: &[Guide] = &[
     guide!("how-to/issuers", "issuers"),
     guide!("how-to/login-with-openid", "people"),
     guide!("how-to/audit", "audit"),
+    guide!("how-to/find-a-noisy-client", "traffic", "refusals"),
     guide!("how-to/quotas", "quotas"),
     guide!("how-to/mirror-docker-hub", "mirrors"),
     guide!("how-to/move-from-distribution", "replications"),

@@ -83,8 +83,7 @@ pub(crate) fn run(arguments: AuditArgs) -> Result<(), Failure> {
 
         if let Some(who) = who.filter(|_| !is_found) {
             eprintln!(
-                "roadstead: no record found of {} (robots are named robot:NAME; most refused requests are only in the file that log.audit \
-                 names)",
+                "roadstead: no record found of {} (robots are named robot:NAME; `roadstead refusals` shows refused requests)",
                 escape_invisible(&complete_subject(&who))
             );
         }

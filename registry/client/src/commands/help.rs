@@ -10,9 +10,9 @@ const GROUPS: [(&str, &str); 7] = [
     ("Login commands", "login logout whoami"),
     ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
     ("Security commands", "vulnerabilities affected sbom scan check gate exception"),
-    ("Access commands", "user robot group token session person policy issuer audit"),
+    ("Access commands", "user robot group token session person policy issuer audit refusals"),
     ("Automation commands", "retention webhook mirror replication quota"),
-    ("Server commands", "serve scanner overview status config backup restore scrub index certificates"),
+    ("Server commands", "serve scanner overview status traffic config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
 ];
 
@@ -54,6 +54,10 @@ token create --expires 90d
 policy apply team policy.yaml
 policy explain user:bob push team/app
 audit --repository team/app --since 2h
+refusals team/app:1.4
+refusals --account robot:ci --since 10m
+traffic
+traffic --account robot:ci --since 1m
 retention try retention.yaml
 retention apply builds retention.yaml
 webhook apply chat webhook.yaml

@@ -3,6 +3,7 @@
 //! Their commands are in `roadstead_client`, except for those that need a host of the registry (`cli.rs`).
 
 pub(crate) mod accounts;
+mod activity;
 pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod cluster;
@@ -55,6 +56,7 @@ pub(crate) fn web_ui() -> &'static Router {
 fn web_routes() -> Router {
     let routes = [
         accounts::web::routes(),
+        activity::web::routes(),
         audit::web::routes(),
         images::browse::web::routes(),
         images::comparison::web::routes(),

@@ -18,6 +18,7 @@ macro_rules! texts {
     };
 }
 
+mod activity;
 mod answers;
 mod effects;
 mod forms;
@@ -29,6 +30,7 @@ mod states;
 
 use std::ops::Deref;
 
+use activity::ActivityTexts;
 use answers::AnswerTexts;
 use effects::EffectTexts;
 use forms::FormTexts;
@@ -45,6 +47,7 @@ use roadstead_types::message::Message;
 pub struct Texts {
     language: Language,
     general: GeneralTexts,
+    pub activity: ActivityTexts,
     pub answers: AnswerTexts,
     pub effects: EffectTexts,
     pub forms: FormTexts,
@@ -66,6 +69,7 @@ impl Texts {
         Self {
             language,
             general: GeneralTexts::of(language),
+            activity: ActivityTexts::of(language),
             answers: AnswerTexts::of(language),
             effects: EffectTexts::of(language),
             forms: FormTexts::of(language),

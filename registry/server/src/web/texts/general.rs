@@ -369,7 +369,6 @@ texts! {
     limit_tags: "Limit of tags", "標籤數上限";
     still_counted: "still being counted, not enforced yet", "計算中，尚未生效";
     no_records: "No change is recorded here.", "這裡沒有記錄任何變更。";
-    refused_pulls: "Refused pulls are not recorded.", "遭拒絕的拉取不會記錄。";
     denied_short: "denied", "已拒絕";
     details: "Details", "詳細資料";
     repository: "Repository", "儲存庫";

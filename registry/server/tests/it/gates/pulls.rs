@@ -59,6 +59,8 @@ async fn a_refused_pull_names_the_reason_and_only_a_signature_opens_the_gate_not
         assert_has(&refusal(pull(&node, "prod/app", &reference).await), &["gate prod: not signed", &page]);
         node.head(&format!("/v2/prod/app/manifests/{reference}")).await.expect(200);
     }
+    let listed = cli(&server, "refusals prod/app:dev --reason gate", "").unwrap();
+    assert_has(&listed, &["robot:node", "gate prod: not signed"]);
     let release = json!({ "name": "mine", "moves": [{ "from": "prod/app:dev", "to": "home/app:1" }] });
     assert_has(&refusal(api(&developer, "POST", "releases", &release).await), &["gate prod: not signed"]);
     // Its token is only for a pull, as that of cosign is before it signs.
