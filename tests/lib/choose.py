@@ -15,7 +15,7 @@ GUARANTEES = ("registry/index/", "registry/protocol/", "registry/state/", "regis
 # These can change what any suite tests: the dependencies, and the scripts that run the suites.
 EVERYTHING = ("Cargo.", "rust-toolchain.toml", ".cargo/", "tests/run", "tests/tools", "tests/lib/", "tests/local-cluster")
 SERVER = "registry/server/src/"
-CORE = ("registry/core/", "registry/memory_cache/", "registry/types/", SERVER + "http/", SERVER + "process/")
+CORE = ("registry/core/", "registry/fair/", "registry/memory_cache/", "registry/types/", SERVER + "http/", SERVER + "process/")
 API = ("registry/api/", SERVER + "api/", SERVER + "features/")
 COMMANDS = ("registry/client/", "registry/upstream/", SERVER + "commands.rs", SERVER + "main.rs")
 # Without a base, the change is the commits of these hours before the newest.

@@ -11,7 +11,6 @@ pub mod api_error;
 pub mod app;
 pub mod data_dir;
 pub mod error_mapping;
-pub mod fair_semaphore;
 pub mod listener;
 pub mod login;
 pub mod push;

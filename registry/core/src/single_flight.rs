@@ -8,6 +8,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use roadstead_fair::in_current_share;
+
 type Running<K, T, E> = Arc<Mutex<HashMap<K, Flight<T, E>>>>;
 
 #[derive(Debug)]
@@ -60,12 +62,12 @@ where
 
         let landing = Landing(Arc::clone(&self.running), key);
         let timeout = self.timeout;
-        tokio::spawn(async move {
+        tokio::spawn(in_current_share(async move {
             let result = tokio::time::timeout(timeout, work).await.unwrap_or_else(|_| Err(TimedOut.into()));
             // First, so that a request that follows the answer does not get the same result.
             drop(landing);
             done.send_replace(Some(result));
-        });
+        }));
 
         flight
     }

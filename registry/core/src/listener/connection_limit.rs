@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 
 use super::ConnectionLimits;
 use super::timeouts::ConnectionTimeouts;
-use crate::fair_semaphore::{FairPermit, FairSemaphore, client_network};
+use roadstead_fair::{FairPermit, FairSemaphore, QueueLimits, Share, client_network};
 
 /// How long a new or idle connection is protected, so that the client has time for the handshake and a request.
 const IDLE_PROTECTION: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ pub const fn queue_capacity(connections: usize) -> usize {
 #[derive(Debug)]
 pub struct ConnectionLimiter {
     limits: ConnectionLimits,
-    semaphore: Arc<FairSemaphore<IpAddr>>,
+    semaphore: FairSemaphore,
     table: Mutex<SlotTable>,
 }
 
@@ -66,22 +66,22 @@ struct Slot {
 pub struct ConnectionSlot {
     slot: Arc<Slot>,
     limiter: Arc<ConnectionLimiter>,
-    _permit: FairPermit<IpAddr>,
+    _permit: FairPermit,
 }
 
 impl ConnectionLimiter {
     pub fn new(limits: ConnectionLimits) -> Self {
-        let waiting = queue_capacity(limits.connections);
-        let semaphore = FairSemaphore::new(limits.connections, waiting, waiting);
-        Self { limits, semaphore, table: Mutex::default() }
+        Self { limits, semaphore: FairSemaphore::new(limits.connections as u64), table: Mutex::default() }
     }
 
     /// Waits for a slot for a connection from this address. `None` means that too many are waiting already.
     pub async fn acquire(self: &Arc<Self>, from: IpAddr) -> Option<ConnectionSlot> {
         let source = client_network(from);
-        let mut permit = std::pin::pin!(self.semaphore.acquire(source));
+        let waiting = queue_capacity(self.limits.connections);
+        let queue = QueueLimits { per_share: waiting, total: waiting };
+        let mut permit = std::pin::pin!(self.semaphore.acquire_within(queue, Share::of_address(from)));
         let permit = loop {
-            if self.semaphore.is_exhausted() {
+            if self.semaphore.available() == 0 {
                 self.evict_for(source);
             }
             if let Ok(permit) = tokio::time::timeout(SLOT_RETRY_INTERVAL, permit.as_mut()).await {

@@ -27,10 +27,10 @@ use super::ldap::{LdapClient, LdapError};
 use super::page_login::{PageClients, PageLogin, PageLoginError};
 use super::secret_encryption::SecretCipher;
 use super::throttle::{self, LoginThrottle};
-use crate::fair_semaphore::FairSemaphore;
 pub use credentials::{Credentials, parse_credentials};
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::secret::without_line_end;
+use roadstead_fair::{FairSemaphore, QueueLimits};
 use roadstead_index::{Index, IndexError};
 use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialKind, TokenLimits};
@@ -51,9 +51,8 @@ pub(crate) const CONFIRMED_PERMISSION_TTL: Duration = Duration::from_secs(5);
 const VERIFIED_BEARER_TTL: Duration = Duration::from_mins(5);
 /// Passwords that are hashed at once, each with 19 MiB and a core, and how many requests can wait for that: of one
 /// source, and of all.
-const MAX_CONCURRENT_HASHES: usize = 2;
-const MAX_QUEUED_HASHES_PER_SOURCE: usize = 32;
-const MAX_QUEUED_HASHES: usize = 4096;
+const MAX_CONCURRENT_HASHES: u64 = 2;
+const QUEUED_HASHES: QueueLimits = QueueLimits { per_share: 32, total: 4096 };
 
 /// Why a client could not be authenticated.
 #[derive(Debug, thiserror::Error)]
@@ -157,7 +156,7 @@ pub struct Authenticator {
     keys: Mutex<keys::SigningKeyCache>,
     cipher: SecretCipher,
     key_query: tokio::sync::Mutex<()>,
-    hashing: Arc<FairSemaphore<IpAddr>>,
+    hashing: FairSemaphore,
     throttle: LoginThrottle,
     external: Arc<IssuerTokenVerifier>,
     kubernetes: Option<KubernetesReviewer>,
@@ -191,7 +190,7 @@ impl Authenticator {
             keys: Mutex::default(),
             cipher: SecretCipher::new(&access.encryption_keys),
             key_query: tokio::sync::Mutex::default(),
-            hashing: FairSemaphore::new(MAX_CONCURRENT_HASHES, MAX_QUEUED_HASHES_PER_SOURCE, MAX_QUEUED_HASHES),
+            hashing: FairSemaphore::new(MAX_CONCURRENT_HASHES),
             throttle: LoginThrottle::default(),
             external: Arc::default(),
             kubernetes: KubernetesReviewer::new(&access.kubernetes),

@@ -7,16 +7,16 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use super::external_token::unverified_claims;
-use crate::fair_semaphore::{FairPermit, FairSemaphore, QueueFull, client_network};
 use roadstead_config::input::certificates::trust_hint;
 use roadstead_config::input::pem::{self, PemError};
 use roadstead_config::input::text::{decode_lossy, shown_path};
+use roadstead_fair::{FairPermit, FairSemaphore, QueueFull, QueueLimits, Share};
 use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::issuer::{ExternalIdentity, is_valid_external_name, prefixed_groups};
@@ -33,9 +33,8 @@ const NEGATIVE_REVIEW_TTL: Duration = Duration::from_secs(5);
 const MAX_CACHED_TOKEN_REVIEWS: u64 = 20_000;
 const MAX_CACHED_ACCESS_REVIEWS: u64 = 100_000;
 /// Concurrent requests to the API server, and how many can be queued: for one user, and for all.
-const MAX_CONCURRENT_REVIEWS: usize = 16;
-const MAX_QUEUED_REVIEWS_PER_USER: usize = 128;
-const MAX_QUEUED_REVIEWS: usize = 1024;
+const MAX_CONCURRENT_REVIEWS: u64 = 16;
+const QUEUED_REVIEWS: QueueLimits = QueueLimits { per_share: 128, total: 1024 };
 /// The most bytes of a caller's group names. Bearer tokens contain them, and must fit into a header.
 const MAX_CLUSTER_GROUP_BYTES: usize = 8 << 10;
 /// The prefix of the cluster's subjects and groups.
@@ -77,15 +76,6 @@ struct AccessQuestion {
     repository: Option<RepositoryName>,
 }
 
-/// The key by which queued requests are served round-robin.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum QueueKey {
-    /// Token reviews: the address of the client.
-    Source(IpAddr),
-    /// Access reviews: the user.
-    User(String),
-}
-
 /// A client of the API server, with a cache of its answers.
 #[allow(missing_debug_implementations, reason = "the caches hold credentials")]
 pub struct KubernetesReviewer {
@@ -95,7 +85,7 @@ pub struct KubernetesReviewer {
     client: Mutex<Option<(Vec<u8>, reqwest::Client)>>,
     tokens: Cache<[u8; 32], (Instant, Option<ExternalIdentity>)>,
     decisions: Cache<AccessQuestion, (Instant, bool)>,
-    request_queue: Arc<FairSemaphore<QueueKey>>,
+    request_queue: FairSemaphore,
 }
 
 impl KubernetesReviewer {
@@ -107,7 +97,7 @@ impl KubernetesReviewer {
             client: Mutex::default(),
             tokens: Cache::builder().max_capacity(MAX_CACHED_TOKEN_REVIEWS).time_to_live(REVIEW_TTL).build(),
             decisions: Cache::builder().max_capacity(MAX_CACHED_ACCESS_REVIEWS).time_to_live(REVIEW_TTL).build(),
-            request_queue: FairSemaphore::new(MAX_CONCURRENT_REVIEWS, MAX_QUEUED_REVIEWS_PER_USER, MAX_QUEUED_REVIEWS),
+            request_queue: FairSemaphore::new(MAX_CONCURRENT_REVIEWS),
         })
     }
 
@@ -132,7 +122,7 @@ impl KubernetesReviewer {
         token: &BearerToken<'_>,
         from: IpAddr,
     ) -> Result<Option<ExternalIdentity>, KubernetesError> {
-        let _permit = self.acquire_permit(QueueKey::Source(client_network(from))).await?;
+        let _permit = self.acquire_permit(Share::of_address(from)).await?;
         if let Some(cached) = self.cached_identity(token) {
             return Ok(cached);
         }
@@ -206,7 +196,7 @@ impl KubernetesReviewer {
             return Ok(cached);
         }
 
-        let _permit = self.acquire_permit(QueueKey::User(question.user.clone())).await?;
+        let _permit = self.acquire_permit(Share::of(&question.user)).await?;
         if let Some(cached) = cached() {
             return Ok(cached);
         }
@@ -229,8 +219,8 @@ impl KubernetesReviewer {
 
     /// Waits for a slot for a request. Nodes often send many equal requests at once: all but the first then find the
     /// answer in the cache.
-    async fn acquire_permit(&self, queue_key: QueueKey) -> Result<FairPermit<QueueKey>, KubernetesError> {
-        self.request_queue.acquire(queue_key).await.map_err(|QueueFull| KubernetesError::Busy)
+    async fn acquire_permit(&self, share: Share) -> Result<FairPermit, KubernetesError> {
+        self.request_queue.acquire_within(QUEUED_REVIEWS, share).await.map_err(|QueueFull| KubernetesError::Busy)
     }
 
     /// Creates a review, and returns its status.

@@ -13,12 +13,11 @@ mod tls;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustls::ClientConfig;
 
-use crate::fair_semaphore::{FairSemaphore, QueueFull, client_network};
 use connection::{Connection, Found, LDAP_SUCCESS, values};
 pub use error::{LdapError, PersonError};
 use groups::MAX_LDAP_GROUPS;
@@ -26,6 +25,7 @@ pub use groups::fit_into_token;
 use person::Person;
 use roadstead_config::input::certificates::{self, PemFile};
 use roadstead_config::ldap_filter::fill_filter;
+use roadstead_fair::{FairSemaphore, QueueFull, QueueLimits, Share};
 use roadstead_index::Index;
 use roadstead_protocol::access::directory::FindDeniedAlias;
 use roadstead_protocol::access::issuer::{ExternalIdentity, is_valid_external_name, prefixed_groups};
@@ -39,9 +39,8 @@ pub const MAX_LDAP_WAIT_SECONDS: u64 = 14;
 /// How long a login may take, with its time in the queue. It goes on without its client, whose next attempt gets the result.
 pub const MAX_LDAP_LOGIN_SECONDS: u64 = 60;
 /// Concurrent logins, and how many can be queued: of one source, and of all.
-const MAX_CONCURRENT_LDAP_LOGINS: usize = 16;
-const MAX_QUEUED_LDAP_LOGINS_PER_SOURCE: usize = 64;
-const MAX_QUEUED_LDAP_LOGINS: usize = 1024;
+const MAX_CONCURRENT_LDAP_LOGINS: u64 = 16;
+const QUEUED_LDAP_LOGINS: QueueLimits = QueueLimits { per_share: 64, total: 1024 };
 /// How long logins fail without a bind after the server has rejected the account that searches, or they would lock it.
 const REJECTED_ACCOUNT_PAUSE: Duration = Duration::from_mins(1);
 
@@ -52,7 +51,7 @@ pub struct LdapClient {
     url: String,
     /// `None` for a connection without TLS.
     tls: Option<Tls>,
-    login_queue: Arc<FairSemaphore<IpAddr>>,
+    login_queue: FairSemaphore,
     /// When the server last rejected the account that searches, and its result code.
     account_rejection: Mutex<Option<(Instant, u32)>>,
 }
@@ -67,11 +66,7 @@ impl LdapClient {
             config: config.clone(),
             url,
             tls: is_encrypted.then(|| Tls::new(config)).transpose()?,
-            login_queue: FairSemaphore::new(
-                MAX_CONCURRENT_LDAP_LOGINS,
-                MAX_QUEUED_LDAP_LOGINS_PER_SOURCE,
-                MAX_QUEUED_LDAP_LOGINS,
-            ),
+            login_queue: FairSemaphore::new(MAX_CONCURRENT_LDAP_LOGINS),
             account_rejection: Mutex::default(),
         }))
     }
@@ -132,7 +127,8 @@ impl LdapClient {
         typed: &str,
         password: Option<&str>,
     ) -> Result<Option<ExternalIdentity>, LdapError> {
-        let _permit = self.login_queue.acquire(client_network(from)).await.map_err(|QueueFull| LdapError::Busy)?;
+        let permit = self.login_queue.acquire_within(QUEUED_LDAP_LOGINS, Share::of_address(from)).await;
+        let _permit = permit.map_err(|QueueFull| LdapError::Busy)?;
         let mut connection = self.connect().await?;
 
         let Some(person) = self.find(&mut connection, typed).await? else { return Ok(None) };

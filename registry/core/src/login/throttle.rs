@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::fair_semaphore::client_network;
+use roadstead_fair::client_network;
 use roadstead_memory_cache::Cache;
 
 /// The number of wrong passwords without a delay, the delay after the next one, and the longest. Each wrong password

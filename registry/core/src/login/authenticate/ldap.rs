@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use super::password::{PasswordRejection, run_hash};
 use super::{AuthError, Authenticator, Login, MAX_CACHED_CREDENTIALS};
-use crate::fair_semaphore::FairSemaphore;
 use crate::login::ldap::{LdapClient, LdapError, MAX_LDAP_LOGIN_SECONDS, MAX_LDAP_WAIT_SECONDS};
 use crate::single_flight::SingleFlight;
 use roadstead_config::input::secret::without_line_end;
+use roadstead_fair::FairSemaphore;
 use roadstead_index::Index;
 use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::issuer::ExternalIdentity;
@@ -46,7 +46,7 @@ impl LdapLogins {
 struct SharedLogin {
     client: Arc<LdapClient>,
     recent: Cache<[u8; 32], Arc<ExternalIdentity>>,
-    hashing: Arc<FairSemaphore<IpAddr>>,
+    hashing: FairSemaphore,
     index: Index,
     from: IpAddr,
     name: String,
@@ -103,7 +103,7 @@ impl Authenticator {
         let login = SharedLogin {
             client: Arc::clone(&ldap.client),
             recent: ldap.recent.clone(),
-            hashing: Arc::clone(&self.hashing),
+            hashing: self.hashing.clone(),
             index: index.clone(),
             from,
             name: name.to_owned(),

@@ -9,8 +9,8 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 use super::{AuthError, Authentication, Authenticator, Login};
-use crate::fair_semaphore::{FairSemaphore, QueueFull, client_network};
 use crate::login::throttle::TooManyAttempts as TooMany;
+use roadstead_fair::{FairSemaphore, QueueFull, Share, client_network};
 use roadstead_index::Index;
 use roadstead_protocol::access::caller::CredentialKind;
 use roadstead_protocol::access::issuer::ExternalIdentity;
@@ -37,11 +37,14 @@ fn usable_password(credentials: Option<messages::Credentials>, index: &Index) ->
 
 /// See [`Authenticator::run_password_hash`].
 pub(super) async fn run_hash<T: Send + 'static>(
-    hashing: &Arc<FairSemaphore<IpAddr>>,
+    hashing: &FairSemaphore,
     from: IpAddr,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, AuthError> {
-    let permit = hashing.acquire(client_network(from)).await.map_err(|QueueFull| AuthError::Busy)?;
+    let permit = hashing
+        .acquire_within(super::QUEUED_HASHES, Share::of_address(from))
+        .await
+        .map_err(|QueueFull| AuthError::Busy)?;
     // The work continues if the client disconnects, so it keeps its slot.
     let work = move || {
         let result = work();

@@ -1,7 +1,6 @@
 //! Reads the files of a repository for one request, with the caller's permission and within limits. Nothing counts as a pull, and a
 //! mirror fetches nothing.
 
-use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::api::{ApiContext, ApiResult, compute};
 use roadstead_core::api_error::{ApiError, Code};
-use roadstead_core::fair_semaphore::{FairPermit, FairSemaphore, client_network};
+use roadstead_fair::{FairPermit, FairSemaphore, QueueLimits, Share};
 use roadstead_protocol::query::{GetBlob, GetManifest};
 use roadstead_store::blob_reader;
 use roadstead_types::digest::Digest;
@@ -28,8 +27,9 @@ const MAX_READS: usize = 200;
 /// How long a request waits for its turn, and for a file.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
-/// One request at a time, so that pulls keep their memory and the other cores. Networks of clients take turns.
-static READERS: LazyLock<Arc<FairSemaphore<Option<IpAddr>>>> = LazyLock::new(|| FairSemaphore::new(1, 32, 256));
+/// One request at a time, so that pulls keep their memory and the other cores.
+static READERS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(1));
+const QUEUED_READERS: QueueLimits = QueueLimits { per_share: 32, total: 256 };
 
 fn not_stored() -> Message {
     message!(
@@ -111,7 +111,7 @@ impl ApiContext<'_> {
 pub(super) struct Reader<'r> {
     context: ApiContext<'r>,
     repository: &'r RepositoryName,
-    permit: Arc<FairPermit<Option<IpAddr>>>,
+    permit: Arc<FairPermit>,
     bytes_left: u64,
     reads: usize,
     /// Nothing more is read then, since each read would wait again.
@@ -121,8 +121,7 @@ pub(super) struct Reader<'r> {
 
 impl<'r> Reader<'r> {
     pub async fn new(context: ApiContext<'r>, repository: &'r RepositoryName) -> ApiResult<Self> {
-        let network = context.caller().and_then(|caller| caller.from).map(client_network);
-        let Ok(Ok(permit)) = timeout(MAX_WAIT, READERS.acquire(network)).await else {
+        let Ok(Ok(permit)) = timeout(MAX_WAIT, READERS.acquire_within(QUEUED_READERS, Share::current())).await else {
             let text = message!("too many artifacts are being read; try again later", "同時讀取的項目太多；請稍後再試");
             return Err(ApiError::new(StatusCode::TOO_MANY_REQUESTS, Code::TooManyRequests, text));
         };
