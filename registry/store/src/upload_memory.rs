@@ -4,12 +4,15 @@
 //! when the part is stored. A part that has to wait reserves all of its rest at once, and parts that have begun go before new ones.
 //! Otherwise many uploads would keep the budget occupied with half-full parts, which cannot be sent.
 //!
+//! The budget is divided among shares. A reserve of an eighth is for shares that hold little, and for the beginning of an object, which
+//! may turn out to be small.
+//!
 //! Two rules prevent a deadlock:
 //! - If half-full parts occupy the whole budget, one part at a time may exceed it.
 //! - If parts of very slow clients occupy it, a writer that has waited for long takes the memory of the parts that have received nothing for
 //!   as long. Those uploads fail.
 //!
-//! So the memory is limited to the budget and one part.
+//! So the memory is limited to the budget, the reserve and one part.
 
 mod part;
 
@@ -18,14 +21,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
 use crate::lock;
 use part::Buffers;
 pub use part::{PartBuffer, PartEvicted};
-
-/// The unit of the semaphore. A budget of many GiB would exceed its limit in bytes.
-const BUDGET_UNIT_BYTES: u64 = 1024;
+use roadstead_fair::{FairPermit, FairSemaphore, Place, Reserve, Share};
 
 /// How long a part may receive nothing while others wait for memory.
 const MAX_IDLE_PART_TIME: Duration = Duration::from_secs(10);
@@ -38,12 +37,9 @@ pub struct UploadMemory {
 
 #[derive(Debug)]
 struct BudgetState {
-    room: Arc<Semaphore>,
-    over_budget: Arc<Semaphore>,
-    /// New parts wait here, so that at most one of them is ahead of those that have begun.
-    new_parts: Semaphore,
-    /// The whole budget in units.
-    total_units: u32,
+    /// A permit for each byte.
+    room: FairSemaphore,
+    over_budget: FairSemaphore,
     idle_limit: Duration,
     /// The parts being filled, by their numbers.
     parts: Mutex<BTreeMap<u64, Arc<Mutex<Buffers>>>>,
@@ -53,37 +49,51 @@ struct BudgetState {
 /// Reserved memory. Dropping it frees the reservation.
 #[derive(Debug, Default)]
 pub struct MemoryReservation {
-    room: Option<OwnedSemaphorePermit>,
-    over_budget: Option<OwnedSemaphorePermit>,
+    room: Vec<FairPermit>,
+    over_budget: Option<FairPermit>,
+}
+
+/// What a part asks the budget for.
+#[derive(Clone, Copy, Debug)]
+struct Wanted {
+    share: Share,
+    /// What it needs now, and what it needs until it is full.
+    bytes: u64,
+    rest: u64,
+    has_begun: bool,
+    /// Whether its object is still small.
+    is_small: bool,
 }
 
 impl MemoryReservation {
-    fn units(&self) -> usize {
-        self.room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    fn of(room: FairPermit) -> Self {
+        Self { room: vec![room], over_budget: None }
+    }
+
+    fn bytes(&self) -> u64 {
+        self.room.iter().map(FairPermit::count).sum()
     }
 
     /// How many of `bytes` are not reserved.
     fn missing(&self, bytes: u64) -> u64 {
-        if self.over_budget.is_some() { 0 } else { bytes.saturating_sub(self.units() as u64 * BUDGET_UNIT_BYTES) }
+        if self.over_budget.is_some() { 0 } else { bytes.saturating_sub(self.bytes()) }
     }
 
     const fn is_empty(&self) -> bool {
-        self.room.is_none() && self.over_budget.is_none()
+        self.room.is_empty() && self.over_budget.is_none()
     }
 
     fn extend(&mut self, more: Self) {
         self.over_budget = self.over_budget.take().or(more.over_budget);
-        match (&mut self.room, more.room) {
-            (Some(room), Some(more)) => room.merge(more),
-            (None, more) => self.room = more,
-            (Some(_), None) => {}
-        }
+        self.room.extend(more.room);
     }
 
-    /// Frees what exceeds `bytes`.
+    /// Frees what exceeds `bytes`. Only the last permit can have been taken in advance.
     fn shrink_to(&mut self, bytes: u64) {
-        let excess = self.units().saturating_sub(bytes.div_ceil(BUDGET_UNIT_BYTES) as usize);
-        drop(self.room.as_mut().and_then(|room| room.split(excess)));
+        let excess = self.bytes().saturating_sub(bytes);
+        if let Some(last) = self.room.last_mut() {
+            last.release(excess);
+        }
     }
 }
 
@@ -93,12 +103,9 @@ impl UploadMemory {
     }
 
     fn with_idle_limit(bytes: u64, idle_limit: Duration) -> Self {
-        let total_units = u32::try_from(bytes / BUDGET_UNIT_BYTES).unwrap_or(u32::MAX >> 3).clamp(1, u32::MAX >> 3);
         let shared = BudgetState {
-            room: Arc::new(Semaphore::new(total_units as usize)),
-            over_budget: Arc::new(Semaphore::new(1)),
-            new_parts: Semaphore::new(1),
-            total_units,
+            room: FairSemaphore::with_reserve(bytes.max(1), Reserve::for_budget(bytes)),
+            over_budget: FairSemaphore::new(1),
             idle_limit,
             parts: Mutex::default(),
             numbers: AtomicU64::new(0),
@@ -106,52 +113,53 @@ impl UploadMemory {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Creates an empty part that may grow to `capacity` bytes.
+    /// Creates the first part of an object, in the current share. It may grow to `capacity` bytes.
     pub fn new_part(&self, capacity: u64) -> PartBuffer {
-        let number = self.shared.numbers.fetch_add(1, Ordering::Relaxed);
-        let buffers = Arc::<Mutex<Buffers>>::default();
-        lock(&self.shared.parts).insert(number, buffers.clone());
-        PartBuffer::new(self.clone(), number, capacity, buffers)
+        PartBuffer::new(self, capacity, Share::current(), true)
     }
 
     /// The whole budget in bytes.
     pub fn total(&self) -> u64 {
-        u64::from(self.shared.total_units) * BUDGET_UNIT_BYTES
+        self.shared.room.permits()
     }
 
     /// The number of bytes that are not reserved.
     pub fn free(&self) -> u64 {
-        self.shared.room.available_permits() as u64 * BUDGET_UNIT_BYTES
+        self.shared.room.available()
     }
 
-    /// Reserves `bytes` if they are free. Otherwise waits until `rest` are, or until this part is the one that may exceed the budget.
-    async fn reserve(&self, bytes: u64, rest: u64, is_new: bool) -> MemoryReservation {
-        let shared = &self.shared;
-        let units = |bytes: u64| u32::try_from(bytes.div_ceil(BUDGET_UNIT_BYTES)).unwrap_or(u32::MAX);
-        if let Ok(room) = shared.room.clone().try_acquire_many_owned(units(bytes).min(shared.total_units)) {
-            return MemoryReservation { room: Some(room), over_budget: None };
+    /// Reserves the bytes if they are free. Otherwise waits until the rest is, or until this part is the one that may exceed the budget.
+    async fn reserve(&self, Wanted { share, bytes, rest, has_begun, is_small }: Wanted) -> MemoryReservation {
+        let BudgetState { room, over_budget, idle_limit, .. } = &*self.shared;
+        let as_small = || is_small.then(|| room.try_acquire(share.small(), bytes)).flatten();
+        if let Some(permit) = room.try_acquire(share, bytes).or_else(as_small) {
+            return MemoryReservation::of(permit);
         }
 
-        let _turn = if is_new { shared.new_parts.acquire().await.ok() } else { None };
-        let room = shared.room.clone().acquire_many_owned(units(rest).min(shared.total_units));
-        let over_budget = shared.over_budget.clone().acquire_owned();
-        // The semaphores are never closed.
+        let place = if has_begun { Place::First } else { Place::Last };
         let wait = async {
             tokio::select! {
                 biased;
-                room = room => MemoryReservation { room: room.ok(), over_budget: None },
-                over_budget = over_budget => MemoryReservation { room: None, over_budget: over_budget.ok() },
+                permit = room.acquire_at(place, share, rest) => MemoryReservation::of(permit),
+                permit = over_budget.acquire_at(place, share, 1) => MemoryReservation { room: Vec::new(), over_budget: Some(permit) },
             }
         };
 
         // The future is reused, so the writer keeps its position in the queue.
         tokio::pin!(wait);
         loop {
-            match tokio::time::timeout(shared.idle_limit, &mut wait).await {
+            match tokio::time::timeout(*idle_limit, &mut wait).await {
                 Ok(taken) => return taken,
                 Err(_) => self.evict(),
             }
         }
+    }
+
+    /// Makes the buffers of a part known, so that they can be evicted. Returns its number.
+    fn register(&self, buffers: &Arc<Mutex<Buffers>>) -> u64 {
+        let number = self.shared.numbers.fetch_add(1, Ordering::Relaxed);
+        lock(&self.shared.parts).insert(number, Arc::clone(buffers));
+        number
     }
 
     /// Takes the memory of the parts that have received nothing for longer than the limit.

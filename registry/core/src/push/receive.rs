@@ -10,6 +10,7 @@
 mod body_reader;
 
 use std::error::Error;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -20,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::fail_points;
 pub use body_reader::BodyReader;
 use body_reader::{Buffer, FilledBuffer};
+use roadstead_fair::{FairSemaphore, Reserve, Share, processors};
 use roadstead_protocol::resumable_hash::UploadHashes;
 use roadstead_store::cache::{BlobCache, Origin};
 use roadstead_store::{ObjectWriter, StoreError};
@@ -37,6 +39,10 @@ pub type RequestBody = UnsyncBoxBody<Bytes, BodyError>;
 const MIN_PARTIAL_BUFFER_BYTES: usize = 16 << 10;
 /// A body up to this size is hashed in less time than a switch to another thread and back takes.
 const MAX_IN_PLACE_HASH_BYTES: usize = 64 << 10;
+
+/// A permit for each thread that hashes. More threads than processors would only take time from those that serve requests.
+static HASHING: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::with_reserve(processors(), Reserve { per_share: 1, total: processors() }));
 
 /// Why a body could not be received. What was written is removed, as far as possible.
 #[derive(Debug, thiserror::Error)]
@@ -201,8 +207,10 @@ impl ContentHasher {
                 continue;
             }
 
+            let permit = HASHING.acquire(Share::current().for_bytes(length as u64), 1).await;
             let hash = move || {
-                for buffer in std::iter::once(first).chain(std::iter::from_fn(|| queue.try_recv().ok())) {
+                let more = std::iter::from_fn(|| if permit.is_wanted() { None } else { queue.try_recv().ok() });
+                for buffer in std::iter::once(first).chain(more) {
                     self.update(&buffer.bytes);
                 }
                 (self, queue)

@@ -94,7 +94,9 @@ pub async fn cancel(call: &HandlerContext, repository: &RepositoryName, text: &R
 /// Runs `work` to its end, even if the client disconnects.
 async fn detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Result<T, ApiError> {
     use tracing::Instrument as _;
-    tokio::spawn(work.in_current_span()).await.map_err(|error| internal_error().cause(error))
+    tokio::spawn(roadstead_fair::in_current_share(work.in_current_span()))
+        .await
+        .map_err(|error| internal_error().cause(error))
 }
 
 fn begin_upload(context: &RequestContext, repository: &RepositoryName, algorithm: Algorithm) -> HandlerResult {

@@ -75,7 +75,8 @@ impl Writer {
 
     /// Returns the content of the part in small pieces, without a copy, and begins an empty one.
     fn filled(&mut self) -> Result<(Vec<Bytes>, MemoryReservation), StoreError> {
-        let part = std::mem::replace(&mut self.part, self.bucket.budget.new_part(self.bucket.transfers.part_bytes));
+        let successor = self.part.successor();
+        let part = std::mem::replace(&mut self.part, successor);
         let (buffers, reservation) = part.take().map_err(|error| self.failure(error))?;
         let pieces = buffers.iter().flat_map(|all| all.chunks(BODY_PIECE_BYTES).map(|piece| all.slice_ref(piece)));
         Ok((pieces.collect(), reservation))

@@ -11,6 +11,7 @@ use super::layout::{CHUNK, Chunk, ChunkId};
 use super::lock;
 use crate::StoreError;
 use crate::blob_reader::ReadError;
+use roadstead_fair::{FairPermit, FairSemaphore, Reserve, Share};
 
 /// Why a chunk could not be loaded.
 #[derive(Clone, Debug)]
@@ -52,7 +53,7 @@ impl From<Failure> for ReadError {
 pub struct Slot {
     result: OnceLock<Result<Bytes, Failure>>,
     finished: watch::Sender<bool>,
-    memory: OnceLock<OwnedSemaphorePermit>,
+    memory: OnceLock<FairPermit>,
 }
 
 impl Slot {
@@ -110,7 +111,7 @@ impl Slots {
     }
 
     /// Adds a slot. Without `memory`, its loader must call [`Buffer::reserve`].
-    pub fn add(&mut self, chunk: Chunk, memory: Option<OwnedSemaphorePermit>) -> Loading {
+    pub fn add(&mut self, chunk: Chunk, memory: Option<FairPermit>) -> Loading {
         if self.all.len() >= self.cleanup_at {
             self.all.retain(|_, slot| slot.strong_count() > 0);
             self.cleanup_at = 2 * self.all.len() + 256;
@@ -124,8 +125,8 @@ impl Slots {
 #[derive(Debug)]
 pub struct Buffer {
     slots: Mutex<Slots>,
-    /// A permit for each KiB of slots.
-    memory: Arc<Semaphore>,
+    /// A permit for each byte of slots.
+    memory: FairSemaphore,
     /// How many whole chunks that is.
     pub chunks: usize,
     /// A permit for each chunk that a connection has without a copy. That memory cannot be taken back, so it has a part of the budget.
@@ -134,17 +135,13 @@ pub struct Buffer {
     shortage: Arc<Notify>,
 }
 
-fn kibibytes(chunk: &Chunk) -> u32 {
-    chunk.length.div_ceil(1024) as u32
-}
-
 impl Buffer {
     pub fn new(budget_bytes: u64) -> Self {
         let all = (budget_bytes / CHUNK).clamp(1, 1 << 20) as usize;
         let chunks = all - all / 4;
         Self {
             slots: Mutex::default(),
-            memory: Arc::new(Semaphore::new(chunks * 1024)),
+            memory: FairSemaphore::with_reserve(chunks as u64 * CHUNK, Reserve::for_budget(budget_bytes)),
             chunks,
             loans: Arc::new(Semaphore::new(all / 4)),
             waiting: AtomicUsize::new(0),
@@ -156,12 +153,12 @@ impl Buffer {
         lock(&self.slots)
     }
 
-    /// Reserves memory if it is free and no download waits for it.
-    pub fn try_reserve(&self, chunk: &Chunk) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.memory).try_acquire_many_owned(kibibytes(chunk)).ok()
+    /// Reserves memory for the current share if that needs no wait.
+    pub fn try_reserve(&self, chunk: &Chunk) -> Option<FairPermit> {
+        self.memory.try_acquire(Share::current(), chunk.length as u64)
     }
 
-    /// Waits until the slot has memory, in the order of the calls. Returns whether a download still needs it.
+    /// Waits until the slot has memory. Returns whether a download still needs it.
     pub async fn reserve(&self, loading: &Loading) -> bool {
         if loading.slot.memory.get().is_some() {
             return true;
@@ -169,7 +166,7 @@ impl Buffer {
 
         self.waiting.fetch_add(1, Ordering::Relaxed);
         self.shortage.notify_one();
-        let memory = Arc::clone(&self.memory).acquire_many_owned(kibibytes(&loading.chunk)).await;
+        let memory = self.memory.acquire(Share::current(), loading.chunk.length as u64).await;
         self.waiting.fetch_sub(1, Ordering::Relaxed);
 
         let mut slots = self.slots();
@@ -177,7 +174,7 @@ impl Buffer {
         if !is_needed {
             slots.all.remove(&loading.chunk.id);
         }
-        is_needed && memory.is_ok_and(|memory| loading.slot.memory.set(memory).is_ok())
+        is_needed && loading.slot.memory.set(memory).is_ok()
     }
 
     pub fn try_lend(&self) -> Option<OwnedSemaphorePermit> {

@@ -21,6 +21,7 @@ use super::tier::{self, Tier};
 use super::{CacheMetrics, lock};
 use directory::Directory;
 use roadstead_config::telemetry::LogDedup;
+use roadstead_fair::{FairSemaphore, Share};
 use writer::Job;
 
 /// The chunks that wait to be written.
@@ -30,7 +31,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After such a timeout, chunks do not wait for this long.
 const QUEUE_BACKOFF: Duration = Duration::from_secs(30);
 /// Threads that read at once. A disk that hangs blocks no more than these.
-const MAX_READERS: usize = 16;
+const MAX_READERS: u64 = 16;
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the start waits until the files of the last run are listed. The rest is found in the background.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,7 +58,7 @@ pub struct Disk {
     jobs: Sender<Job>,
     queue: Arc<Semaphore>,
     backoff_until: Mutex<Instant>,
-    readers: Arc<Semaphore>,
+    readers: FairSemaphore,
 }
 
 /// What readers and the writing thread share.
@@ -108,7 +109,7 @@ impl Disk {
         drop(tokio::time::timeout(OPEN_TIMEOUT, is_open).await);
 
         let queue = Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS));
-        let readers = Arc::new(Semaphore::new(MAX_READERS));
+        let readers = FairSemaphore::new(MAX_READERS);
         Some(Self { files, jobs, queue, backoff_until: Mutex::new(Instant::now()), readers })
     }
 
@@ -133,7 +134,7 @@ impl Disk {
         let reading = async {
             let files = Arc::clone(&self.files);
             let chunk = chunk.clone();
-            let reader = Arc::clone(&self.readers).acquire_owned().await;
+            let reader = self.readers.acquire(Share::current(), 1).await;
             let read = move || {
                 let _reader = reader;
                 files.directory.read(&chunk.id, chunk.length).map(|bytes| chunk.matches(&bytes).then_some(bytes))

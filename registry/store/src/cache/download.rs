@@ -14,6 +14,7 @@ use super::planner::{self, Need};
 use super::window::{INITIAL_CHUNKS, REQUEST_CHUNKS};
 use super::{Shared, lock};
 use crate::blob_reader::ReadError;
+use roadstead_fair::Share;
 use roadstead_types::segment::Segment;
 
 /// The size of a copy for the connection, if no chunk can be lent.
@@ -34,6 +35,7 @@ pub(super) fn start(
         return stream::empty().boxed();
     }
 
+    let share = Share::current().for_bytes(layout.bytes);
     let download = Download {
         held: shared.holders.add(),
         shared,
@@ -44,9 +46,9 @@ pub(super) fn start(
         is_sequential: None,
     };
 
-    let next = |download: Option<Download>| async move {
+    let next = move |download: Option<Download>| async move {
         let Some(mut download) = download else { return Ok(None) };
-        let bytes = download.next().await?;
+        let bytes = share.scope(download.next()).await?;
         // A connection does not ask for the end of a body whose length it knows.
         Ok(Some((bytes, (!download.range.is_empty()).then_some(download))))
     };
@@ -125,7 +127,11 @@ impl Download {
                     let is_sequential = self.follows_a_read(number);
                     self.is_sequential = Some(is_sequential);
                     if is_sequential {
-                        self.prefetch(self.end_chunk.min(number + INITIAL_CHUNKS), number, self.share());
+                        self.prefetch(
+                            self.end_chunk.min(number + INITIAL_CHUNKS),
+                            number,
+                            held.allowance(self.shared.buffer.chunks),
+                        );
                     }
                 }
 
@@ -155,22 +161,18 @@ impl Download {
         if wanted > 0 {
             self.shared.holders.activate(held);
             let need = if held.claims.is_empty() { Need::Now } else { Need::Soon };
-            let share = self.share();
-            // Less than a whole request is worth it only if the share has no room for two.
-            let allowance = Some(share.saturating_sub(held.own()))
-                .filter(|free| *free >= wanted.min(REQUEST_CHUNKS) || share < 2 * REQUEST_CHUNKS);
+            let all = held.allowance(self.shared.buffer.chunks);
+            // Less than a whole request is worth it only if the allowance has no room for two.
+            let allowance = Some(all.saturating_sub(held.own()))
+                .filter(|free| *free >= wanted.min(REQUEST_CHUNKS) || all < 2 * REQUEST_CHUNKS);
             let claims = planner::claim(&self.shared, &self.layout, next..next + wanted, need, allowance.unwrap_or(0));
 
             if claims.len() < wanted {
-                // Idle downloads give up their memory and their share.
+                // Idle downloads give up their memory and their allowance.
                 self.shared.buffer.shortage().notify_one();
             }
             held.claims.extend(claims);
         }
-    }
-
-    fn share(&self) -> usize {
-        self.shared.holders.share(self.shared.buffer.chunks)
     }
 
     /// A large range that follows a chunk which was just read belongs to a client that reads the whole blob in parts, as containerd does

@@ -8,6 +8,7 @@ use super::buffer::{Failure, Loading, Slot};
 use super::layout::{Layout, Place};
 use super::window::REQUEST_CHUNKS;
 use super::{Shared, fetch};
+use roadstead_fair::in_current_share;
 
 /// A reference of a download to a slot.
 #[derive(Debug)]
@@ -77,7 +78,7 @@ pub(super) fn claim(
     drop(slots);
 
     for loading in single {
-        tokio::spawn(fetch::load(Arc::clone(shared), loading));
+        tokio::spawn(in_current_share(fetch::load(Arc::clone(shared), loading)));
     }
     for request in requests {
         tokio::spawn(fetch::fetch(Arc::clone(shared), request));

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::{MemoryReservation, UploadMemory};
+use super::{MemoryReservation, UploadMemory, Wanted};
 use crate::lock;
+use roadstead_fair::{SMALL_BYTES, Share};
 use roadstead_types::checksum::CHUNK_BYTES;
 
 /// The part received nothing for too long while others waited for memory, and its content was discarded.
@@ -22,6 +23,9 @@ pub struct PartBuffer {
     number: u64,
     length: u64,
     capacity: u64,
+    share: Share,
+    /// Whether its object begins with it.
+    is_first: bool,
     buffers: Arc<Mutex<Buffers>>,
 }
 
@@ -46,8 +50,16 @@ impl Buffers {
 }
 
 impl PartBuffer {
-    pub(super) const fn new(budget: UploadMemory, number: u64, capacity: u64, buffers: Arc<Mutex<Buffers>>) -> Self {
-        Self { budget, number, length: 0, capacity, buffers }
+    pub(super) fn new(budget: &UploadMemory, capacity: u64, share: Share, is_first: bool) -> Self {
+        let buffers = Arc::default();
+        let number = budget.register(&buffers);
+        Self { budget: budget.clone(), number, length: 0, capacity, share, is_first, buffers }
+    }
+
+    /// Creates the empty part that follows this one in its object.
+    #[must_use]
+    pub fn successor(&self) -> Self {
+        Self::new(&self.budget, self.capacity, self.share, false)
     }
 
     /// The number of bytes in the part.
@@ -74,7 +86,9 @@ impl PartBuffer {
         let more = if missing == 0 {
             MemoryReservation::default()
         } else {
-            self.budget.reserve(missing, rest, self.is_empty()).await
+            let is_small = self.is_first && length <= SMALL_BYTES;
+            let wanted = Wanted { share: self.share, bytes: missing, rest, has_begun: !self.is_empty(), is_small };
+            self.budget.reserve(wanted).await
         };
 
         let mut buffers = lock(&self.buffers);

@@ -152,3 +152,42 @@ async fn any_number_of_uploads_send_as_many_parts_at_once_as_fit_into_the_budget
         assert!((PARTS_IN_BUDGET - 1..=PARTS_IN_BUDGET + 1).contains(&at_once), "{uploads} uploads: {at_once}");
     }
 }
+
+/// Fills the budget, and the one part that may exceed it, with parts of one share. One more of them waits.
+async fn flooded(share: Share) -> (UploadMemory, Vec<PartBuffer>) {
+    const LARGE_PART_BYTES: usize = 8 << 20;
+    let budget = UploadMemory::new(4 * LARGE_PART_BYTES as u64);
+    let mut parts: Vec<_> = (0..6).map(|_| share.enter(|| budget.new_part(LARGE_PART_BYTES as u64))).collect();
+    for part in &mut parts[..5] {
+        part.push(buffer(LARGE_PART_BYTES)).await.unwrap();
+    }
+    assert!(waits(&mut parts[5], LARGE_PART_BYTES).await);
+    (budget, parts)
+}
+
+#[tokio::test]
+async fn a_small_object_does_not_wait_for_the_large_ones_of_any_share() {
+    let (budget, _flood) = flooded(Share(1)).await;
+    for share in [Share(1), Share(2)] {
+        assert!(!waits(&mut share.enter(|| budget.new_part(8 << 20)), 200 * KIB).await);
+    }
+}
+
+#[tokio::test]
+async fn a_later_part_of_an_object_does_not_count_as_small() {
+    let (_budget, flood) = flooded(Share(1)).await;
+    assert!(waits(&mut flood[0].successor(), 200 * KIB).await);
+}
+
+#[tokio::test]
+async fn freed_memory_goes_to_the_share_that_holds_the_least() {
+    let (budget, mut flood) = flooded(Share(1)).await;
+    let mut noisy = flood.pop().unwrap();
+    let mut quiet = Share(2).enter(|| budget.new_part(8 << 20));
+
+    tokio::select! {
+        biased;
+        _ = noisy.push(buffer(8 << 20)) => panic!("the share with four parts got a fifth"),
+        (pushed, ()) = async { tokio::join!(biased; quiet.push(buffer(8 << 20)), async { drop(flood.remove(0)) }) } => pushed.unwrap(),
+    }
+}
