@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
-
 use super::sources::Source;
 use super::{MirrorError, MirroredRepository};
 use roadstead_protocol::mirror::Vanished;
@@ -15,9 +13,6 @@ use roadstead_types::digest::Digest;
 use roadstead_types::reference::Reference;
 use roadstead_upstream::api::{DownloadedManifest, ManifestHead};
 use roadstead_upstream::{Identity, Reason, UpstreamError};
-
-/// Limits how many manifests are in memory on their way from upstreams.
-static MANIFEST_DOWNLOADS: Semaphore = Semaphore::const_new(32);
 
 #[derive(Clone, Debug)]
 pub enum Located {
@@ -141,7 +136,8 @@ impl Locator<'_> {
     async fn get(&self, reference: &Reference, identity: Identity) -> Result<DownloadedManifest, UpstreamError> {
         let repository = self.repository;
         let limit = self.repository.app().config.manifests.max_bytes;
-        let _permit = MANIFEST_DOWNLOADS.acquire().await;
+        let _permits =
+            repository.mirrors.manifest_downloads.acquire(&repository.mirror.defined.name, repository.share).await;
         let identity = if self.has_account { identity } else { Identity::Anonymous };
         let manifest = self.source.upstream.get_manifest(repository.path(), reference, identity, limit).await;
         if self.is_counted(identity) {

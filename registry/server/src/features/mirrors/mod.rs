@@ -22,6 +22,7 @@ mod pass_through;
 mod prefetch;
 mod progress;
 mod pull_limit;
+mod queue;
 mod recent;
 mod single_flight;
 mod sources;
@@ -39,6 +40,7 @@ use tokio_util::sync::CancellationToken;
 
 use definitions::{ActiveMirror, Definitions};
 use roadstead_core::app::App;
+use roadstead_fair::Share;
 use roadstead_index::IndexError;
 use roadstead_protocol::command::{Command, Outcome};
 use roadstead_protocol::mirror::{MirrorCommand, split_mirror};
@@ -50,6 +52,8 @@ use roadstead_upstream::{Reason, UpstreamError};
 const TRAFFIC_INTERVAL: Duration = Duration::from_secs(5);
 /// How many silences of an upstream the fetch of a manifest or a list may take. It has several requests.
 const TIMEOUTS_PER_FLIGHT: u32 = 3;
+/// Limits how many manifests are in memory on their way from upstreams.
+const MAX_MANIFEST_DOWNLOADS: u64 = 32;
 
 /// Why a mirror cannot answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,6 +91,7 @@ pub struct Mirrors {
     lists: lists::UpstreamLists,
     prefetches: prefetch::Prefetches,
     transfers: transfer::Transfers,
+    manifest_downloads: queue::DownloadQueue,
     metrics: metrics::MirrorMetrics,
 }
 
@@ -98,16 +103,13 @@ pub struct MirroredRepository {
     pub name: RepositoryName,
     /// The subject of the caller. `None` means anonymous.
     caller: Option<String>,
+    /// The share of the request, also for the work that outlasts it.
+    share: Share,
 }
 
 impl MirroredRepository {
-    pub const fn new(
-        mirrors: Arc<Mirrors>,
-        mirror: Arc<ActiveMirror>,
-        name: RepositoryName,
-        caller: Option<String>,
-    ) -> Self {
-        Self { mirrors, mirror, name, caller }
+    pub fn new(mirrors: Arc<Mirrors>, mirror: Arc<ActiveMirror>, name: RepositoryName, caller: Option<String>) -> Self {
+        Self { mirrors, mirror, name, caller, share: Share::current() }
     }
 
     fn app(&self) -> &Arc<App> {
@@ -142,6 +144,7 @@ impl Mirrors {
             lists: lists::UpstreamLists::new(flight_timeout),
             prefetches: prefetch::Prefetches::default(),
             transfers: transfer::Transfers::new(&app.config.mirrors),
+            manifest_downloads: queue::DownloadQueue::new(MAX_MANIFEST_DOWNLOADS),
             metrics,
             app,
         }))

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 
 use super::manifests::Fetched;
 use super::{MirrorError, MirroredRepository, freshness};
+use roadstead_fair::{FairSemaphore, SMALL_BYTES};
 use roadstead_memory_cache::Cache;
 use roadstead_protocol::mirror::{CacheFillState, MirrorCommand};
 use roadstead_protocol::query::Manifest;
@@ -36,8 +37,7 @@ const BUSY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_REMEMBERED_IMAGES: u64 = 10_000;
 const MAX_PENDING_IMAGES: usize = 1000;
 /// The large blobs that are downloaded at once. Smaller ones, such as signatures, do not wait behind them.
-const MAX_LARGE_DOWNLOADS: usize = 4;
-const LARGE_BLOB_BYTES: u64 = 1 << 20;
+const MAX_LARGE_DOWNLOADS: u64 = 4;
 
 /// A manifest, and when it was stored: after a deletion, nothing is known about it.
 type ImageKey = (RepositoryName, Digest, u64);
@@ -48,7 +48,7 @@ pub(super) struct Prefetches {
     /// When all attachments were fetched. A request may hold a manifest that it has read before the index had that.
     attachments: Cache<ImageKey, Time>,
     pending: Semaphore,
-    large_downloads: Semaphore,
+    large_downloads: FairSemaphore,
 }
 
 impl Default for Prefetches {
@@ -58,7 +58,7 @@ impl Default for Prefetches {
             started: started.time_to_live(PREFETCH_INTERVAL).build(),
             attachments: Cache::new(MAX_REMEMBERED_IMAGES),
             pending: Semaphore::new(MAX_PENDING_IMAGES),
-            large_downloads: Semaphore::new(MAX_LARGE_DOWNLOADS),
+            large_downloads: FairSemaphore::new(MAX_LARGE_DOWNLOADS),
         }
     }
 }
@@ -174,7 +174,8 @@ impl MirroredRepository {
         let CacheFillState::Missing { size, .. } = self.fill_state(digest).await? else { return Ok(()) };
         let transfers = &self.mirrors.transfers;
         let large = &self.mirrors.prefetches.large_downloads;
-        let _permit = if size > LARGE_BLOB_BYTES { large.acquire().await.ok() } else { None };
+        let share = self.share.within(&self.mirror.defined.name);
+        let _permit = if size > SMALL_BYTES { Some(large.acquire(share, 1).await) } else { None };
         self.wait_while_busy().await;
         if transfers.store_trial() == Some(false) {
             return Err(not_stored());

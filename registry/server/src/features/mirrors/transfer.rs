@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{Fuse, FusedFuture};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 use super::blob_request::Audience;
 use super::download::Download;
 use super::progress::{Progress, TransferError};
+use super::queue::DownloadQueue;
 use super::recent::RecentMemory;
 use super::{MirrorError, MirroredRepository};
 use roadstead_index::IndexError;
@@ -35,8 +36,7 @@ type TransferKey = (RepositoryName, Digest);
 #[derive(Debug)]
 pub struct Transfers {
     running: Mutex<HashMap<TransferKey, watch::Sender<Progress>>>,
-    /// A permit for each download.
-    downloads: Semaphore,
+    downloads: DownloadQueue,
     pub memory: RecentMemory,
     /// Set while the store fails: when a download has last tried it.
     store_failure: Mutex<Option<Instant>>,
@@ -48,7 +48,7 @@ impl Transfers {
     pub fn new(config: &roadstead_config::Mirrors) -> Self {
         Self {
             running: Mutex::default(),
-            downloads: Semaphore::new(config.downloads as usize),
+            downloads: DownloadQueue::new(config.downloads.into()),
             memory: RecentMemory::new(config.buffer_bytes),
             store_failure: Mutex::default(),
             stopping: CancellationToken::new(),
@@ -94,7 +94,7 @@ impl Transfers {
 
         let transfer = Transfer { repository: repository.clone(), digest, size, progress };
         self.tasks.spawn(async move {
-            if let Err(error) = Box::pin(transfer.run()).await {
+            if let Err(error) = Box::pin(transfer.repository.share.scope(transfer.run())).await {
                 // First, so that a reader that tries again gets a new task.
                 transfer.unregister();
                 transfer.progress.send_modify(|progress| progress.set_ended(error));
@@ -172,7 +172,10 @@ impl Transfer {
                         tokio::time::sleep(interval).await;
                     } else {
                         if acquiring.is_terminated() {
-                            acquiring.set(self.transfers().downloads.acquire().fuse());
+                            let share = self.repository.share.for_bytes(self.size);
+                            acquiring.set(
+                                self.transfers().downloads.acquire(&self.repository.mirror.defined.name, share).fuse(),
+                            );
                         }
                         permit = tokio::time::timeout(MAX_POLL_INTERVAL * 4, &mut acquiring).await.ok();
                     }
