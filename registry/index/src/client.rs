@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 
 use super::clock;
+use super::command_queue::CommandQueue;
 use super::deletion_queue::{CommandKind, DeletionQueue};
 use super::error::{IndexError, unavailable};
 use super::free_space::FreeSpace;
@@ -22,6 +23,7 @@ use super::space::Measurements;
 use super::state::queries::any_query::{AnyAnswer, AnyQuery};
 use super::state::query::{Query, typed};
 use super::store_watch::{StoreProblem, StoreWatch};
+use roadstead_fair::Share;
 use roadstead_protocol::access::directory::{BindReport, BindState};
 use roadstead_protocol::command::read_only::Pushed;
 use roadstead_protocol::command::{Bootstrap, Command, GcSettings, Outcome, RequestId};
@@ -29,7 +31,8 @@ use roadstead_protocol::failure::Failure;
 use roadstead_protocol::feature_level::MAX_SUPPORTED_LEVEL;
 use roadstead_protocol::query::{Cluster, GetStatus};
 use roadstead_protocol::rpc::client::Peer;
-use roadstead_protocol::rpc::messages::NodeStatus;
+use roadstead_protocol::rpc::messages::{NodeStatus, RateDemand};
+use roadstead_protocol::rpc::paths::{BINDS_PATH, RATES_PATH};
 use roadstead_store::Store;
 use roadstead_types::time::Time;
 
@@ -47,6 +50,7 @@ pub struct Index {
 struct Inner {
     backend: Backend,
     cluster: Cluster,
+    commands: CommandQueue,
     deletions: DeletionQueue,
     measurements: Measurements,
     store_watch: OnceLock<Arc<StoreWatch>>,
@@ -144,6 +148,7 @@ impl Index {
         let inner = Inner {
             backend,
             cluster,
+            commands: CommandQueue::default(),
             deletions: DeletionQueue::default(),
             measurements: Measurements::default(),
             store_watch: OnceLock::new(),
@@ -260,6 +265,7 @@ impl Index {
 
         let name = command.traits().name;
         let _turn = self.inner.deletions.wait(CommandKind::of(&command)).await;
+        let _permit = Box::pin(self.inner.commands.wait(Share::current())).await;
         // Boxed, since these futures hold several copies of the command, and would be a part of every request.
         let reply = match &self.inner.backend {
             Backend::Local(local) => Box::pin(local.submit(request, who, command)).await?,
@@ -318,7 +324,15 @@ impl Index {
     pub async fn report_bind(&self, report: BindReport) -> Result<BindState, IndexError> {
         match &self.inner.backend {
             Backend::Local(local) => Ok(local.report_bind(report)),
-            Backend::Remote(remote) => Box::pin(remote.report_bind(report)).await,
+            Backend::Remote(remote) => Box::pin(remote.call_leader(BINDS_PATH, &report)).await,
+        }
+    }
+
+    /// Tells the leader how much of some limits this process wants. Returns the portion of each that it may use.
+    pub async fn divide_rates(&self, demand: &RateDemand) -> Result<Vec<f64>, IndexError> {
+        match &self.inner.backend {
+            Backend::Local(local) => Ok(local.rate_portions().divide(demand, tokio::time::Instant::now())),
+            Backend::Remote(remote) => Box::pin(remote.call_leader(RATES_PATH, demand)).await,
         }
     }
 

@@ -2,12 +2,11 @@
 //! those behind a manifest of thousands of layers wait for it. Only one large command is in flight at a time, and it is
 //! followed by a pause as long as it took, up to a second.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
+use roadstead_fair::{FairPermit, FairSemaphore, Share};
 use roadstead_protocol::command::LARGE_COMMAND_BYTES;
 
 /// A command may have waited for a quorum. Without a limit, the pause would be as long as the outage had lasted.
@@ -20,19 +19,19 @@ pub fn pause_after_large_command(began: Instant) -> Duration {
 
 #[derive(Debug)]
 pub struct LargeCommands {
-    permits: Arc<Semaphore>,
+    permits: FairSemaphore,
 }
 
 /// The permit to propose a large command.
 #[derive(Debug)]
 pub struct LargeCommandPermit {
     began: Instant,
-    permit: OwnedSemaphorePermit,
+    permit: FairPermit,
 }
 
 impl Default for LargeCommands {
     fn default() -> Self {
-        Self { permits: Arc::new(Semaphore::new(1)) }
+        Self { permits: FairSemaphore::new(1) }
     }
 }
 
@@ -42,7 +41,7 @@ impl LargeCommands {
         if bytes < LARGE_COMMAND_BYTES {
             return None;
         }
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok()?;
+        let permit = self.permits.acquire(Share::current(), 1).await;
         Some(LargeCommandPermit { began: Instant::now(), permit })
     }
 }

@@ -16,12 +16,13 @@ use super::free_space::FreeSpace;
 use super::large_commands::LargeCommands;
 use super::metrics::IndexMetrics;
 use super::raft::{Node, NodeError};
+use super::rate_portions::RatePortions;
+use super::scans::{self, Scans};
 use super::state::is_use;
 use super::state::queries::any_query::{AnyAnswer, AnyQuery};
-use super::state::queries::small_view;
 use super::state::query::{Query, typed};
 use super::use_gap::UseGap;
-use super::{IndexError, blocking_threads, unavailable};
+use super::{IndexError, unavailable};
 use roadstead_protocol::access::directory::{BindReport, BindState};
 use roadstead_protocol::command::{Command, Proposal, Reply, RequestId, Traits};
 use roadstead_protocol::failure::Failure;
@@ -61,13 +62,13 @@ struct Inner {
     in_flight: Arc<Semaphore>,
     in_flight_bytes: Arc<Semaphore>,
     large: LargeCommands,
-    /// Limits the scans that run at the same time, so that requests that read one record get their share of the processors.
-    scans: Arc<Semaphore>,
+    scans: Scans,
     barrier: mpsc::UnboundedSender<oneshot::Sender<Result<(), String>>>,
     space: FreeSpace,
     gap: UseGap,
     binds: Binds,
     activity: Collector,
+    rate_portions: RatePortions,
     archive_error: Mutex<Option<String>>,
     raise_error: Mutex<Option<String>>,
     encryption_keys: OnceLock<Vec<String>>,
@@ -101,11 +102,12 @@ impl LocalIndex {
             in_flight: Arc::new(Semaphore::new(MAX_COMMANDS_IN_FLIGHT)),
             in_flight_bytes: Arc::new(Semaphore::new(MAX_COMMAND_BYTES_IN_FLIGHT)),
             large: LargeCommands::default(),
-            scans: Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, std::num::NonZero::get))),
+            scans: Scans::default(),
             barrier,
             gap: UseGap::open(space.directory()),
             binds: Binds::default(),
             activity: Collector::new(wall()),
+            rate_portions: RatePortions::default(),
             archive_error: Mutex::default(),
             raise_error: Mutex::default(),
             encryption_keys: OnceLock::new(),
@@ -126,6 +128,10 @@ impl LocalIndex {
 
     pub(super) fn report_bind(&self, report: BindReport) -> BindState {
         self.inner.binds.report(report, std::time::Instant::now())
+    }
+
+    pub(super) fn rate_portions(&self) -> &RatePortions {
+        &self.inner.rate_portions
     }
 
     /// The status of this node, as far as it knows without asking other members.
@@ -425,20 +431,7 @@ impl LocalIndex {
         }
 
         if needs.is_scan {
-            if let Some(answer) = small_view::answer_if_small(&inner.node.view(), &*query) {
-                let answer = answer.inspect_err(|error| inner.node.halt().records(error));
-                return Ok((answer.map_err(IndexError::State)?, false));
-            }
-
-            // A caller that leaves while it waits costs nothing.
-            let permit = Arc::clone(&inner.scans).acquire_owned().await.map_err(|error| unavailable(&error))?;
-            let node = inner.node.clone();
-            let scan = blocking_threads::blocking(move || {
-                let answer = answer_any(&node, &*query);
-                drop(permit);
-                answer
-            });
-            return Ok((scan.await.map_err(|error| unavailable(&error))??, false));
+            return Ok((inner.scans.answer(&inner.node, query).await?, false));
         }
 
         Ok((answer_any(&inner.node, &*query)?, false))
@@ -480,7 +473,7 @@ pub fn answer_from_state<Q: Query>(node: &Node, query: &Q) -> Result<Q::Answer, 
 }
 
 fn answer_any(node: &Node, query: &dyn AnyQuery) -> Result<AnyAnswer, IndexError> {
-    query.answer_any(&node.view()).inspect_err(|error| node.halt().records(error)).map_err(IndexError::State)
+    scans::checked(node, query.answer_any(&node.view()))
 }
 
 /// Runs read barriers. A caller that arrives during one is served by the next: the current one may have started before

@@ -24,7 +24,7 @@ use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
 use super::state::queries::any_query::{AnyAnswer, AnyQuery};
 use super::{IndexError, unavailable};
-use roadstead_protocol::access::directory::{BindReport, BindState};
+use roadstead_fair::{FairSemaphore, Share};
 use roadstead_protocol::command::{Command, LARGE_COMMAND_BYTES, Reply, RequestId, Traits};
 use roadstead_protocol::failure::{Failure, FailureReason};
 use roadstead_protocol::query::Cluster;
@@ -34,7 +34,7 @@ use roadstead_protocol::rpc::messages::{
     CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, Fault, NodeStatus, QueryBatch, QueryReplies,
     SubmittedCommand,
 };
-use roadstead_protocol::rpc::paths::{BINDS_PATH, COMMANDS_PATH, QUERIES_PATH};
+use roadstead_protocol::rpc::paths::{COMMANDS_PATH, QUERIES_PATH};
 use roadstead_types::time::Time;
 
 /// The maximum number of batches in flight, for commands and for queries, and the limits of one batch.
@@ -74,7 +74,7 @@ pub struct RemoteIndex {
     commands: mpsc::Sender<PendingCall<SubmittedCommand, Reply>>,
     queries: mpsc::Sender<PendingCall<EncodedQuery, EncodedAnswer>>,
     /// The permit for the one large command that may be in flight.
-    large_permit: Arc<Semaphore>,
+    large_permit: FairSemaphore,
 }
 
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl RemoteIndex {
             send_queries(inner, batch, QUERY_ATTEMPT_TIMEOUT)
         }));
 
-        (Self { inner, commands, queries, large_permit: Arc::new(Semaphore::new(1)) }, cluster)
+        (Self { inner, commands, queries, large_permit: FairSemaphore::new(1) }, cluster)
     }
 
     pub fn time(&self) -> Time {
@@ -208,8 +208,8 @@ impl RemoteIndex {
     async fn send_large(&self, command: SubmittedCommand, bytes: usize) -> Result<Reply, CallFailure> {
         let (done, wait) = oneshot::channel();
         let call = PendingCall::new(command, bytes, done);
-        let permit = Arc::clone(&self.large_permit).acquire_owned();
-        let Ok(Ok(permit)) = tokio::time::timeout_at(call.deadline, permit).await else {
+        let permit = self.large_permit.acquire(Share::current(), 1);
+        let Ok(permit) = tokio::time::timeout_at(call.deadline, permit).await else {
             return Err(CallFailure::Unavailable(Failure::overloaded("too many large commands wait")));
         };
         let sending = send_commands(Arc::clone(&self.inner), vec![call], LARGE_CALL_ATTEMPT_TIMEOUT);
@@ -220,24 +220,30 @@ impl RemoteIndex {
         wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable(Failure::ending())))
     }
 
-    pub(crate) async fn report_bind(&self, report: BindReport) -> Result<BindState, IndexError> {
+    /// Makes a call that the leader answers from its memory.
+    pub(crate) async fn call_leader<Q, A>(&self, path: &'static str, message: &Q) -> Result<A, IndexError>
+    where
+        Q: serde::Serialize + Sync,
+        A: serde::de::DeserializeOwned,
+    {
         let attempt = |peer: Peer, _| async move {
-            match peer.call(BINDS_PATH, &report, QUERY_ATTEMPT_TIMEOUT).await {
+            match peer.call(path, message, QUERY_ATTEMPT_TIMEOUT).await {
                 Err(CallError::Fault { fault, .. }) => Ok(vec![Err(fault)]),
-                answer => answer.map(|state: BindState| vec![Ok(state)]),
+                answer => answer.map(|answer: A| vec![Ok(answer)]),
             }
         };
         let (done, wait) = oneshot::channel();
         until_answered(&self.inner, vec![PendingCall::new((), 0, done)], true, attempt).await;
 
         let answer = wait.await.map_err(|_| IndexError::Unavailable(Failure::ending()))?;
-        answer.map_err(|failure| failure.of_read("report_bind"))
+        answer.map_err(|failure| failure.of_read(path))
     }
 
     pub(crate) async fn query_any(&self, mut query: Box<dyn AnyQuery>) -> Result<(AnyAnswer, bool), IndexError> {
         self.inner.metrics.reads.inc();
         let (bytes, omitted) = query.encode(&self.inner.manifest_cache).map_err(unavailable)?;
-        let encoded = EncodedQuery { name: query.name().to_owned(), query: bytes };
+        let share = query.needs().is_scan.then(|| Share::current().0);
+        let encoded = EncodedQuery { name: query.name().to_owned(), query: bytes, share };
 
         let answered = if query.needs().is_scan {
             let (done, wait) = oneshot::channel();

@@ -21,6 +21,7 @@ use super::raft::NodeError;
 use super::raft::rpc_handler::handle_raft_call;
 use super::{activity, cluster_monitor, feature_level};
 use crate::state::queries::catalog;
+use roadstead_fair::Share;
 use roadstead_protocol::command::{Reply, Sender};
 use roadstead_protocol::failure::Failure;
 use roadstead_protocol::query::GetStatus;
@@ -30,8 +31,8 @@ use roadstead_protocol::rpc::messages::{
 };
 use roadstead_protocol::rpc::paths::{
     ACCEPT_TIME_PATH, ACTIVITY_PREFIX, BINDS_PATH, BOOTSTRAP_PATH, CHANGE_MEMBERSHIP_PATH, CLUSTER_INFO_PATH,
-    COMMANDS_PATH, JOIN_PATH, QUERIES_PATH, RAISE_LEVEL_PATH, REPLACE_PATH, STATUS_PATH, TAKE_SNAPSHOT_PATH,
-    TRANSFER_LEADERSHIP_PATH,
+    COMMANDS_PATH, JOIN_PATH, QUERIES_PATH, RAISE_LEVEL_PATH, RATES_PATH, REPLACE_PATH, STATUS_PATH,
+    TAKE_SNAPSHOT_PATH, TRANSFER_LEADERSHIP_PATH,
 };
 use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
 use roadstead_protocol::rpc::{Caller, Role};
@@ -144,11 +145,13 @@ impl NodeRpcServer {
 
     async fn answer_query(&self, encoded: &EncodedQuery) -> Result<EncodedAnswer, Fault> {
         let (query, encode) = catalog::receive(encoded)?;
-        let (answer, stale) = self
-            .local
-            .query_any(query)
-            .await
-            .map_err(|error| if self.local.has_lost_quorum() { no_quorum() } else { fault(&error) })?;
+        let (answer, stale) =
+            encoded
+                .share
+                .map_or(Share::BACKGROUND, Share)
+                .scope(self.local.query_any(query))
+                .await
+                .map_err(|error| if self.local.has_lost_quorum() { no_quorum() } else { fault(&error) })?;
         Ok(EncodedAnswer { answer: encode(answer)?, stale })
     }
 
@@ -310,6 +313,11 @@ impl CallHandler for NodeRpcServer {
                 let report = decode_call(&read_message(body).await?)?;
                 self.local.node().check_leader()?;
                 encode_answer(&self.local.report_bind(report))
+            }
+            RATES_PATH => {
+                let demand = decode_call(&read_message(body).await?)?;
+                self.local.node().check_leader()?;
+                encode_answer(&self.local.rate_portions().divide(&demand, tokio::time::Instant::now()))
             }
             CLUSTER_INFO_PATH => encode_answer(&self.cluster_info()?),
             STATUS_PATH => encode_answer(&self.status()),

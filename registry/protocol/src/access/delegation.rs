@@ -126,6 +126,27 @@ pub struct GetAuthors {
     pub names: Vec<String>,
 }
 
+/// Returns the standing of some accounts, or people from issuers, in the order of their names. Linearizable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetStandings {
+    pub accounts: Vec<String>,
+}
+
+/// What a process must know about an account while it serves it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    /// Such as `robot:ci`. `None` if it is disabled, suspended or deleted.
+    pub subject: Option<String>,
+    /// For a robot: the repository administrator who has created it, or the first robot of its chain.
+    pub delegator: Option<Delegator>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delegator {
+    pub subject: String,
+    pub account: Option<String>,
+}
+
 /// Lists the objects of an author, and the robots of others that have a token from it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListAuthored {

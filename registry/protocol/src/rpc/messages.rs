@@ -123,6 +123,18 @@ pub struct QueryBatch {
 pub struct EncodedQuery {
     pub name: String,
     pub query: Bytes,
+    /// For a scan: the share of its client, in which it waits for a thread.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<u64>,
+}
+
+/// How much of the limits of accounts a process has wanted since its last report.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RateDemand {
+    /// A random number that identifies the process.
+    pub process: u64,
+    /// The key of each rate, and the part of it from 0 to 1.
+    pub wanted: Vec<(u64, f64)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

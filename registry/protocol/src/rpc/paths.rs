@@ -6,6 +6,8 @@ pub const QUERIES_PATH: &str = "/index/queries";
 pub const CLUSTER_INFO_PATH: &str = "/index/welcome";
 /// Tells the leader about the check of a password with LDAP.
 pub const BINDS_PATH: &str = "/index/binds";
+/// Tells the leader how much of the limits of accounts a process wants. The answer is the portion of each that it may use.
+pub const RATES_PATH: &str = "/index/rates";
 /// Asks the leader for what `roadstead status` shows. Every process may, since it could query each part by itself.
 pub const REGISTRY_STATUS_PATH: &str = "/index/status";
 

@@ -26,7 +26,7 @@ macro_rules! queries {
         })*
 
         /// Decodes a query that another process has sent.
-        pub fn receive(EncodedQuery { name, query }: &EncodedQuery) -> Result<Received, Fault> {
+        pub fn receive(EncodedQuery { name, query, .. }: &EncodedQuery) -> Result<Received, Fault> {
             match name.as_str() {
                 $(<$authorized>::NAME => receive_as::<$authorized>(query),)*
                 $(<AuthorizedQuery<$authorized>>::NAME => receive_as::<AuthorizedQuery<$authorized>>(query),)*
@@ -96,6 +96,7 @@ queries! {
         changes::ListEvents,
         delegation::CheckDelegation,
         delegation::GetAuthors,
+        delegation::GetStandings,
         delegation::ListAuthored,
         delegation::ListAuthorless,
         delegation::WebhookReaches,

@@ -9,8 +9,6 @@ use bytes::Bytes;
 use crate::queries::any_query::{AnyAnswer, AnyQuery};
 use crate::tables::{Records, RecordsError, Table, Visit};
 
-/// What a query may read, in bytes: enough for a page of 100 names.
-const MAX_READ_BYTES: usize = 64 << 10;
 /// What the next record of a scan costs besides its value, and what a lookup or the start of a scan costs, in bytes.
 const STEP_BYTES: usize = 256;
 const SEEK_BYTES: usize = 2 << 10;
@@ -18,11 +16,16 @@ const SEEK_BYTES: usize = 2 << 10;
 struct SmallView<'r> {
     base: &'r dyn Records,
     read: Cell<usize>,
+    max_bytes: usize,
 }
 
-/// Answers a query that reads little. `None` if it needs more.
-pub fn answer_if_small(records: &dyn Records, query: &dyn AnyQuery) -> Option<Result<AnyAnswer, RecordsError>> {
-    let view = SmallView { base: records, read: Cell::new(0) };
+/// Answers a query that reads at most `max_bytes`. `None` if it needs more.
+pub fn answer_within(
+    records: &dyn Records,
+    query: &dyn AnyQuery,
+    max_bytes: usize,
+) -> Option<Result<AnyAnswer, RecordsError>> {
+    let view = SmallView { base: records, read: Cell::new(0), max_bytes };
     let answer = query.answer_any(&view);
     view.check(0).ok().map(|()| answer)
 }
@@ -31,7 +34,7 @@ impl SmallView<'_> {
     /// Counts what was read. An error ends the query, so nothing is concluded or cached from a partial scan.
     fn check(&self, bytes: usize) -> Result<(), RecordsError> {
         self.read.set(self.read.get().saturating_add(bytes));
-        if self.read.get() <= MAX_READ_BYTES {
+        if self.read.get() <= self.max_bytes {
             Ok(())
         } else {
             Err(RecordsError::Read("the query is not small".into()))
@@ -75,7 +78,7 @@ mod tests {
         let repository = |number| ((Table::Repositories, format!("app-{number:04}").into_bytes()), Some(Bytes::new()));
         records.write((0..1000).map(repository));
         let answered = |limit| {
-            let answer = answer_if_small(&records, &ListRepositories { last: None, limit })?;
+            let answer = answer_within(&records, &ListRepositories { last: None, limit }, 64 << 10)?;
             Some(answer.map(crate::query::typed::<ListRepositories>))
         };
         for limit in 1..1000 {

@@ -8,3 +8,4 @@ mod denial;
 mod directory;
 mod obstacles;
 mod sessions;
+mod standing;
