@@ -13,6 +13,7 @@ export const pages = [
   "/-/compare?from=build/cart:1&to=build/cart:2",
   "/-/gates/guard",
   "/-/exceptions",
+  "/-/limits",
   "/-/changes?repository=guarded/**&security=true",
 ];
 

@@ -22,6 +22,7 @@ pub mod image_list;
 pub mod images;
 pub mod inventory;
 pub mod issuers;
+pub mod limits;
 pub mod managed_by;
 pub mod mirrors;
 pub mod notes;
@@ -97,4 +98,5 @@ pub type AllEndpoints = endpoint::list![
     resource::Endpoints<webhooks::Webhooks>,
     resource::Endpoints<stored::Stored<exceptions::Exception>>,
     resource::Endpoints<stored::Stored<gates::Gate>>,
+    resource::Endpoints<stored::Stored<limits::Limit>>,
 ];

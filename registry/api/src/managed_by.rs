@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::endpoints;
+use crate::limits::LIMITS;
 use crate::parameters::{ParameterError, Value};
 use roadstead_protocol::access::managed_by::ManagedBy;
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
@@ -56,6 +57,6 @@ impl Value for ManagedKind {
     fn choices() -> Vec<&'static str> {
         let kinds =
             ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases", "replications"];
-        [&kinds[..], &[EXCEPTIONS, GATES]].concat()
+        [&kinds[..], &[EXCEPTIONS, GATES, LIMITS]].concat()
     }
 }

@@ -3,6 +3,7 @@
 use crate::exceptions::Exception;
 use crate::gates::Gate;
 use crate::grants::GrantBody;
+use crate::limits::Limit;
 use crate::mirrors::MirrorBody;
 use crate::patterns::PatternKind::{self, ForeignRepositories, Names, Repositories, Tags};
 use crate::patterns::{HasPatterns, WrittenPattern};
@@ -54,6 +55,12 @@ impl HasPatterns for Issuer {
             all.extend(list(&format!("rules[{at}].claims"), &Names, rule.conditions().map(|(_, value)| value)));
         }
         all
+    }
+}
+
+impl HasPatterns for Limit {
+    fn written_patterns(&self) -> Vec<WrittenPattern<'_>> {
+        list("subjects", &Names, &self.subjects)
     }
 }
 

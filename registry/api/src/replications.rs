@@ -155,7 +155,7 @@ pub enum Deletions {
     Follow,
 }
 
-fn parse_bandwidth(text: &str) -> Result<u64, Message> {
+pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, Message> {
     let size = text.trim().trim_end_matches("/s");
     let unit = size.trim_start_matches(|character: char| !character.is_alphabetic());
     let is_rate = size != text.trim() || unit.starts_with(char::is_uppercase);

@@ -1,4 +1,4 @@
-//! The rules that the index stores as documents: gates and exceptions. Only registry administrators define them.
+//! The rules that the index stores as documents: gates, exceptions and limits. Only registry administrators define them.
 
 use std::fmt::Debug;
 use std::marker::PhantomData;
@@ -22,6 +22,8 @@ pub trait StoredKind: Document + Definition + HasPatterns + Clone + Debug + Part
     const NOUN: &str;
     const PLURAL: &str;
     const SAMPLE: &str;
+    /// See [`Resource::PUT`].
+    const PUT: &str = "Creates or changes one. What was admitted before stays admitted.";
 
     fn validate(&self) -> Result<(), Message>;
 
@@ -50,7 +52,7 @@ impl<K: StoredKind> Resource for Stored<K> {
     const NOUN: &str = K::NOUN;
     const PLURAL: &str = K::PLURAL;
     const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::None;
-    const PUT: &str = "Creates or changes one. What was admitted before stays admitted.";
+    const PUT: &str = K::PUT;
     const DELETE: &str = "Deletes one.";
     const SAMPLE: &str = K::SAMPLE;
 
@@ -66,7 +68,7 @@ impl<K: StoredKind> Resource for Stored<K> {
     }
 }
 
-/// A gate or an exception, with its name and its authors.
+/// A gate, an exception or a limit, with its name and its authors.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Named{K}")]
 pub struct Named<K> {

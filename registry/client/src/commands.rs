@@ -13,6 +13,7 @@ mod gates;
 pub mod help;
 mod images;
 mod issuers;
+mod limits;
 mod mirrors;
 mod notes;
 mod overview;
@@ -151,6 +152,9 @@ enum ClientCommand {
     /// Let gates ignore an advisory for a while, with a reason.
     #[command(subcommand)]
     Exception(exceptions::ExceptionCommand),
+    /// Limit the requests and bytes that an account may have each second.
+    #[command(subcommand)]
+    Limit(limits::LimitCommand),
     /// Show the state of a registry: what is stored, its index nodes, and its backups.
     Status(status::StatusArgs),
     /// Show what needs attention, such as open access, failing webhooks and expiring robots.
@@ -262,6 +266,7 @@ fn dispatch(verb: ClientCommand, server: &ServerCommands) -> Result<(), Failure>
         ClientCommand::Scan(arguments) => scans::scan(&arguments),
         ClientCommand::Check(arguments) => gates::check(&arguments),
         ClientCommand::Gate(verb) => verb.run(),
+        ClientCommand::Limit(verb) => verb.run(),
         ClientCommand::Exception(verb) => verb.run(),
         ClientCommand::Status(arguments) => status::run(arguments),
         ClientCommand::Overview(api) => overview::run(&api),

@@ -23,6 +23,7 @@ pub static GUIDES: &[Guide] = &[
     guide!("how-to/audit", "audit"),
     guide!("how-to/find-a-noisy-client", "traffic", "refusals"),
     guide!("how-to/quotas", "quotas"),
+    guide!("how-to/limit-an-account", "limits"),
     guide!("how-to/mirror-docker-hub", "mirrors"),
     guide!("how-to/move-from-distribution", "replications"),
     guide!("how-to/move-from-harbor"),

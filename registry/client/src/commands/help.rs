@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Login commands", "login logout whoami"),
     ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
     ("Security commands", "vulnerabilities affected sbom scan check gate exception"),
-    ("Access commands", "user robot group token session person policy issuer audit refusals"),
+    ("Access commands", "user robot group token session person policy issuer limit audit refusals"),
     ("Automation commands", "retention webhook mirror replication quota"),
     ("Server commands", "serve scanner overview status traffic config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
@@ -53,6 +53,7 @@ user create alice --administrator
 token create --expires 90d
 policy apply team policy.yaml
 policy explain user:bob push team/app
+limit set robot:ci --requests 100 --bandwidth 50Mi
 audit --repository team/app --since 2h
 refusals team/app:1.4
 refusals --account robot:ci --since 10m

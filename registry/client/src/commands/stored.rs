@@ -1,4 +1,4 @@
-//! The commands that gates and exceptions have in common.
+//! The commands that gates, exceptions and limits have in common.
 
 use crate::api::files::read_document;
 use crate::api::{ApiClient, print_warnings};
@@ -9,15 +9,18 @@ use crate::times::now;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Named, Stored, StoredKind};
 
-/// What is particular to the commands of gates or of exceptions.
+/// What is particular to the commands of one kind.
 pub(crate) trait StoredCommands: StoredKind {
+    /// See [`ResourceCommands::APPLY`].
+    const APPLY: &str = "Create or change one. What was admitted before stays admitted";
+
     /// Says after `apply` and `list` which objects may not do what their authors meant.
     async fn print_warnings(_: &ApiClient, _names: Vec<String>) {}
 }
 
 impl<K: StoredCommands> ResourceCommands for Stored<K> {
     const LIST: &str = "List them with their authors";
-    const APPLY: &str = "Create or change one. What was admitted before stays admitted";
+    const APPLY: &str = K::APPLY;
 
     type ApplyArgs = FileArg;
     type DeleteArgs = NoArgs;

@@ -14,6 +14,7 @@ mod free_space;
 pub(crate) mod gates;
 pub(crate) mod images;
 mod issuers;
+pub mod limits;
 mod managed_by;
 pub mod mirrors;
 pub(crate) mod notes;
@@ -40,6 +41,7 @@ use crate::web;
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
 use roadstead_api::issuers::Issuers;
+use roadstead_api::limits::Limit;
 use roadstead_api::mirrors::Mirrors;
 use roadstead_api::stored::Stored;
 use roadstead_config::Config;
@@ -79,6 +81,7 @@ fn web_routes() -> Router {
         web::documents::routes::<Mirrors>(),
         web::documents::routes::<Stored<Exception>>(),
         web::documents::routes::<Stored<Gate>>(),
+        web::documents::routes::<Stored<Limit>>(),
     ];
     web::router(routes.into_iter().fold(Router::new(), Router::merge))
 }

@@ -57,8 +57,9 @@ pub async fn respond(call: &HandlerContext, repository: RepositoryName, blob: Bl
     };
     let length = range.end - range.start;
 
-    // A scanner can reach only the registry.
+    // A scanner can reach only the registry, and the store would not keep to a limit.
     if call.context.subject() != Some(SCANNER_SUBJECT)
+        && !call.admission.is_slowed
         && let Some(address) = redirect(&call.context.app, &blob, length).await?
     {
         let builder = response_with_digest(StatusCode::TEMPORARY_REDIRECT, &digest).header(LOCATION, address);

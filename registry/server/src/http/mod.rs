@@ -24,6 +24,7 @@ mod location;
 mod manifests;
 mod mirror_names;
 mod mirrored;
+mod paced_body;
 mod pagination;
 pub mod permission;
 mod preload_names;
@@ -44,6 +45,7 @@ use http::HeaderMap;
 use http::header::CONTENT_LENGTH;
 use http_body_util::BodyExt;
 
+use crate::features::limits::client::Admission;
 pub use body::{Body, BodyError};
 use mirror_names::MirrorTarget;
 use roadstead_core::listener::{ClientConnection, ClientDisconnected};
@@ -80,6 +82,7 @@ struct HandlerContext {
     headers: Arc<HeaderMap>,
     disconnected: Option<ClientDisconnected>,
     services: Arc<Services>,
+    admission: Admission,
     target: MirrorTarget,
 }
 

@@ -6,13 +6,16 @@ use anyhow::Context;
 use futures::future::Either;
 use http::{Request, Response};
 
+use super::paced_body::LargeTransfers;
 use super::{Body, handle, starting_up_response};
+use crate::features::limits::clients::Clients;
 use crate::features::mirrors::Mirrors;
 use crate::features::replications::Replicator;
 use roadstead_core::app::App;
 use roadstead_core::listener::ClientConnection;
 use roadstead_core::listener::accept::Handler;
 use roadstead_core::listener::body::TimedRequestBody;
+use roadstead_fair::Dominance;
 use roadstead_store::s3::sign_for_aws;
 use roadstead_upstream::transport::Network;
 
@@ -22,17 +25,28 @@ pub struct Services {
     pub app: Arc<App>,
     pub mirrors: Arc<Mirrors>,
     pub replications: Replicator,
+    pub(super) clients: Arc<Clients>,
+    pub(super) dominance: Dominance,
+    pub(super) transfers: LargeTransfers,
 }
 
 impl Services {
-    /// Reads the mirrors from the index, and waits until it answers.
+    /// Reads the mirrors and the limits from the index, and waits until it answers.
     pub async fn open(app: Arc<App>, metrics: &prometheus::Registry) -> anyhow::Result<Arc<Self>> {
         roadstead_core::admission::metrics::register(metrics).context("could not set up the metrics of gates")?;
         let network = Arc::new(Network::new(&app.config.mirrors, sign_for_aws));
         let replications =
             Replicator::new(&app, &network, metrics).context("could not set up the metrics of replications")?;
         let mirrors = Mirrors::open(Arc::clone(&app), network, metrics).await?;
-        Ok(Arc::new(Self { app, mirrors, replications }))
+        let clients = Clients::start(&app.index).await?;
+        Ok(Arc::new(Self {
+            app,
+            mirrors,
+            replications,
+            clients,
+            dominance: Dominance::default(),
+            transfers: LargeTransfers::default(),
+        }))
     }
 }
 

@@ -1,10 +1,11 @@
 //! The stages of a request:
 //!
 //! 1. [`mod@resolve`] finds out what it asks for, and how it has arrived.
-//! 2. [`authenticate`] finds out who the caller is.
+//! 2. [`authenticate`] finds out who the caller is. [`admit`] gives the request its share and its limits.
 //! 3. [`mod@dispatch`] authorizes the action, and calls its handler.
 //! 4. [`mod@finish`] completes the response, and records it.
 
+pub(super) mod admit;
 mod authenticate;
 mod dispatch;
 mod finish;
@@ -31,9 +32,10 @@ use dispatch::{RepeatableBody, dispatch};
 use finish::finish;
 use resolve::{ResolvedRequest, resolve};
 use roadstead_core::app::audit_log::AuditedCaller;
-use roadstead_core::error_mapping::unavailable;
+use roadstead_core::error_mapping::{denial_error, unavailable};
 use roadstead_core::listener::ClientConnection;
 use roadstead_core::push::receive::RequestBody;
+use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::failure::FailureReason;
 
 /// Answers one request. Failures become error responses. The caller must catch panics.
@@ -88,8 +90,7 @@ async fn answer(
         // After a challenge here, Docker would send its password for the upstream.
         Ok(Action::CheckVersion) if source.target.is_transparent => dispatch::version(None),
         Ok(Action::IssueToken { post }) => {
-            let issuing =
-                token::issue((&services.app, mirrors), headers, parts.uri.query(), *post, body, source, audited);
+            let issuing = token::issue((services, mirrors), headers, parts.uri.query(), *post, body, source, audited);
             Box::pin(issuing).instrument(span.clone()).await
         }
         Ok(action) => {
@@ -113,8 +114,9 @@ async fn answer_caller(
     let mut attempt = 1;
     loop {
         let call = login.authenticate(services, request, action, audited).await?;
-        let error = match dispatch(&call, action, &mut body).await {
-            Ok(response) => return Ok(response),
+        let error = match call.admission.share.scope(dispatch(&call, action, &mut body)).await {
+            Ok(response) => return Ok(admit::pace_response(services, call.admission, response)),
+            Err(_) if call.admission.is_revoked() => return Err(denial_error(Denial::Unauthenticated)),
             Err(error) => error,
         };
         audited.refused = Some(Box::new(call.context.caller.clone()));

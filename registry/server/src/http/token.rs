@@ -11,6 +11,8 @@ use http::{HeaderMap, Response};
 use serde::Serialize;
 
 use super::response::{self, HandlerResult};
+use super::service::Services;
+use super::stages::admit::admit;
 use super::{RequestSource, access, mirror_names, preload_names, read_body_if_it_fits};
 use crate::features::mirrors::definitions::ActiveMirrors;
 use roadstead_core::api_error::{ApiError, bad_request, forbidden, internal_error};
@@ -126,7 +128,7 @@ impl TokenRequest {
 
 /// Answers a request for a token.
 pub async fn issue(
-    (app, mirrors): (&App, &ActiveMirrors),
+    (services, mirrors): (&Services, &ActiveMirrors),
     headers: &HeaderMap,
     query: Option<&str>,
     post: bool,
@@ -134,6 +136,7 @@ pub async fn issue(
     source: &RequestSource,
     audited: &mut AuditedCaller,
 ) -> HandlerResult {
+    let app = &*services.app;
     let (mut request, credentials) = if post {
         let form = tokio::time::timeout(TOKEN_FORM_TIMEOUT, read_body_if_it_fits(body, MAX_TOKEN_FORM_BYTES))
             .await
@@ -168,6 +171,7 @@ pub async fn issue(
     let Granted { mut authentication, access, is_stale } =
         grant_access(app, &credentials, &request.scopes, source).await?;
     audited.known.clone_from(&authentication.caller.subject);
+    admit(services, &authentication.caller).await?;
 
     if authentication.caller.subject.as_deref() == Some(SCANNER_SUBJECT) {
         return Err(forbidden("the token of a scan cannot be renewed"));

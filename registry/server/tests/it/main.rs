@@ -13,6 +13,7 @@ mod delete;
 mod exceptions;
 mod features;
 mod gates;
+mod limits;
 mod mirrors;
 mod model_based;
 mod operations;

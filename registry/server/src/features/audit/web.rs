@@ -14,6 +14,7 @@ use crate::web::rules::rule_text;
 use crate::web::texts::{Texts, fill};
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult};
 use roadstead_api::audit::{AuditOrder, AuditPage as FoundRecords, AuditRecord, ListAudit};
+use roadstead_api::limits::LIMITS;
 use roadstead_api::parameters::Limit;
 use roadstead_api::quotas::QuotaBody;
 use roadstead_protocol::access::pattern::Pattern;
@@ -134,6 +135,7 @@ impl Texts {
             "webhook" => "Webhook",
             GATES => self.one_gate,
             EXCEPTIONS => self.one_exception,
+            LIMITS => self.one_limit,
             _ => return None,
         };
 

@@ -1,14 +1,13 @@
 //! Exceptions in the web UI: the repositories that a new one is offered, and the warnings on its page.
 
-use askama::Template;
 use roadstead_api::text::{Translated, translated};
 
-use crate::features::stored::web::StoredPages;
+use crate::features::stored::web::{StoredPages, render_warnings};
 use crate::web::documents::fields::Field;
 use crate::web::documents::resource_form::{Introduction, Preset};
 use crate::web::forms::invalid_field;
 use crate::web::texts::Texts;
-use crate::web::{PageContext, PageError, render};
+use crate::web::{PageContext, PageError};
 use roadstead_api::exceptions::{CheckExceptions, Exception, ExceptionNames};
 use roadstead_api::stored::Named;
 use roadstead_core::admission::rules::Rules;
@@ -18,13 +17,6 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// An exception can have 50 patterns.
 const MAX_OFFERED_PATTERNS: usize = 49;
-
-#[derive(Template)]
-#[template(path = "exceptions/warnings.html")]
-struct Warnings {
-    t: &'static Texts,
-    warnings: Vec<Message>,
-}
 
 /// The repositories in which gates look at findings.
 pub(super) fn gate_patterns(rules: &Rules) -> Vec<Pattern> {
@@ -74,6 +66,6 @@ impl StoredPages for Exception {
             // The page must open all the same.
             Err(error) => vec![error.message.clone()],
         };
-        render(&Warnings { t: context.texts(), warnings })
+        render_warnings(context, warnings)
     }
 }

@@ -1,4 +1,4 @@
-//! What gates and exceptions have in common: their API and their editor.
+//! What gates, exceptions and limits have in common: their API and their editor.
 
 mod api;
 #[cfg(test)]

@@ -15,8 +15,9 @@ use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Named, Stored, StoredKind};
 use roadstead_api::text::Translated;
 use roadstead_client::times::now;
+use roadstead_types::message::Message;
 
-/// What is particular to the editor of gates or of exceptions: see [`ResourceForm`] and [`ResourcePages`].
+/// What is particular to the editor of one kind: see [`ResourceForm`] and [`ResourcePages`].
 pub(crate) trait StoredPages: StoredKind {
     const TITLE: Translated;
     const INTRODUCTION: Introduction;
@@ -57,6 +58,18 @@ struct Details {
     author: Option<String>,
     /// In HTML.
     more: String,
+}
+
+#[derive(Template)]
+#[template(path = "stored/warnings.html")]
+struct Warnings {
+    t: &'static Texts,
+    warnings: Vec<Message>,
+}
+
+/// The details of an object that may not do what its author meant.
+pub(crate) fn render_warnings(context: &PageContext, warnings: Vec<Message>) -> Result<String, PageError> {
+    render(&Warnings { t: context.texts(), warnings })
 }
 
 impl<K: StoredFeature> ResourceForm for Stored<K> {

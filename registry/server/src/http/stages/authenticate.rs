@@ -1,10 +1,11 @@
-//! The second stage of a request: finds out who the caller is.
+//! The second stage of a request: finds out who the caller is, and has it [admitted](admit).
 
 use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
 
 use super::meter;
+use super::admit::admit;
 use super::resolve::ResolvedRequest;
 use crate::http::action::Action;
 use crate::http::service::Services;
@@ -66,6 +67,7 @@ impl Login {
         }
         self.cache_key = cache_key;
 
+        let admission = admit(services, &caller).await?;
         app.auth.add_cluster_grants(&mut caller, || access::possible_permissions(action)).await?;
         let mut context = RequestContext::new(Arc::clone(app), caller, is_strict);
         context.host = addressed_host(action, source, headers).map(Box::new);
@@ -75,6 +77,7 @@ impl Login {
             headers: Arc::clone(headers),
             disconnected: source.disconnected.clone(),
             services: Arc::clone(services),
+            admission,
             target: source.target.clone(),
         })
     }

@@ -5,6 +5,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue, LOCATION};
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
 
+use super::admit::pace_request;
 use crate::http::action::{Action, corrected_path};
 use crate::http::body::Body;
 use crate::http::response::{self, HandlerResult};
@@ -40,11 +41,13 @@ impl RepeatableBody {
 pub(super) async fn dispatch(call: &HandlerContext, action: &Action, body: &mut RepeatableBody) -> HandlerResult {
     access::check(&call.context, action).await?;
 
+    let paced = |body| pace_request(&call.services, &call.admission, body);
     match action {
         Action::Administer(operation) => {
+            body.unread = body.unread.take().map(paced);
             Box::pin(administration::run(call, operation, &mut body.unread, &mut body.saved)).await
         }
-        action => call_handler(call, body.unread.take().unwrap_or_default(), action.clone()).await,
+        action => call_handler(call, body.unread.take().map(paced).unwrap_or_default(), action.clone()).await,
     }
 }
 

@@ -378,6 +378,10 @@ texts! {
     issuer: "Issuer", "簽發者";
     one_gate: "Gate", "關卡";
     one_exception: "Exception", "例外";
+    one_limit: "Limit", "限速";
+    limits: "Limits", "限速";
+    requests_per_second: "{} requests/s", "每秒 {} 個請求";
+    delete_limit_hint: "Its accounts get their full speed again, unless another limit matches them.", "除非符合其他限速，這些帳號會恢復全速。";
     object_saved: "{} saved", "已儲存{}";
     object_deleted: "{} deleted", "已刪除{}";
     write_once_tags: "write-once tags {}", "不可變更的標籤 {}";

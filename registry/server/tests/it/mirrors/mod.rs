@@ -11,6 +11,7 @@ mod network;
 mod prefetch;
 mod private_images;
 mod refusals;
+mod shares;
 mod space;
 mod tags;
 mod unusual_upstreams;

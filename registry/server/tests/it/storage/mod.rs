@@ -46,4 +46,5 @@ mod late_mount;
 mod outages;
 mod random_faults;
 mod read_only;
+mod shares;
 mod throttling;

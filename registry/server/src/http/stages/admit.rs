@@ -1,0 +1,52 @@
+//! Gives a request the share and the limits of its caller.
+
+use futures::{StreamExt, TryStreamExt};
+use http::Response;
+use http_body::Body as _;
+use http_body_util::BodyDataStream;
+
+use crate::features::limits::client::Admission;
+use crate::http::body::{Body, BodyError};
+use crate::http::paced_body::{PacedBody, TURN_BYTES};
+use crate::http::service::Services;
+use roadstead_core::api_error::ApiError;
+use roadstead_core::push::receive::RequestBody;
+use roadstead_protocol::access::caller::Caller;
+
+/// Refuses a request beyond the limit of its caller. A caller that crowds out others waits for a turn, also for that refusal.
+pub(in crate::http) async fn admit(services: &Services, caller: &Caller) -> Result<Admission, ApiError> {
+    let client = services.clients.of(caller);
+    let share = client.share();
+    if services.dominance.record(share) {
+        services.transfers.turns.take(share).await;
+    }
+    client.admit()
+}
+
+pub(super) fn pace_request(services: &Services, admission: &Admission, body: RequestBody) -> RequestBody {
+    if !needs_pace(admission, body.size_hint().exact()) {
+        return body;
+    }
+    RequestBody::new(PacedBody::new(body, admission.clone(), &services.transfers))
+}
+
+pub(super) fn pace_response(services: &Services, admission: Admission, response: Response<Body>) -> Response<Body> {
+    let length = response.body().remaining();
+    if !needs_pace(&admission, length) {
+        return response;
+    }
+
+    response.map(|body| {
+        let paced = PacedBody::new(body, admission, &services.transfers);
+        let content = BodyDataStream::new(paced).map_err(BodyError::Read).boxed();
+        match length {
+            Some(length) => Body::stream(content, length),
+            None => Body::endless(content),
+        }
+    })
+}
+
+/// A short body is over before anything could change.
+fn needs_pace(admission: &Admission, length: Option<u64>) -> bool {
+    length.is_none_or(|length| length > TURN_BYTES || (length > 0 && admission.is_slowed))
+}
