@@ -79,6 +79,11 @@ annotations:
       name: registryexceptions.roadstead.dev
       displayName: Registry exception
       description: Lets gates ignore an advisory until it expires
+    - kind: RegistryLimit
+      version: v1alpha1
+      name: registrylimits.roadstead.dev
+      displayName: Registry limit
+      description: Limits the requests and bytes that an account may have each second
     - kind: RegistryPreload
       version: v1alpha1
       name: registrypreloads.roadstead.dev

@@ -220,7 +220,7 @@ var permissionRules = []rule{
 					}
 					return found
 				}
-				for _, plural := range []string{"registrygates", "registryexceptions"} {
+				for _, plural := range []string{"registrygates", "registryexceptions", "registrylimits"} {
 					if !slices.Equal(of(plural), of("registrypolicies")) {
 						r.errorf("%s: %s: %s: %v", set, role, plural, of(plural))
 					}

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use k8s_openapi::NamespaceResourceScope;
 use kube::core::schema::{OptionalEnum, StructuralSchemaRewriter};
 use kube::core::{ObjectMeta, TypeMeta};
+use roadstead_api::limits::LIMITS;
 use roadstead_api::resource::Resource;
 use roadstead_api::stored::{Stored, StoredKind};
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
@@ -50,6 +51,7 @@ impl<K: StoredKind> DocumentKind for Stored<K> {
         let before = match K::PLURAL {
             GATES => vec![column("Mode", ".spec.mode")],
             EXCEPTIONS => vec![column("Advisory", ".spec.advisory"), column("Expires", ".spec.expires")],
+            LIMITS => vec![column("Subjects", ".spec.subjects"), column("Bandwidth", ".spec.bandwidth")],
             _ => Vec::new(),
         };
         [before, Vec::new()]

@@ -9,6 +9,7 @@ use kube::CustomResourceExt;
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
 use roadstead_api::issuers::Issuers;
+use roadstead_api::limits::Limit;
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
@@ -83,6 +84,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         of_document::<Replications>(),
         of_document::<Stored<Exception>>(),
         of_document::<Stored<Gate>>(),
+        of_document::<Stored<Limit>>(),
         RegistryPreload::crd(),
     ]
 }

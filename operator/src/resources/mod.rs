@@ -38,6 +38,7 @@ use kube::runtime::{Config, watcher};
 use kube::{Resource, ResourceExt};
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
+use roadstead_api::limits::Limit;
 use roadstead_api::stored::Stored;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -219,6 +220,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
         Box::pin(run_controller::<RegistryReplication>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<Document<Stored<Exception>>>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<Document<Stored<Gate>>>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller::<Document<Stored<Limit>>>(&context, namespace.as_ref(), identity)),
         Box::pin(orphans::run(&context.operator, &context.admin_clients, namespace.as_ref())),
     );
 }

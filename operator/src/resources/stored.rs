@@ -1,4 +1,4 @@
-//! Reconciles gates and exceptions. The condition tells what the rule does.
+//! Reconciles gates, exceptions and limits. The condition tells what the rule does.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;

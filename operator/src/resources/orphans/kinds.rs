@@ -7,6 +7,7 @@ use roadstead_api::accounts::DeleteAccount;
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
 use roadstead_api::issuers::Issuers;
+use roadstead_api::limits::Limit;
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
@@ -43,7 +44,7 @@ pub struct ManagingKind {
 }
 
 impl ManagingKind {
-    pub fn all() -> [Self; 10] {
+    pub fn all() -> [Self; 11] {
         [
             Self::of::<RegistryRobot>(|client, name| Box::pin(delete_account(client, AccountKind::Robot, name))),
             Self::of::<RegistryUser>(|client, name| Box::pin(delete_account(client, AccountKind::User, name))),
@@ -51,6 +52,7 @@ impl ManagingKind {
             Self::deleted::<Webhooks>(),
             Self::deleted::<Replications>(),
             Self::deleted::<Stored<Exception>>(),
+            Self::deleted::<Stored<Limit>>(),
             Self::deleted::<Quotas>(),
             Self::of::<RegistryPolicy>(|client, name| Box::pin(narrow::<Policies>(client, name, guard_of_policy))),
             Self::of::<RegistryRetention>(|client, name| {

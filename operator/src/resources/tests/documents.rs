@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
+use roadstead_api::limits::Limit;
 use roadstead_api::stored::Stored;
 
 use super::super::AccessResource;
@@ -109,6 +110,16 @@ async fn an_expired_exception_is_applied_and_says_so() {
     let spec = json!({ "advisory": "CVE-2099-1", "repositories": ["a"], "reason": "unused", "expires": "2020-01-01" });
     let (world, path) = world::<RegistryException>(spec);
     assert!(world.reconcile::<RegistryException>(&path).await.unwrap().message.contains("expired at 2020-01-01"));
+}
+
+#[tokio::test]
+async fn a_limit_is_kept_equal_to_its_object_and_an_invalid_one_is_refused() {
+    type RegistryLimit = Document<Stored<Limit>>;
+    let spec = json!({ "subjects": ["robot:ci"], "requestsPerSecond": 100, "bandwidth": "50Mi" });
+    is_kept_equal::<RegistryLimit>(spec, json!({ "spec": { "bandwidth": "1Mi" } })).await;
+
+    let (world, path) = world::<RegistryLimit>(json!({ "subjects": ["robot:ci"] }));
+    assert!(world.reconcile::<RegistryLimit>(&path).await.unwrap_err().message.contains("bandwidth or both"));
 }
 
 #[tokio::test]

@@ -345,7 +345,7 @@ impl State {
                 self.registry.insert(path.into(), named.clone());
                 (200, named)
             }
-            ("PUT", ["gates" | "exceptions", name]) => {
+            ("PUT", ["gates" | "exceptions" | "limits", name]) => {
                 let named = json!({ "name": name, "spec": body, "revision": 1 });
                 self.registry.insert(path.into(), named.clone());
                 (200, named)
