@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
 
-use super::meter;
 use super::admit::admit;
+use super::meter;
 use super::resolve::ResolvedRequest;
 use crate::http::action::Action;
 use crate::http::service::Services;
