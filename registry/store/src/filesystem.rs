@@ -6,6 +6,7 @@
 
 mod file_reader;
 mod network;
+mod page_cache;
 mod sharing;
 mod temp_file;
 mod writer;
@@ -27,6 +28,7 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use super::{ABANDONED_WRITE_AGE, LastingCause, ListedObject, OWNER, ObjectWriter, Store, StoreError};
+use page_cache::Bypass;
 use roadstead_types::object_key::ObjectKey;
 use sharing::Sharing;
 use temp_file::TempFile;
@@ -48,6 +50,7 @@ pub struct FilesystemStore {
     /// The number of bytes that blobs must leave free on the volume.
     floor: u64,
     sharing: Arc<Sharing>,
+    bypass: Arc<Bypass>,
 }
 
 impl FilesystemStore {
@@ -71,7 +74,13 @@ impl FilesystemStore {
     }
 
     fn at(root: &Path) -> Self {
-        Self { root: root.to_owned(), durable: Arc::default(), floor: 0, sharing: Arc::default() }
+        Self {
+            root: root.to_owned(),
+            durable: Arc::default(),
+            floor: 0,
+            sharing: Arc::default(),
+            bypass: Arc::default(),
+        }
     }
 
     /// Makes blobs leave this many bytes free on the volume. The index and its archive need space to delete content and so to free more.

@@ -156,6 +156,10 @@ struct MeasuredWriter {
 
 #[async_trait]
 impl ObjectWriter for MeasuredWriter {
+    fn set_min_blob_bytes(&mut self, bytes: u64) {
+        self.writer.set_min_blob_bytes(bytes);
+    }
+
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         let began = Instant::now();
         let length = bytes.len() as u64;

@@ -9,6 +9,7 @@ pub mod bucket;
 pub mod buffer_pool;
 pub mod cache;
 pub mod cloud;
+mod direct;
 pub mod disk_space;
 pub mod filesystem;
 pub mod instrumented;
@@ -169,6 +170,9 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
 /// An object being written.
 #[async_trait]
 pub trait ObjectWriter: Send {
+    /// Says before the first write that the object is a part of a blob with at least this size.
+    fn set_min_blob_bytes(&mut self, _bytes: u64) {}
+
     /// Adds bytes to the object. It may return before they are stored, and it waits if too many are in transit. Empty bytes
     /// show that the source is not idle.
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError>;

@@ -92,6 +92,7 @@ pub(super) async fn write_as_one(
     let length = segments.iter().map(|segment| segment.length).sum();
 
     let mut writer = cache.create(&key, Origin::Push).await?;
+    writer.set_min_blob_bytes(length);
     let sums = match copy(cache.store(), segments, length, writer.as_mut()).await {
         Ok(sums) => sums,
         Err(error) => {

@@ -123,6 +123,7 @@ pub async fn receive(
     source: &mut BodyReader,
 ) -> Result<ReceivedBody, ReceiveError> {
     source.begin_object(cache.store().max_object_bytes());
+    let min_blob_bytes = hashes.upload.length().saturating_add(source.min_bytes_left());
     let mut hasher = ContentHasher { hashes, sums: ChecksumBuilder::default() };
 
     // More than may stay in memory, to find out whether the body is larger than that.
@@ -137,6 +138,7 @@ pub async fn receive(
         }
         first => {
             let mut writer = cache.create(&key, origin).await?;
+            writer.set_min_blob_bytes(min_blob_bytes);
             match hash_and_store(source, writer.as_mut(), hasher, first).await {
                 Ok((hasher, length, ending)) => {
                     let stored = Stored::Object(key, writer);

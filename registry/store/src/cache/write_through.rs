@@ -94,6 +94,10 @@ fn without_spare_capacity(chunk: BytesMut) -> Bytes {
 
 #[async_trait]
 impl ObjectWriter for CachingWriter {
+    fn set_min_blob_bytes(&mut self, bytes: u64) {
+        self.writer.set_min_blob_bytes(bytes);
+    }
+
     async fn write(&mut self, mut bytes: Bytes) -> Result<(), StoreError> {
         if self.chunk.is_empty() && bytes.len() == CHUNK_BYTES {
             return self.write_chunk(bytes).await;

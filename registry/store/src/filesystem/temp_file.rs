@@ -3,8 +3,8 @@
 //! because a lock may be known only to the machine that holds it.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write as _};
-use std::os::unix::fs::MetadataExt as _;
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -21,6 +21,16 @@ const NAME_BYTES: usize = 16;
 
 /// On a network file system, a file without a lock is abandoned after this time without a write. Requests end sooner if they send nothing.
 const IDLE_TIME_ON_NETWORK: Duration = Duration::from_hours(1);
+
+/// Bytes for the end of a file.
+#[derive(Debug, Default)]
+pub struct Append {
+    pub pieces: Vec<Bytes>,
+    /// The length of the file before.
+    pub offset: u64,
+    /// Whether they belong to a large blob.
+    pub is_large: bool,
+}
 
 /// A file that will become an object.
 #[derive(Debug)]
@@ -62,13 +72,24 @@ impl TempFile {
         }
     }
 
-    /// Appends to the file, unless that would leave less than the required free space.
-    pub fn write(&self, file: &mut File, pieces: &[Bytes]) -> io::Result<()> {
-        let bytes: usize = pieces.iter().map(Bytes::len).sum();
+    /// Appends to the file, unless that would leave less than the required free space. Returns how many bytes have bypassed the page cache.
+    pub fn write(&self, file: &File, append: &Append) -> io::Result<usize> {
+        let bytes: usize = append.pieces.iter().map(Bytes::len).sum();
         if self.floor > 0 && bytes > 0 && free_bytes(&self.store.root)? < self.floor.saturating_add(bytes as u64) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        pieces.iter().try_for_each(|piece| file.write_all(piece))
+
+        let mut offset = append.offset;
+        let mut direct_bytes = 0;
+        for piece in &append.pieces {
+            if append.is_large {
+                direct_bytes += self.store.bypass.write_at(file, piece, offset)?;
+            } else {
+                file.write_all_at(piece, offset)?;
+            }
+            offset += piece.len() as u64;
+        }
+        Ok(direct_bytes)
     }
 
     /// Makes the file durable and then renames it to its object, so that there is never an incomplete object, not even after a crash.

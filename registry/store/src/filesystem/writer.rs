@@ -8,13 +8,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::temp_file::TempFile;
+use super::page_cache::LARGE_BLOB_BYTES;
+use super::temp_file::{Append, TempFile};
 use super::{blocking, store_error};
+use crate::direct::CHUNKS_PER_FLUSH;
 use crate::{ObjectWriter, StoreError};
 use roadstead_types::object_key::ObjectKey;
 
 /// After this many bytes the disk starts to write them, so that the final sync of a large file is short.
-const FLUSH_INTERVAL_BYTES: u64 = 1 << 20;
+const FLUSH_INTERVAL_BYTES: usize = 1 << 20;
 
 /// Objects up to this size stay in memory until they are complete. Their file is then created, written and synced in one blocking task.
 const MAX_IN_MEMORY_OBJECT_BYTES: usize = 128 << 10;
@@ -24,8 +26,12 @@ pub struct Writer {
     key: ObjectKey,
     unfinished: Arc<TempFile>,
     stage: Stage,
-    /// The number of bytes since the last flush.
-    unflushed_bytes: u64,
+    /// The number of bytes in the file.
+    length: u64,
+    /// See [`ObjectWriter::set_min_blob_bytes`].
+    min_blob_bytes: u64,
+    /// The number of bytes since the last flush. Direct writes count for a fraction: they are on the disk already.
+    unflushed_bytes: usize,
     flushing: Option<JoinHandle<io::Result<()>>>,
 }
 
@@ -41,8 +47,11 @@ enum Stage {
 
 #[async_trait]
 impl ObjectWriter for Writer {
+    fn set_min_blob_bytes(&mut self, bytes: u64) {
+        self.min_blob_bytes = bytes;
+    }
+
     async fn write(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        self.unflushed_bytes += bytes.len() as u64;
         let (open_file, pieces) = match mem::replace(&mut self.stage, Stage::Failed) {
             Stage::InMemory(mut buffered) => {
                 buffered.push(bytes);
@@ -56,8 +65,14 @@ impl ObjectWriter for Writer {
             Stage::Failed | Stage::Complete => return Err(self.already_failed("write")),
         };
 
+        let bytes: usize = pieces.iter().map(Bytes::len).sum();
+        let offset = self.length;
+        self.length += bytes as u64;
+        let append = Append { pieces, offset, is_large: self.length.max(self.min_blob_bytes) > LARGE_BLOB_BYTES };
+
         let unfinished = Arc::clone(&self.unfinished);
-        let file = blocking("write", &self.key, move || append_pieces(&unfinished, open_file, &pieces)).await?;
+        let (file, direct_bytes) = blocking("write", &self.key, move || write(&unfinished, open_file, &append)).await?;
+        self.unflushed_bytes += bytes - direct_bytes + direct_bytes / CHUNKS_PER_FLUSH;
         self.flush(&file).await?;
         self.stage = Stage::Open(file);
         Ok(())
@@ -78,7 +93,7 @@ impl ObjectWriter for Writer {
         }
 
         blocking("write", &self.key, move || {
-            let file = append_pieces(&unfinished, open_file, &pieces)?;
+            let (file, _) = write(&unfinished, open_file, &Append { pieces, ..Append::default() })?;
             fail::fail_point!("blobs::directory::before_sync");
             if is_blob { unfinished.publish_and_sync(&file) } else { unfinished.sync_and_publish(&file) }
         })
@@ -94,11 +109,11 @@ impl ObjectWriter for Writer {
     }
 }
 
-/// Returns the file with `pieces` appended.
-fn append_pieces(unfinished: &TempFile, open_file: Option<File>, pieces: &[Bytes]) -> io::Result<File> {
-    let mut file = open_file.map_or_else(|| unfinished.create(), Ok)?;
-    unfinished.write(&mut file, pieces)?;
-    Ok(file)
+/// Creates the file if necessary. Returns it, and how many bytes have bypassed the page cache.
+fn write(unfinished: &TempFile, open_file: Option<File>, append: &Append) -> io::Result<(File, usize)> {
+    let file = open_file.map_or_else(|| unfinished.create(), Ok)?;
+    let direct_bytes = unfinished.write(&file, append)?;
+    Ok((file, direct_bytes))
 }
 
 impl Writer {
@@ -107,6 +122,8 @@ impl Writer {
             key,
             unfinished: Arc::new(unfinished),
             stage: Stage::InMemory(Vec::new()),
+            length: 0,
+            min_blob_bytes: 0,
             unflushed_bytes: 0,
             flushing: None,
         }
@@ -167,8 +184,11 @@ impl Drop for Writer {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use std::fs;
+    use std::os::unix::fs::FileExt as _;
     use std::path::Path;
     use std::time::Duration;
+
+    use rustix::io::{ReadWriteFlags, preadv2};
 
     use super::super::FilesystemStore;
     use super::super::temp_file::remove_abandoned;
@@ -200,6 +220,39 @@ mod tests {
         assert!(writer.flushing.is_some());
         Box::new(writer).finish().await.unwrap();
         assert_eq!(fs::read(directory.path().join("a")).unwrap(), vec![7; 40 << 20]);
+    }
+
+    /// Whether the page cache has the first byte and the last byte of an object of so many MiB.
+    async fn cached_ends(directory: &Path, mebibytes: u64, min_blob_bytes: u64) -> [bool; 2] {
+        let mut writer = writer(directory);
+        writer.set_min_blob_bytes(min_blob_bytes);
+        for _ in 0..mebibytes {
+            writer.write(Bytes::from(vec![7; 1 << 20])).await.unwrap();
+        }
+        Box::new(writer).finish().await.unwrap();
+
+        let file = File::open(directory.join("a")).unwrap();
+        [0, (mebibytes << 20) - 1].map(|offset| is_cached(&file, offset))
+    }
+
+    fn is_cached(file: &File, offset: u64) -> bool {
+        preadv2(file, &mut [io::IoSliceMut::new(&mut [0])], offset, ReadWriteFlags::NOWAIT).is_ok()
+    }
+
+    #[tokio::test]
+    async fn only_large_blobs_bypass_the_page_cache() {
+        let directory = tempfile::tempdir().unwrap();
+        let large = LARGE_BLOB_BYTES + 1;
+        let probe = File::create_new(directory.path().join("probe")).unwrap();
+        let has_direct = crate::direct::write_at(&probe, &[7; 4096], 0).is_ok() && !is_cached(&probe, 0);
+        probe.write_all_at(&[7; 4096], 4096).unwrap();
+        // Some file systems, such as tmpfs, do not tell what is in the page cache.
+        let cached = is_cached(&probe, 4096);
+        let direct = cached && !has_direct;
+
+        assert_eq!(cached_ends(directory.path(), 2, LARGE_BLOB_BYTES).await, [cached, cached]);
+        assert_eq!(cached_ends(directory.path(), 2, large).await, [direct, direct], "announced, or a later chunk");
+        assert_eq!(cached_ends(directory.path(), (large >> 20) + 2, 0).await, [cached, direct], "of unknown size");
     }
 
     #[tokio::test]

@@ -61,6 +61,11 @@ impl BodyReader {
         (self.next_limit, self.deadline) = (Some(bytes), Some(deadline));
     }
 
+    /// How much of the body is known to follow.
+    pub(super) fn min_bytes_left(&self) -> u64 {
+        self.body.size_hint().lower().saturating_add(self.rest.len() as u64)
+    }
+
     pub(super) fn begin_object(&mut self, max_bytes: u64) {
         (self.length, self.room) = (0, max_bytes.min(self.next_limit.take().unwrap_or(u64::MAX)));
     }

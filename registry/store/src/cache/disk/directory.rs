@@ -1,18 +1,16 @@
 //! The files of the disk tier. They are in a subdirectory, and files with other names are left alone. All calls block.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::io::{self, Read};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::cache::layout::ChunkId;
+use crate::direct;
 use roadstead_types::object_key::ObjectKey;
-
-/// The size of a block of the file system, to which `O_DIRECT` needs its buffer aligned: <https://man7.org/linux/man-pages/man2/open.2.html>.
-pub const BLOCK_BYTES: usize = 4096;
 
 #[derive(Debug)]
 pub struct Directory(PathBuf);
@@ -27,18 +25,6 @@ fn parse(name: &str) -> Option<ChunkId> {
     let (key, number) = name.strip_suffix(".chunk")?.split_once('.')?;
     let id = ChunkId { key: Arc::new(ObjectKey(key.replace('+', "/"))), number: number.parse().ok()? };
     (file_name(&id)? == name).then_some(id)
-}
-
-/// Returns `bytes` aligned to a block. They are copied into `buffer` only if necessary.
-fn aligned<'a>(bytes: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
-    if bytes.as_ptr().addr().is_multiple_of(BLOCK_BYTES) {
-        return bytes;
-    }
-    buffer.resize(bytes.len() + BLOCK_BYTES, 0);
-    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
-    let copy = &mut buffer[start..start + bytes.len()];
-    copy.copy_from_slice(bytes);
-    copy
 }
 
 impl Directory {
@@ -88,11 +74,9 @@ impl Directory {
     }
 
     /// Writes whole blocks with `O_DIRECT`, which not all file systems support.
-    pub fn write_directly(&self, id: &ChunkId, bytes: &[u8], buffer: &mut Vec<u8>) -> io::Result<File> {
-        let path = self.file(id)?;
-        let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
-        let mut file = File::options().write(true).create(true).truncate(true).custom_flags(direct).open(path)?;
-        file.write_all(aligned(bytes, buffer))?;
+    pub fn write_directly(&self, id: &ChunkId, bytes: &[u8]) -> io::Result<File> {
+        let file = File::create(self.file(id)?)?;
+        direct::write_at(&file, bytes, 0)?;
         Ok(file)
     }
 

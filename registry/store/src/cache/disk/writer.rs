@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 use super::direct::DirectWrites;
-use super::directory::BLOCK_BYTES;
 use super::{DiskOptions, Files};
 use crate::cache::layout::{BlobSize, CHUNK, ChunkId};
 use crate::cache::lock;
 use crate::cache::tier::MIN_CAPACITY;
+use crate::direct::BLOCK_BYTES;
 
 /// How often the free space is checked while nothing is written. Others may fill the volume.
 const SPACE_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,14 +48,12 @@ struct Writer<'a> {
     /// The reserve of an index on the volume of the claimed directory.
     index_bytes: u64,
     direct: DirectWrites,
-    direct_buffer: Vec<u8>,
 }
 
 /// Works until the sender of the jobs is dropped.
 pub(super) fn run(files: &Files, options: &DiskOptions, jobs: &Receiver<Job>, opened: oneshot::Sender<()>) {
     let direct = DirectWrites::default();
-    let direct_buffer = Vec::new();
-    let mut writer = Writer { files, options, claim: None, index_bytes: 0, direct, direct_buffer };
+    let mut writer = Writer { files, options, claim: None, index_bytes: 0, direct };
     writer.work(&Job::Clean);
     drop(opened);
     loop {
@@ -126,13 +124,13 @@ impl Writer<'_> {
         let directory = &self.files.directory;
         let began = Instant::now();
         if bytes.len() as u64 == CHUNK && self.direct.is_wanted(id.number, blob, began) {
-            let written = directory.write_directly(id, bytes, &mut self.direct_buffer);
+            let written = directory.write_directly(id, bytes);
             let needs_flush = self.direct.needs_flush(blob);
             if written.and_then(|file| if needs_flush { file.sync_data() } else { Ok(()) }).is_ok() {
-                self.direct.record(began, Instant::now());
+                self.direct.speed.record(bytes.len(), began.elapsed(), Instant::now());
                 return Ok(());
             }
-            self.direct.pause(began);
+            self.direct.speed.pause(began);
         }
         directory.write(id, bytes)
     }
