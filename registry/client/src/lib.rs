@@ -91,7 +91,12 @@ impl ConfigArgs {
 
     /// Reads all sources and validates the result.
     pub fn load(self) -> Result<Config, Failure> {
-        let mut sources = Sources { environment: environment()?, set: self.set, ..Sources::default() };
+        let mut sources = Sources {
+            environment: environment()?,
+            set: self.set,
+            memory_limit: roadstead_config::memory::limit(),
+            ..Sources::default()
+        };
         if let Some(path) = self.config {
             sources.file = Some((path.display().to_string(), text::read(&path)?));
         }

@@ -18,8 +18,10 @@ pub struct Cache {
     /// Default: with a bucket.
     pub enabled: Option<bool>,
     /// The memory for chunks that later downloads may need. 0, or at least 4 MiB.
+    /// The default shrinks under a memory limit below 1 GiB.
     pub memory_bytes: u64,
     /// The memory for chunks that running downloads fetch or send, for all of them together. At least 4 MiB.
+    /// The default shrinks under a memory limit below 1 GiB.
     pub read_ahead_bytes: u64,
     /// Where chunks are kept on disk. Each process needs its own.
     /// Default: `cache` in `server.data`; none in a Pod.

@@ -11,6 +11,7 @@ pub mod input;
 pub mod keys;
 pub mod ldap_filter;
 pub mod load;
+pub mod memory;
 mod mirrors;
 pub mod secrets;
 pub mod show;
@@ -269,7 +270,7 @@ pub struct Uploads {
     /// The time after which an unfinished upload expires, counted from its last progress.
     pub ttl_seconds: u64,
     /// The memory for uploads on their way to the store, for all uploads together. At least 4 MiB, and on S3 at least two parts. One upload
-    /// sends as many parts at once as fit, less two, and at most 32.
+    /// sends as many parts at once as fit, less two, and at most 32. The default shrinks under a memory limit below 1 GiB.
     pub budget_bytes: u64,
     /// Sent to clients as `OCI-Chunk-Min-Length`. Smaller chunks are accepted, too.
     pub chunk_min_bytes: u64,
@@ -291,7 +292,7 @@ pub struct Manifests {
     /// Refuses manifests whose descriptors lack a size or media type, or have a wrong size. When `false`, they are accepted with a
     /// `Warning` header that describes the problem.
     pub strict: bool,
-    /// The size of the manifest cache of a process of role `registry`.
+    /// The size of the manifest cache of a process of role `registry`. The default shrinks under a memory limit below 1 GiB.
     pub cache_bytes: u64,
     /// Without a quorum, a GET or HEAD of a tag returns the last digest that the index node knows, with a `Warning` header, instead of 503.
     /// With a quorum, this key has no effect.

@@ -9,9 +9,9 @@ use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::Config;
-use super::input;
 use super::keys::{OPTIONAL_VARIABLE_PREFIX, all_keys, environment_variable, most_similar};
 use super::value::{InvalidValue, insert_key, parse_value};
+use super::{input, memory};
 
 /// The sources of the configuration.
 #[derive(Debug, Default)]
@@ -24,6 +24,8 @@ pub struct Sources {
     pub set: Vec<String>,
     /// Keys with a command-line option of their own, and their values.
     pub flags: Vec<(&'static str, String)>,
+    /// The bytes that the process may use. Default budgets shrink to fit them.
+    pub memory_limit: Option<u64>,
 }
 
 /// Why the configuration could not be loaded. No error contains a secret.
@@ -76,8 +78,12 @@ pub fn load(sources: &Sources) -> Result<Config, LoadError> {
     }
 
     // Each value was validated separately, so this cannot fail.
-    Config::deserialize(table)
-        .map_err(|error| LoadError::File { place: "the configuration".into(), reason: error.message().to_owned() })
+    let mut config = Config::deserialize(table.clone())
+        .map_err(|error| LoadError::File { place: "the configuration".into(), reason: error.message().to_owned() })?;
+
+    let is_set = |section: &str, key: &str| table.get(section).is_some_and(|section| section.get(key).is_some());
+    memory::fit_defaults(&mut config, sources.memory_limit, is_set);
+    Ok(config)
 }
 
 /// The place, the key and the text of a value.

@@ -54,6 +54,7 @@ pub struct Mirrors {
     /// Memory for the newest bytes of all downloads, from which waiting clients are served. Beyond it, they read from the store. Resident
     /// memory can grow by more than twice as much. Lower this and `mirrors.downloads` to save memory; `make bench ONLY=P15` measures the
     /// peak.
+    /// The default shrinks under a memory limit below 1 GiB.
     pub buffer_bytes: u64,
 }
 

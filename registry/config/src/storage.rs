@@ -25,6 +25,16 @@ impl Storage {
     pub fn is_bucket(&self) -> bool {
         self.kind != StorageKind::Directory
     }
+
+    /// Those of the chosen service. `None` for a directory.
+    pub(crate) fn transfers(&self) -> Option<Transfers> {
+        match self.kind {
+            StorageKind::Directory => None,
+            StorageKind::S3 => Some(self.s3.transfers()),
+            StorageKind::Azure => Some(self.azure.transfers()),
+            StorageKind::Gcs => Some(self.gcs.transfers()),
+        }
+    }
 }
 
 impl crate::Config {

@@ -18,6 +18,8 @@ static ALLOCATOR: roadstead_allocator::Jemalloc = roadstead_allocator::Jemalloc;
 
 #[cfg(target_os = "linux")]
 fn main() -> ExitCode {
+    roadstead::process::data_limit::fit_allocator();
+
     // Reads `FAILPOINTS`; see `roadstead_index::fail_points`.
     #[cfg(feature = "failpoints")]
     let _points = fail::FailScenario::setup();

@@ -3,7 +3,7 @@
 
 use fjall::{AbstractTree, Keyspace};
 
-/// The size at which a memtable is flushed. Until then, its content is also in the journal.
+/// The size at which a memtable is flushed, without a memory limit. Until then, its content is also in the journal.
 pub const MAX_MEMTABLE_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 16 << 20 };
 
 /// The worker threads of a database, which flush memtables and compact tables. With more than one, the first spins
@@ -18,7 +18,7 @@ pub const DATABASE_WORKERS: usize = 1;
 /// nothing is flushed, and memory and journal grow without limit.
 pub fn rotate_full_memtables(keyspaces: [&Keyspace; 2]) -> Result<(), fjall::Error> {
     for keyspace in keyspaces {
-        if keyspace.tree.active_memtable().size() >= MAX_MEMTABLE_BYTES {
+        if keyspace.tree.active_memtable().size() >= roadstead_config::memory::budget(MAX_MEMTABLE_BYTES) {
             keyspace.rotate_memtable()?;
         }
     }

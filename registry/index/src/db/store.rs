@@ -158,7 +158,7 @@ impl StateStore {
 
         let open = || {
             let database = Database::builder(directory)
-                .cache_size(STATE_CACHE_BYTES)
+                .cache_size(roadstead_config::memory::budget(STATE_CACHE_BYTES))
                 .worker_threads(memtable::DATABASE_WORKERS)
                 .max_journaling_size(STATE_JOURNAL_BYTES);
             // Otherwise the state would still have the entries that this mutant loses from the log.

@@ -8,7 +8,7 @@ use super::types::Types;
 use roadstead_protocol::rpc::volume_progress::Position;
 
 /// Bytes above which durable entries are dropped from memory.
-const LOG_CACHE_BYTES: usize = 16 << 20;
+const LOG_CACHE_BYTES: u64 = 16 << 20;
 
 /// Entries in memory: those that are not durable yet, and some before them.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ pub struct LogCache {
 impl LogCache {
     /// Drops durable entries up to index `durable` while the entries in memory take too many bytes.
     pub fn trim(&mut self, durable: u64) {
-        while self.bytes > LOG_CACHE_BYTES {
+        while self.bytes as u64 > roadstead_config::memory::budget(LOG_CACHE_BYTES) {
             match self.entries.first_key_value() {
                 Some((index, _)) if *index <= durable => self.remove_first(),
                 _ => break,

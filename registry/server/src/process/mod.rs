@@ -4,6 +4,7 @@ pub mod admin_socket;
 mod certificate_files;
 mod certificate_metrics;
 pub(crate) mod config;
+pub mod data_limit;
 mod open;
 pub mod readiness;
 pub(crate) mod scrub;

@@ -65,7 +65,7 @@ pub(crate) fn run(config: Config) -> anyhow::Result<()> {
     for warning in warnings(&config).iter().chain(&certificate_files::check_files(&config).warnings) {
         tracing::warn!("{warning}");
     }
-    let runtime = tokio::runtime::Runtime::new().context("could not start the runtime")?;
+    let runtime = super::data_limit::runtime().context("could not start the runtime")?;
     let result = runtime.block_on(serve(config));
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     result

@@ -29,7 +29,11 @@ type ScanKey = (String, Digest, u64);
 
 static GRAPHS: LazyLock<Cache<ScanKey, Arc<Graph>>> = LazyLock::new(|| {
     let weigh = |graph: &Arc<Graph>| graph.bytes();
-    Cache::builder().max_capacity(CACHE_BYTES).weigher(weigh).time_to_idle(Duration::from_mins(10)).build()
+    Cache::builder()
+        .max_capacity(roadstead_config::memory::budget(CACHE_BYTES))
+        .weigher(weigh)
+        .time_to_idle(Duration::from_mins(10))
+        .build()
 });
 
 /// The packages to look up in the SBOM of each platform.

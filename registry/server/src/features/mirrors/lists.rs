@@ -82,7 +82,8 @@ impl UpstreamLists {
 impl<S: Copy + Eq + Hash + Send + Sync + 'static, T: Clone + Send + Sync + 'static> ListCache<S, T> {
     fn new(list: ListFn<S, T>, timeout: Duration, bytes: impl Fn(&T) -> usize + Send + Sync + 'static) -> Self {
         let weigh = move |(_, items): &(Instant, Arc<[T]>)| 512 + items.iter().map(&bytes).sum::<usize>();
-        let lists = Cache::builder().max_capacity(LIST_CACHE_BYTES).weigher(weigh).lru();
+        let lists =
+            Cache::builder().max_capacity(roadstead_config::memory::budget(LIST_CACHE_BYTES)).weigher(weigh).lru();
         Self { list, lists: lists.build(), fetches: SingleFlight::new(timeout) }
     }
 

@@ -43,6 +43,7 @@ mod foreign_files;
 mod full_disk;
 mod journey;
 mod late_mount;
+mod memory_limit;
 mod outages;
 mod random_faults;
 mod read_only;

@@ -21,6 +21,8 @@ pub struct Options {
     pub environment: Vec<(String, String)>,
     /// The maximum number of open files of the process.
     pub open_files: Option<u32>,
+    /// The limit of its writable memory.
+    pub memory_mib: Option<u32>,
     /// Puts the data on a new volume of this many MiB. Only the process can see it, see [`Server::inside`].
     pub volume_mib: Option<u32>,
     /// The data directory. `None` means a new one that is deleted with the server.
@@ -272,11 +274,13 @@ pub fn faulty_binary() -> String {
 
 fn command(data: &Path, options: &Options) -> Command {
     let binary = options.binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_roadstead"));
-    let mut command = match (options.volume_mib, options.open_files) {
+    let files = options.open_files.map(|files| format!("-n {files}"));
+    let memory = options.memory_mib.map(|mib| format!("-d {}", mib << 10));
+    let mut command = match (options.volume_mib, files.or(memory)) {
         (None, None) => clean(binary),
-        (None, Some(files)) => {
+        (None, Some(limit)) => {
             let mut command = Command::new("sh");
-            let script = format!("ulimit -n {files} && exec \"$0\" \"$@\"");
+            let script = format!("ulimit {limit} && exec \"$0\" \"$@\"");
             command.args(["-c", &script, binary]);
             command
         }
