@@ -31,6 +31,8 @@ const LONG_WAIT: Duration = Duration::from_secs(15);
 pub enum StoreProblem {
     #[error("the storage of the registry is temporarily unavailable")]
     Unavailable(String),
+    #[error("the storage of the registry does not answer")]
+    Hangs(String),
     #[error("the registry has lost its storage")]
     Missing(String),
     #[error("this registry was replaced by another one, which owns its storage")]
@@ -40,13 +42,13 @@ pub enum StoreProblem {
 impl StoreProblem {
     /// What was found, and what an administrator can do.
     pub fn cause(&self) -> &str {
-        let (Self::Unavailable(cause) | Self::Missing(cause) | Self::Replaced(cause)) = self;
+        let (Self::Unavailable(cause) | Self::Hangs(cause) | Self::Missing(cause) | Self::Replaced(cause)) = self;
         cause
     }
 
     pub const fn reason(&self) -> FailureReason {
         match self {
-            Self::Unavailable(_) => FailureReason::StoreUnavailable,
+            Self::Unavailable(_) | Self::Hangs(_) => FailureReason::StoreUnavailable,
             Self::Missing(_) => FailureReason::StoreMissing,
             Self::Replaced(_) => FailureReason::StoreReplaced,
         }
@@ -182,7 +184,7 @@ impl StoreWatch {
                 state.confirmed = Some(began);
                 state.loss = None;
             }
-            Err(StoreProblem::Unavailable(_)) => {}
+            Err(StoreProblem::Unavailable(_) | StoreProblem::Hangs(_)) => {}
             Err(loss) => {
                 state.confirmed = None;
                 state.loss = Some(loss.clone());
@@ -208,6 +210,7 @@ fn classify(index: &Index, error: &OwnerError) -> StoreProblem {
         OwnerError::Unreadable { .. } | OwnerError::Store(StoreError::Truncated { .. }) => {
             StoreProblem::Missing(format!("the object OWNER in the store is damaged. {advice}"))
         }
+        OwnerError::Store(failure) if failure.is_hang() => StoreProblem::Hangs(causes(error)),
         OwnerError::Store(failure) => match failure.lasting_cause() {
             Some(LastingCause::NoBucket(cause)) => StoreProblem::Missing(format!("the bucket is gone: {cause}")),
             Some(LastingCause::Unreadable(_)) | None => StoreProblem::Unavailable(causes(error)),

@@ -4,10 +4,12 @@
 //! memory budget, reads that resume, and lists of any length.
 
 pub(crate) mod completion;
+mod hang_watch;
 pub(crate) mod idle_timeout;
 mod reading;
 pub(crate) mod send_queue;
 pub(crate) mod throttle;
+mod watched;
 mod writer;
 
 use std::fmt;
@@ -21,10 +23,12 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 
 use crate::upload_memory::UploadMemory;
-use crate::{BoxError, ListedObject, ObjectWriter, Store, StoreError, lock};
+use crate::{BoxError, Hang, ListedObject, ObjectWriter, Store, StoreError, lock};
+use hang_watch::HangWatch;
 use roadstead_config::Transfers;
 use roadstead_types::object_key::ObjectKey;
 use throttle::{Place, Throttle};
+use watched::Watched;
 use writer::Writer;
 
 /// The timeout for connecting, including the TLS handshake. On a saturated link each round trip can take seconds.
@@ -126,6 +130,7 @@ impl Prefix {
 pub struct Bucket {
     service: Arc<dyn Service>,
     throttle: Arc<Throttle>,
+    hang_watch: Arc<HangWatch>,
     /// All parts except the last have the same size, which R2 requires (<https://developers.cloudflare.com/r2/objects/multipart-objects/>).
     transfers: Transfers,
     budget: UploadMemory,
@@ -141,13 +146,20 @@ impl Bucket {
         service: impl FnOnce(Arc<Throttle>) -> S,
     ) -> Self {
         let throttle = Throttle::new(transfers.attempt_time().saturating_mul(transfers.attempts.max(1)));
+        let service: Arc<dyn Service> = Arc::new(service(Arc::clone(&throttle)));
+        let hang_watch = HangWatch::new(Arc::clone(&service), Arc::clone(&throttle), transfers.attempt_time());
         Self {
-            service: Arc::new(service(Arc::clone(&throttle))),
+            service: Arc::new(Watched { service, watch: Arc::clone(&hang_watch) }),
             throttle,
+            hang_watch,
             transfers,
             budget,
             signing_failed: Arc::default(),
         }
+    }
+
+    pub(crate) fn report_hangs_to(&self, gauge: prometheus::IntGauge) {
+        self.hang_watch.report_to(gauge);
     }
 }
 
@@ -161,7 +173,15 @@ impl Store for Bucket {
         self.throttle.is_active()
     }
 
+    fn hangs(&self) -> bool {
+        self.hang_watch.hangs()
+    }
+
     async fn create(&self, key: &ObjectKey) -> Result<Box<dyn ObjectWriter>, StoreError> {
+        // Otherwise a client would send a whole part before it learns of the hang.
+        if self.hangs() {
+            return Err(Operation::Write.failed(key, Hang));
+        }
         Ok(Box::new(Writer::new(self.clone(), key.clone())))
     }
 

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use prometheus::{HistogramVec, IntCounter, IntCounterVec};
+use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 use roadstead_config::metrics;
 
 use super::{ListedObject, ObjectWriter, Store, StoreError};
@@ -26,6 +26,8 @@ metrics! {
         written: IntCounter = "roadstead_store_written_bytes_total",
         /// Bytes read.
         read: IntCounter = "roadstead_store_read_bytes_total",
+        /// 1 while the bucket answers no call at all.
+        pub(crate) hanging: IntGauge = "roadstead_store_hanging",
     } with {
         failures: Arc<AtomicU64>,
         last_full: Arc<Mutex<Option<Instant>>>,
@@ -116,6 +118,10 @@ impl<S: Store> Store for InstrumentedStore<S> {
 
     fn is_throttled(&self) -> bool {
         self.store.is_throttled()
+    }
+
+    fn hangs(&self) -> bool {
+        self.store.hangs()
     }
 
     fn last_full(&self) -> Option<Instant> {

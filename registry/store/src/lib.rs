@@ -12,6 +12,7 @@ pub mod cloud;
 mod direct;
 pub mod disk_space;
 pub mod filesystem;
+pub mod health;
 pub mod instrumented;
 pub mod open;
 pub mod s3;
@@ -64,8 +65,21 @@ pub enum LastingCause {
     Unreadable(BoxError),
 }
 
+/// The cause of [`StoreError::Unavailable`] while a bucket answers no call at all. Calls then fail without a wait.
+#[derive(Debug, thiserror::Error)]
+#[error("the storage does not answer")]
+pub struct Hang;
+
 impl StoreError {
     pub fn lasting_cause(&self) -> Option<&LastingCause> {
+        self.cause()
+    }
+
+    pub fn is_hang(&self) -> bool {
+        self.cause::<Hang>().is_some()
+    }
+
+    fn cause<T: std::error::Error + 'static>(&self) -> Option<&T> {
         let Self::Unavailable { source, .. } = self else { return None };
         // The cache shares one cause among all readers of a chunk.
         match source.downcast_ref::<Arc<dyn std::error::Error + Send + Sync>>() {
@@ -130,6 +144,11 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
 
     /// Whether the store has asked for fewer requests in the last seconds. Callers should then send only those that they need.
     fn is_throttled(&self) -> bool {
+        false
+    }
+
+    /// Whether the store is known to answer no call at all. See [`Hang`].
+    fn hangs(&self) -> bool {
         false
     }
 

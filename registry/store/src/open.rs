@@ -43,6 +43,7 @@ pub async fn open(config: &Config, metrics: StoreMetrics) -> Result<Arc<dyn Stor
         StorageKind::Gcs => cloud::open_gcs(&storage.gcs, &config.blobs, budget)?,
     };
 
+    bucket.report_hangs_to(metrics.hanging.clone());
     Ok(Arc::new(InstrumentedStore::new(bucket, metrics)))
 }
 

@@ -13,12 +13,15 @@ use std::time::Duration;
 use http_body::{Body, Frame, SizeHint};
 use tokio::time::Instant;
 
+use super::hang_watch::SignsOfLife;
 use super::send_queue::{SendQueues, has_drained};
 
 /// How often the send queue is checked within one limit.
 const CHECKS_PER_LIMIT: u32 = 4;
 /// The maximum extension for buffered data, as a multiple of the limit. It applies to proxies, and again to the send queue of the kernel.
 const MAX_BUFFERED_LIMITS: u32 = 10;
+/// The buffers on the way to a silent store are full within this time. Data that moves later is taken by the store.
+const BUFFERING_TIME: Duration = Duration::from_secs(1);
 
 /// When a call is cancelled. All times count from its beginning: `taken` is when the connection accepted the last piece of the body, and
 /// `moved` is when the send queue last became shorter.
@@ -41,11 +44,12 @@ pub struct Progress {
     began: Instant,
     /// The time from `began` until the connection accepted the last piece of the body, in milliseconds.
     taken: AtomicU64,
+    signs: Option<Arc<SignsOfLife>>,
 }
 
 impl Progress {
     pub fn begin() -> Arc<Self> {
-        Arc::new(Self { began: Instant::now(), taken: AtomicU64::new(0) })
+        Arc::new(Self { began: Instant::now(), taken: AtomicU64::new(0), signs: SignsOfLife::of_running_call() })
     }
 
     /// The body to send in place of this one.
@@ -83,6 +87,7 @@ impl Progress {
                 watched = now;
             } else if has_drained(&mut watched, &now) {
                 moved = self.began.elapsed();
+                self.report_movement();
             }
 
             if deadline(limit, self.taken(), moved) <= self.began.elapsed() {
@@ -94,6 +99,13 @@ impl Progress {
     fn take(&self) {
         let milliseconds = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.taken.store(milliseconds, Ordering::Relaxed);
+        self.report_movement();
+    }
+
+    fn report_movement(&self) {
+        if let Some(signs) = self.signs.as_ref().filter(|_| self.began.elapsed() > BUFFERING_TIME) {
+            signs.record();
+        }
     }
 
     fn taken(&self) -> Duration {
