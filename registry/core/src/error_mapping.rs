@@ -130,7 +130,7 @@ impl From<IndexError> for ApiError {
             IndexError::ReadOnly => forbidden(read_only_message()),
             IndexError::Store(ref problem) => {
                 let advice = match problem {
-                    StoreProblem::Unavailable(_) => "try again",
+                    StoreProblem::Unavailable(_) | StoreProblem::Hangs(_) => "try again",
                     StoreProblem::Missing(_) | StoreProblem::Replaced(_) => "ask an administrator",
                 };
                 temporary_failure(format!("{problem}; {advice}"), error)
@@ -153,6 +153,14 @@ impl From<StoreError> for ApiError {
             StoreError::Unavailable { ref source, .. } if source.is::<PartEvicted>() => {
                 temporary_failure(format!("{PartEvicted}; try again"), error)
             }
+            StoreError::Unavailable { .. } if error.is_hang() => temporary_failure(
+                message!(
+                    "the storage of the registry does not answer; try again",
+                    "registry 的儲存空間沒有回應；請再試一次"
+                ),
+                error,
+            )
+            .reason(FailureReason::StoreUnavailable),
             error @ StoreError::Unavailable { .. } => temporary_failure(
                 message!(
                     "the storage of the registry is temporarily unavailable; try again",
@@ -387,6 +395,7 @@ mod tests {
             (FailureReason::IndexUnavailable, "is busy or cannot be reached"),
             (FailureReason::Unknown, "is busy or cannot be reached"),
             (FailureReason::NoQuorum, "has no quorum"),
+            (FailureReason::IndexDiskSlow, "has a slow disk"),
         ] {
             let error = ApiError::from(IndexError::Unavailable(Failure::new(reason, "there is no quorum")));
             assert_eq!(error.message, format!("the index of the registry {expected}; try again"));

@@ -209,6 +209,14 @@ impl Index {
         }
     }
 
+    /// What is known to delay or stop the index: a lost quorum, or a slow disk.
+    pub fn ailment(&self) -> Option<Failure> {
+        match &self.inner.backend {
+            Backend::Local(local) => local.ailment(),
+            Backend::Remote(remote) => remote.ailment(),
+        }
+    }
+
     /// The status of each index node, or why it does not answer.
     pub async fn node_statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
         match &self.inner.backend {

@@ -1,7 +1,9 @@
 //! Monitors the cluster: every member compares checksums of the states, the progress of the volumes and, while the
 //! leader's clock is skewed, the clocks. A node stops when its state differs from that of a majority, or when its
 //! volume is an older copy; its next start sets the volume aside. A leader hands over the leadership when its volume is
-//! full or its disk hangs.
+//! full, or its disk is much slower than those of the others.
+
+mod slow_disk;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +12,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
+use slow_disk::SlowDiskWatch;
+
 use super::free_space::Shortage;
 use super::local::LocalIndex;
+use super::raft::Node;
 use super::raft::quarantine::QuarantineReason;
 use super::raft::rollback_detection;
 use crate::state::tables::checksums::{self, Comparison};
@@ -23,14 +28,11 @@ const MONITOR_INTERVAL: Duration = Duration::from_secs(2);
 /// How often a leader checks whether its clock is skewed: anything that is created before the clock is confirmed may
 /// expire at once.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// A disk hangs if it has made nothing durable for this long, although entries wait for it.
-const DISK_HANG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the monitor until the process ends.
 pub async fn monitor_cluster(local: LocalIndex) {
     let mut due = Instant::now();
-    // The last durable entry while later ones wait for the disk, and since when it is the last.
-    let mut stalled: Option<(u64, Instant)> = None;
+    let mut disk_watch = SlowDiskWatch::default();
     // The last applied entry at the previous round, if later ones waited for a majority.
     let mut waited_at: Option<u64> = None;
 
@@ -43,10 +45,7 @@ pub async fn monitor_cluster(local: LocalIndex) {
         // Keeps the clock of a follower current, so that it continues from there as the leader.
         local.time();
 
-        stalled = local.node().stalled_fsync_index().map(|durable| match stalled {
-            Some((before, since)) if before == durable => (before, since),
-            _ => (durable, Instant::now()),
-        });
+        disk_watch.tick(local.node());
 
         let doubtful = local.node().is_leader() && local.clock().is_unconfirmed();
         if doubtful || Instant::now() >= due {
@@ -61,13 +60,10 @@ pub async fn monitor_cluster(local: LocalIndex) {
                 confirm_clock(&local, &members, &others);
             }
 
-            if local.node().is_leader() {
-                if !local.has_space() {
-                    hand_over(&local, &others, "too little is free on this node's volume").await;
-                } else if stalled.is_some_and(|(_, since)| since.elapsed() > DISK_HANG_TIMEOUT) {
-                    hand_over(&local, &others, "the disk of this node hangs").await;
-                }
+            if local.node().is_leader() && !local.has_space() {
+                hand_over(local.node(), &others, "too little is free on this node's volume").await;
             }
+            disk_watch.compare(local.node(), &members, &others).await;
 
             let health = local.node().health();
             let waits_at = (health.end > health.applied).then_some(health.applied);
@@ -120,11 +116,11 @@ fn record_shortages(local: &LocalIndex, members: &[Member], others: &[NodeStatus
 
 /// Hands over the leadership to a voter with free space, so that the full volume or the disk of one node does not block
 /// all writes.
-async fn hand_over(local: &LocalIndex, others: &[NodeStatus], why: &str) {
+async fn hand_over(node: &Node, others: &[NodeStatus], why: &str) {
     let with_space = |id| others.iter().find(|status| status.id == id && status.has_space);
-    let Some(successor) = local.node().successor(|id| with_space(id).is_some()).and_then(with_space) else { return };
+    let Some(successor) = node.successor(|id| with_space(id).is_some()).and_then(with_space) else { return };
     tracing::warn!(to = successor.name, "{why}: handing over the leadership");
-    if let Err(error) = local.node().transfer_leadership(Some(successor.id)).await {
+    if let Err(error) = node.transfer_leadership(Some(successor.id)).await {
         tracing::warn!(%error, "could not hand over the leadership");
     }
 }

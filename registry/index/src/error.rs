@@ -59,6 +59,7 @@ impl IndexError {
         match self.reason() {
             FailureReason::IndexOverloaded => "the index of the registry is overloaded",
             FailureReason::NoQuorum => "the index of the registry has no quorum",
+            FailureReason::IndexDiskSlow => "the index of the registry has a slow disk",
             _ => "the index of the registry is busy or cannot be reached",
         }
     }

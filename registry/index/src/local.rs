@@ -3,6 +3,8 @@
 //! Used by [`super::Index`] in processes that have a node, and by [`super::rpc_server`], which serves it to other
 //! processes.
 
+mod ailments;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -43,8 +45,6 @@ pub const INDEX_CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The reason that replaces "full" when an earlier attempt of the command may be in the log. A caller that is told
 /// "full" relies on the command having had no effect, and may delete the objects that it names.
 pub const DISK_FULL_OUTCOME_UNKNOWN: &str = "it has no space left, and an earlier attempt may have taken effect";
-/// After this long without contact to a leader the quorum counts as lost, and calls fail at once.
-const QUORUM_LOST_AFTER: Duration = Duration::from_secs(3);
 /// Registry processes send their pulls again. After this long without a quorum, some of them may have been stopped with theirs.
 const USES_LOST_AFTER: Duration = Duration::from_mins(5);
 const MEMBER_STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -118,6 +118,7 @@ impl LocalIndex {
         };
 
         let local = Self { inner: Arc::new(inner) };
+        tokio::spawn(ailments::watch_disk(Arc::downgrade(&local.inner)));
         tokio::spawn(run_barriers(Arc::downgrade(&local.inner), waiting));
         Ok(local)
     }
@@ -165,6 +166,8 @@ impl LocalIndex {
             raise_error: self.inner.raise_error.lock().unwrap_or_else(PoisonError::into_inner).clone(),
             encryption_keys: self.inner.encryption_keys.get().cloned(),
             matched,
+            disk: Some(node.disk()),
+            lacks_quorum: self.has_lost_quorum(),
         }
     }
 
@@ -248,13 +251,6 @@ impl LocalIndex {
         (self.inner.wall)()
     }
 
-    /// Whether there was no contact to a leader for so long that the quorum counts as lost.
-    pub fn has_lost_quorum(&self) -> bool {
-        !self.inner.alone
-            && self.inner.node.time_since_leader_contact().is_none_or(|ago| ago > QUORUM_LOST_AFTER)
-            && self.inner.node.uptime() > QUORUM_LOST_AFTER
-    }
-
     /// Proposes a command under its request id, and waits until it is applied. Fails at once if this node is not the
     /// leader.
     pub async fn propose(
@@ -331,7 +327,7 @@ impl LocalIndex {
                 timer.stop_and_discard();
                 Ok(Err(error))
             }
-            Err(_) => Err(unavailable("a command was not applied in time")),
+            Err(_) => Err(self.explain("a command was not applied in time")),
         }
     }
 
@@ -357,7 +353,7 @@ impl LocalIndex {
             Ok(Ok(Ok(_))) => self.inner.gap.close(until),
             Ok(Ok(Err(refusal))) => return Err(unavailable(refusal)),
             Ok(Err(error)) => return Ok(Err(error)),
-            Err(_) => return Err(unavailable("a command was not applied in time")),
+            Err(_) => return Err(self.explain("a command was not applied in time")),
         }
         Ok(Ok(()))
     }
@@ -371,7 +367,7 @@ impl LocalIndex {
                     Ok(Ok(reply)) => return Ok(reply),
                     Ok(Err(NodeError::NoLeader(_))) if !self.has_lost_quorum() => {}
                     Ok(Err(NodeError::Discarded(_))) if !self.has_lost_quorum() => may_have_happened = true,
-                    Ok(Err(error)) => return Err(unavailable(&error)),
+                    Ok(Err(error)) => return Err(self.explain(&error.to_string())),
                     Err(IndexError::Full { .. }) if may_have_happened => {
                         return Err(unavailable(DISK_FULL_OUTCOME_UNKNOWN));
                     }
@@ -383,7 +379,7 @@ impl LocalIndex {
 
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, work).await {
             Ok(result) => result,
-            Err(_) => Err(unavailable("a command was not applied in time")),
+            Err(_) => Err(self.explain("a command was not applied in time")),
         }
     }
 
@@ -448,15 +444,20 @@ impl LocalIndex {
             return Ok(());
         }
 
+        // A call to a silent leader would delay each pull by digest.
+        if self.has_lost_quorum() {
+            return Err(IndexError::Unavailable(Failure::no_quorum()));
+        }
+
         let (done, wait) = oneshot::channel();
         if self.inner.barrier.send(done).is_err() {
             return Err(IndexError::Unavailable(Failure::ending()));
         }
         match tokio::time::timeout(INDEX_CALL_TIMEOUT, wait).await {
             Ok(Ok(Ok(()))) => Ok(()),
-            Ok(Ok(Err(reason))) => Err(unavailable(&reason)),
+            Ok(Ok(Err(reason))) => Err(self.explain(&reason)),
             Ok(Err(_)) => Err(IndexError::Unavailable(Failure::ending())),
-            Err(_) => Err(unavailable("no quorum answered in time")),
+            Err(_) => Err(self.explain("no quorum answered in time")),
         }
     }
 

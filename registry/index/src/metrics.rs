@@ -22,6 +22,8 @@ metrics! {
         pub batch_entries: Histogram = "roadstead_index_batch_entries" buckets(1.0, 12),
         /// Time of one fsync of the log.
         pub fsync_seconds: Histogram = "roadstead_index_fsync_seconds" buckets(0.000_05, 18),
+        /// 1 while most writes to the log take 0.25 seconds or more.
+        pub disk_slow: IntGauge = "roadstead_index_disk_slow",
         /// Commands answered.
         pub commands: IntCounterVec = "roadstead_index_commands_total" ["command", "outcome"],
         /// Time from proposing a command to its reply.

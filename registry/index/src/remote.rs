@@ -1,10 +1,11 @@
-//! The client of a remote index. It sends commands to the leader and queries to any node, both in batches. A call
-//! without an answer is sent to the next node again, with the same request id. Large commands and scans (queries
-//! of a range of keys) are sent alone, since a batch is answered only when its slowest call is done.
+//! The client of a remote index. It sends commands to the leader and queries to any node, both in batches. Large commands and scans
+//! (queries of a range of keys) are sent alone, since a batch is answered only when its slowest call is done.
 
+mod attempts;
 #[cfg(test)]
 mod large_call_tests;
 mod nodes;
+mod standings;
 #[cfg(test)]
 mod tests;
 
@@ -13,26 +14,27 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use attempts::until_answered;
 use nodes::IndexNodes;
+use standings::CallKind;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::clock::IndexClock;
-use super::local::{DISK_FULL_OUTCOME_UNKNOWN, INDEX_CALL_TIMEOUT};
+use super::local::INDEX_CALL_TIMEOUT;
 use super::manifest_cache::BoundedManifestCache;
 use super::metrics::IndexMetrics;
 use super::state::queries::any_query::{AnyAnswer, AnyQuery};
 use super::{IndexError, unavailable};
 use roadstead_fair::{FairSemaphore, Share};
 use roadstead_protocol::command::{Command, LARGE_COMMAND_BYTES, Reply, RequestId, Traits};
-use roadstead_protocol::failure::{Failure, FailureReason};
+use roadstead_protocol::failure::Failure;
 use roadstead_protocol::query::Cluster;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
 use roadstead_protocol::rpc::messages::{
-    CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, Fault, NodeStatus, QueryBatch, QueryReplies,
-    SubmittedCommand,
+    CommandBatch, CommandReplies, EncodedAnswer, EncodedQuery, NodeStatus, QueryBatch, QueryReplies, SubmittedCommand,
 };
 use roadstead_protocol::rpc::paths::{COMMANDS_PATH, QUERIES_PATH};
 use roadstead_types::time::Time;
@@ -43,15 +45,12 @@ const REMOTE_BATCH_CALLS: usize = 512;
 const REMOTE_BATCH_BYTES: usize = 8 << 20;
 /// The maximum number of commands, and of queries, that wait for a batch; more are refused.
 const MAX_QUEUED_CALLS: usize = 8192;
-/// How long one node may take before the next one is called.
-const COMMAND_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
-const QUERY_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1500);
-/// For scans and large commands, which wait behind those of other processes.
-const LARGE_CALL_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before the nodes are tried again when none could help.
 const REMOTE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How often the names of index nodes are resolved.
 const NODE_RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the standings of the nodes are checked for their age.
+const STANDINGS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The index nodes, and how to call them.
 #[derive(Clone, Debug)]
@@ -82,7 +81,7 @@ struct Inner {
     cluster: Cluster,
     /// The cluster that has replaced this one.
     replaced: OnceLock<Cluster>,
-    nodes: IndexNodes,
+    nodes: Arc<IndexNodes>,
     clock: IndexClock,
     metrics: IndexMetrics,
     manifest_cache: BoundedManifestCache,
@@ -140,11 +139,10 @@ impl RemoteIndex {
         let (commands, waiting_commands) = mpsc::channel(MAX_QUEUED_CALLS);
         let (queries, waiting_queries) = mpsc::channel(MAX_QUEUED_CALLS);
         tokio::spawn(refresh_nodes(Arc::downgrade(&inner)));
-        tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, |inner, batch| {
-            send_commands(inner, batch, COMMAND_ATTEMPT_TIMEOUT)
-        }));
+        tokio::spawn(refresh_standings(Arc::downgrade(&inner.nodes)));
+        tokio::spawn(run_batches(Arc::clone(&inner), waiting_commands, send_commands));
         tokio::spawn(run_batches(Arc::clone(&inner), waiting_queries, |inner, batch| {
-            send_queries(inner, batch, QUERY_ATTEMPT_TIMEOUT)
+            send_queries(inner, batch, CallKind::Query)
         }));
 
         (Self { inner, commands, queries, large_permit: FairSemaphore::new(1) }, cluster)
@@ -157,6 +155,11 @@ impl RemoteIndex {
     /// Whether any index node answers, with a quorum or without.
     pub async fn check_reachable(&self) -> Result<(), IndexError> {
         self.inner.nodes.check_reachable(&self.inner.cluster).await.map_err(unavailable)
+    }
+
+    /// What the nodes have lately reported that delays or stops calls.
+    pub fn ailment(&self) -> Option<Failure> {
+        self.inner.nodes.ailment()
     }
 
     /// The status of each index node, or why it does not answer.
@@ -212,7 +215,7 @@ impl RemoteIndex {
         let Ok(permit) = tokio::time::timeout_at(call.deadline, permit).await else {
             return Err(CallFailure::Unavailable(Failure::overloaded("too many large commands wait")));
         };
-        let sending = send_commands(Arc::clone(&self.inner), vec![call], LARGE_CALL_ATTEMPT_TIMEOUT);
+        let sending = send_commands(Arc::clone(&self.inner), vec![call]);
         tokio::spawn(async move {
             sending.await;
             drop(permit);
@@ -227,13 +230,13 @@ impl RemoteIndex {
         A: serde::de::DeserializeOwned,
     {
         let attempt = |peer: Peer, _| async move {
-            match peer.call(path, message, QUERY_ATTEMPT_TIMEOUT).await {
+            match peer.call(path, message, INDEX_CALL_TIMEOUT).await {
                 Err(CallError::Fault { fault, .. }) => Ok(vec![Err(fault)]),
                 answer => answer.map(|answer: A| vec![Ok(answer)]),
             }
         };
         let (done, wait) = oneshot::channel();
-        until_answered(&self.inner, vec![PendingCall::new((), 0, done)], true, attempt).await;
+        until_answered(&self.inner.nodes, vec![PendingCall::new((), 0, done)], CallKind::Command, attempt).await;
 
         let answer = wait.await.map_err(|_| IndexError::Unavailable(Failure::ending()))?;
         answer.map_err(|failure| failure.of_read(path))
@@ -248,7 +251,7 @@ impl RemoteIndex {
         let answered = if query.needs().is_scan {
             let (done, wait) = oneshot::channel();
             let waiting = PendingCall::new(encoded, 0, done);
-            send_queries(Arc::clone(&self.inner), vec![waiting], LARGE_CALL_ATTEMPT_TIMEOUT).await;
+            send_queries(Arc::clone(&self.inner), vec![waiting], CallKind::Scan).await;
             wait.await.unwrap_or_else(|_| Err(CallFailure::Unavailable(Failure::ending())))
         } else {
             enqueue(&self.queries, encoded, 0).await
@@ -315,153 +318,21 @@ async fn run_batches<Q, A, F>(
     }
 }
 
-/// The result of one call in one attempt.
-enum AttemptResult<A> {
-    Done(Result<A, CallFailure>),
-    Retry(Failure),
-}
-
-/// Retries until every call has its answer or has timed out. `attempt` calls one node once.
-async fn until_answered<Q, A, F>(
-    inner: &Inner,
-    mut batch: Vec<PendingCall<Q, A>>,
-    leader_only: bool,
-    attempt: impl Fn(Peer, Vec<Q>) -> F,
-) where
-    Q: Clone,
-    F: Future<Output = Result<Vec<Result<A, Fault>>, CallError>>,
-{
-    // How many nodes in a row could not help at all. After two rounds over all nodes, the callers get an error.
-    let mut failed_nodes = 0;
-    // What a node has said about the quorum explains why others cannot be reached.
-    let mut missing_quorum: Option<Failure> = None;
-
-    loop {
-        let Some(peer) = inner.nodes.pick(leader_only) else {
-            fail_all(batch, &Failure::index_unavailable("no index node is known"));
-            return;
-        };
-
-        let payloads = batch.iter().map(|waiting| waiting.payload.clone()).collect();
-        let mut last_failure = Failure::index_unavailable("");
-        let mut later = Vec::new();
-        match attempt(peer.clone(), payloads).await {
-            Ok(answers) => {
-                for (mut waiting, answer) in batch.into_iter().zip(answers) {
-                    waiting.may_have_happened |= matches!(&answer, Err(Fault::Unavailable { .. }));
-                    match attempt_result(answer, inner, &peer) {
-                        AttemptResult::Done(Err(CallFailure::Full)) if waiting.may_have_happened => {
-                            let failure =
-                                CallFailure::Unavailable(Failure::index_unavailable(DISK_FULL_OUTCOME_UNKNOWN));
-                            let _ = waiting.done.send(Err(failure)); // the caller may be gone
-                        }
-                        AttemptResult::Done(result) => {
-                            failed_nodes = 0;
-                            let _ = waiting.done.send(result); // the caller may be gone
-                        }
-                        AttemptResult::Retry(failure) => {
-                            last_failure = failure;
-                            later.push(waiting);
-                        }
-                    }
-                }
-
-                batch = later;
-                if batch.is_empty() {
-                    return;
-                }
-
-                missing_quorum = (last_failure.reason == FailureReason::NoQuorum).then(|| last_failure.clone());
-                match last_failure.reason {
-                    FailureReason::NoQuorum => {
-                        failed_nodes += 1;
-                        inner.nodes.skip_node(&peer);
-                    }
-                    // The node may be cut off from a quorum that the others have, or may recover in a moment.
-                    FailureReason::Unknown => {
-                        failed_nodes = 0;
-                        inner.nodes.skip_node(&peer);
-                    }
-                    // A node that has just lost its leader will know a new one soon.
-                    _ => failed_nodes = 0,
-                }
-            }
-            Err(error) => {
-                last_failure = missing_quorum.clone().unwrap_or_else(|| Failure::index_unavailable(&error));
-                inner.nodes.skip_node(&peer);
-                failed_nodes += usize::from(matches!(error, CallError::Unreachable { .. }));
-
-                // A fault of the whole batch may come from a node that stopped in the middle of it.
-                let may_have_happened = !matches!(error, CallError::Unreachable { .. });
-                for waiting in &mut batch {
-                    waiting.may_have_happened |= may_have_happened;
-                }
-            }
-        }
-
-        let now = Instant::now();
-        let (expired, pending): (Vec<_>, Vec<_>) = batch.into_iter().partition(|waiting| waiting.deadline <= now);
-        fail_all(expired, &last_failure);
-        if pending.is_empty() {
-            return;
-        }
-
-        if failed_nodes >= inner.nodes.count().max(1) * 2 {
-            fail_all(pending, &last_failure);
-            return;
-        }
-        batch = pending;
-        if failed_nodes == 0 || failed_nodes % inner.nodes.count().max(1) == 0 {
-            tokio::time::sleep(REMOTE_RETRY_DELAY).await;
-        }
-    }
-}
-
-fn attempt_result<A>(answer: Result<A, Fault>, inner: &Inner, peer: &Peer) -> AttemptResult<A> {
-    match answer {
-        Ok(answer) => AttemptResult::Done(Ok(answer)),
-        Err(Fault::Full) => AttemptResult::Done(Err(CallFailure::Full)),
-        Err(Fault::NotLeader { leader }) => {
-            inner.nodes.record_leader(leader, peer);
-            AttemptResult::Retry(Failure::index_unavailable("no leader was found"))
-        }
-        Err(Fault::Unavailable(failure)) => AttemptResult::Retry(failure),
-        Err(fault @ (Fault::Empty | Fault::OtherCluster { .. })) => {
-            inner.nodes.skip_node(peer);
-            AttemptResult::Retry(Failure::index_unavailable(fault))
-        }
-        Err(Fault::NoSuchCall) => AttemptResult::Done(Err(CallFailure::Unsupported)),
-        Err(fault) => {
-            AttemptResult::Done(Err(CallFailure::Unavailable(Failure::new(fault.reason(), fault.to_string()))))
-        }
-    }
-}
-
-fn fail_all<Q, A>(batch: Vec<PendingCall<Q, A>>, failure: &Failure) {
-    for waiting in batch {
-        let _ = waiting.done.send(Err(CallFailure::Unavailable(failure.clone()))); // the caller may be gone
-    }
-}
-
-async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>, attempt_timeout: Duration) {
+async fn send_commands(inner: Arc<Inner>, batch: Vec<PendingCall<SubmittedCommand, Reply>>) {
     let attempt = |peer: Peer, commands: Vec<SubmittedCommand>| {
         let inner = &inner;
         async move {
             let message =
                 CommandBatch { cluster: inner.cluster.id.clone(), epoch: Some(inner.cluster.epoch), commands };
-            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, attempt_timeout).await?;
+            let replies: CommandReplies = peer.call(COMMANDS_PATH, &message, INDEX_CALL_TIMEOUT).await?;
             inner.clock.advance_to(replies.time);
             Ok(replies.replies)
         }
     };
-    until_answered(&inner, batch, true, attempt).await;
+    until_answered(&inner.nodes, batch, CallKind::Command, attempt).await;
 }
 
-async fn send_queries(
-    inner: Arc<Inner>,
-    batch: Vec<PendingCall<EncodedQuery, EncodedAnswer>>,
-    attempt_timeout: Duration,
-) {
+async fn send_queries(inner: Arc<Inner>, batch: Vec<PendingCall<EncodedQuery, EncodedAnswer>>, kind: CallKind) {
     let attempt = |peer: Peer, queries: Vec<EncodedQuery>| {
         let inner = &inner;
         async move {
@@ -471,12 +342,12 @@ async fn send_queries(
                 queries,
                 reports: true,
             };
-            let replies: QueryReplies = peer.call(QUERIES_PATH, &message, attempt_timeout).await?;
+            let replies: QueryReplies = peer.call(QUERIES_PATH, &message, INDEX_CALL_TIMEOUT).await?;
             inner.clock.advance_to(replies.time);
             Ok(replies.replies)
         }
     };
-    until_answered(&inner, batch, false, attempt).await;
+    until_answered(&inner.nodes, batch, kind, attempt).await;
 }
 
 /// Resolves the names of the index nodes periodically while the client is in use, and checks which cluster the nodes
@@ -493,5 +364,14 @@ async fn refresh_nodes(inner: Weak<Inner>) {
         before = other;
         drop(inner);
         tokio::time::sleep(NODE_RESOLVE_INTERVAL).await;
+    }
+}
+
+/// Keeps the standings of the nodes current while the client is in use, so that no call has to find out that a node is back.
+async fn refresh_standings(nodes: Weak<IndexNodes>) {
+    while let Some(nodes) = nodes.upgrade() {
+        nodes.refresh_standings();
+        drop(nodes);
+        tokio::time::sleep(STANDINGS_CHECK_INTERVAL).await;
     }
 }

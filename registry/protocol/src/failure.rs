@@ -17,6 +17,8 @@ pub enum FailureReason {
     NoQuorum,
     /// A call found no place in a queue of the index.
     IndexOverloaded,
+    /// The disk of an index node needs long for each write.
+    IndexDiskSlow,
     /// The index does not answer, and no other reason says why.
     IndexUnavailable,
     /// The volume of the index has too little free space.
@@ -81,6 +83,10 @@ impl Failure {
     /// Peers that know no reasons search the message for its first three words.
     pub fn overloaded(why: &str) -> Self {
         Self::new(FailureReason::IndexOverloaded, format!("it is overloaded: {why}"))
+    }
+
+    pub fn slow_disk(node: &str) -> Self {
+        Self::new(FailureReason::IndexDiskSlow, format!("the disk of {node} is slow"))
     }
 
     pub fn ending() -> Self {

@@ -78,6 +78,8 @@ pub(crate) fn empty_node(id: u64, ordinal: u32) -> NodeStatus {
         raise_error: None,
         encryption_keys: None,
         matched: Vec::new(),
+        disk: None,
+        lacks_quorum: false,
     }
 }
 

@@ -22,10 +22,11 @@ impl Node {
     pub(super) async fn append(&self, append: AppendMessage) -> Result<AppendReply, Fault> {
         let sent = append.before.into_iter().chain(append.entries.iter().map(|entry| entry.position));
         self.check_history(append.vote, sent)?;
-        let committed = append.committed_by_sender().filter(|_| append.leads).map(|position| position.index);
+        let has_majority = append.leads;
+        let committed = append.committed_by_sender().filter(|_| has_majority).map(|position| position.index);
         let reply = AppendReply::from(self.raft().append_entries(append.into()).await.map_err(Fault::unavailable)?);
         if !matches!(reply, AppendReply::HigherVote(_)) {
-            self.record_leader_message(committed);
+            self.record_leader_message(committed, has_majority);
         }
         Ok(reply)
     }

@@ -4,6 +4,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::node::Node;
 use super::types::NodeId;
+use roadstead_protocol::rpc::disk::DiskReport;
 
 /// The health of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +20,19 @@ pub struct NodeHealth {
 }
 
 impl Node {
+    /// How long the writes of this node take.
+    pub fn disk(&self) -> DiskReport {
+        let report = self.log().disk_report();
+        DiskReport { has_handed_over: self.has_just_left_for_its_disk(), ..report }
+    }
+
+    /// Measures the disk if it is idle, and its last writes were slow.
+    pub(crate) fn test_doubtful_disk(&self) {
+        self.log().test_doubtful_disk();
+    }
+
     pub fn health(&self) -> NodeHealth {
+        let successor = self.unsaved_successor();
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
 
@@ -30,7 +43,7 @@ impl Node {
 
         NodeHealth {
             stopped: halted.or_else(ended).or_else(panicked),
-            leader: metrics.current_leader,
+            leader: successor.or(metrics.current_leader),
             term: metrics.current_term,
             applied: metrics.last_applied.as_ref().map_or(0, |position| position.index),
             end: metrics.last_log_index.unwrap_or_default(),

@@ -17,6 +17,7 @@ use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::frame::{self, FrameError};
 use super::log_cache::{DurableProgress, LogCache};
@@ -27,6 +28,7 @@ use crate::db::journal_repair::{self, JournalError, LaterBatches};
 use crate::db::memtable;
 use crate::metrics::IndexMetrics;
 use roadstead_protocol::feature_level::UnsupportedLevel;
+use roadstead_protocol::rpc::disk::DiskReport;
 use roadstead_protocol::rpc::volume_progress::Position;
 
 pub const VOTE_KEY: &[u8] = b"vote";
@@ -191,6 +193,18 @@ impl Log {
     /// The last entry of the log.
     pub fn last(&self) -> Option<Position> {
         self.recent().last.as_ref().map(position_of)
+    }
+
+    /// How long writes take.
+    pub fn disk_report(&self) -> DiskReport {
+        self.shared.writer.speed().report(Instant::now())
+    }
+
+    /// Measures an idle disk whose last writes were slow.
+    pub fn test_doubtful_disk(&self) {
+        if self.shared.writer.speed().needs_test_write(Instant::now()) {
+            let _ = self.shared.writer.send(LogJob::TestWrite); // the log may be closed
+        }
     }
 
     /// Approximate bytes on disk.

@@ -8,13 +8,15 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use fjall::{Database, Keyspace, OwnedWriteBatch, PersistMode};
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
+use super::disk_speed::DiskSpeed;
 use super::log::{COMMITTED_KEY, PURGED_KEY, SharedLog, VOTE_KEY, encode};
 use super::types::Types;
 use crate::db::journal_repair::{SEAL_KEY, Seal};
@@ -50,6 +52,8 @@ pub enum LogJob {
         purged: Option<Vec<u8>>,
         done: oneshot::Sender<()>,
     },
+    /// Writes only the seal, to measure the disk.
+    TestWrite,
     /// Ends the thread.
     End {
         done: oneshot::Sender<()>,
@@ -65,6 +69,7 @@ type Simulated = Arc<Mutex<(WriterThread, Receiver<LogJob>)>>;
 pub struct LogWriter {
     jobs: Sender<LogJob>,
     shared: Arc<Mutex<Weak<SharedLog>>>,
+    speed: Arc<Mutex<DiskSpeed>>,
     /// In a simulation there is no thread: a job is done a little later, if the simulated process is still alive then.
     simulated: Option<Simulated>,
 }
@@ -80,19 +85,33 @@ impl LogWriter {
         let seal = seal(&meta)?;
         let (jobs, queue) = channel();
         let shared = Arc::new(Mutex::new(Weak::new()));
-        let mut thread =
-            WriterThread { database, entries, meta, seal, metrics, shared: shared.clone(), committed: None, volume };
+        let speed = Arc::<Mutex<DiskSpeed>>::default();
+        let mut thread = WriterThread {
+            database,
+            entries,
+            meta,
+            seal,
+            metrics,
+            shared: shared.clone(),
+            speed: speed.clone(),
+            committed: None,
+            volume,
+        };
         if cfg!(feature = "simulation") {
             let simulated = Some(Arc::new(Mutex::new((thread, queue))));
-            return Ok(Self { jobs, shared, simulated });
+            return Ok(Self { jobs, shared, speed, simulated });
         }
         std::thread::Builder::new().name("log-writer".into()).spawn(move || thread.run(&queue))?;
-        Ok(Self { jobs, shared, simulated: None })
+        Ok(Self { jobs, shared, speed, simulated: None })
     }
 
     /// Lets the thread report to readers what is durable, and trim the entries in memory.
     pub fn attach(&self, shared: &Arc<SharedLog>) {
         *self.shared.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
+    }
+
+    pub fn speed(&self) -> MutexGuard<'_, DiskSpeed> {
+        self.speed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn send(&self, job: LogJob) -> io::Result<()> {
@@ -127,6 +146,7 @@ struct WriterThread {
     seal: Seal,
     metrics: IndexMetrics,
     shared: Arc<Mutex<Weak<SharedLog>>>,
+    speed: Arc<Mutex<DiskSpeed>>,
     /// The commit position that was written last.
     committed: Option<Position>,
     /// The directory of the node, which contains the log.
@@ -159,6 +179,7 @@ impl WriterThread {
                 LogJob::Append { frames, last, flushed } => self.append((frames, last, flushed), queue, &mut next_job),
                 LogJob::Vote { vote, done } => self.vote(vote, done),
                 LogJob::Remove { range, purged, done } => self.remove(range, purged, done),
+                LogJob::TestWrite => self.write(self.database.batch()),
                 LogJob::End { done } => {
                     let _ = done.send(()); // the caller may be gone
                     return;
@@ -278,6 +299,9 @@ impl WriterThread {
     }
 
     fn write(&self, mut batch: OwnedWriteBatch) -> Result<(), fjall::Error> {
+        let speed = || self.speed.lock().unwrap_or_else(PoisonError::into_inner);
+        speed().begin_write(Instant::now());
+
         fail_points::pass("index::log::before_append");
         batch.insert(&self.meta, SEAL_KEY, self.seal);
         batch.commit()?;
@@ -294,6 +318,7 @@ impl WriterThread {
         })?;
         fail_points::pass("index::log::after_sync");
         timer.observe_duration();
+        speed().end_write(Instant::now());
 
         memtable::rotate_full_memtables([&self.entries, &self.meta])
     }

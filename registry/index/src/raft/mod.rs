@@ -2,6 +2,7 @@
 
 mod blocking_stream;
 mod compaction;
+mod disk_speed;
 mod follower;
 pub mod frame;
 mod health;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader, RaftError};
 use tokio::time::Instant;
@@ -28,6 +28,7 @@ use super::rpc_client::RaftNetwork;
 use super::snapshot_receiver::SnapshotLock;
 use super::state_dirs::StateDirs;
 use super::state_machine::StateMachine;
+use super::transfer::Succession;
 use super::types::{NodeId, Raft, Types};
 pub use super::volume::VolumeIdentity;
 use crate::blocking_threads;
@@ -56,10 +57,13 @@ struct Shared {
     generation: Generation,
     observed_progress: ObservedProgress,
     member_shortages: ArcSwap<BTreeMap<NodeId, Shortage>>,
+    succession: ArcSwapOption<Succession>,
     snapshot_lock: SnapshotLock,
     began: Instant,
     /// When this node last heard from a leader, in milliseconds since `began`, plus one; 0 means never.
     last_leader_contact: AtomicU64,
+    /// The same for a leader that had a majority, which may be this node.
+    last_majority_contact: AtomicU64,
     freshness_mark: Mutex<FreshnessMark>,
     /// Whether a conflict with the log of a leader was logged already.
     conflict_reported: AtomicBool,
@@ -135,6 +139,10 @@ impl Node {
         &self.shared.last_leader_contact
     }
 
+    pub(super) fn last_majority_contact(&self) -> &AtomicU64 {
+        &self.shared.last_majority_contact
+    }
+
     pub(super) fn freshness_mark(&self) -> MutexGuard<'_, FreshnessMark> {
         self.shared.freshness_mark.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -161,12 +169,12 @@ impl Node {
     }
 
     pub fn is_leader(&self) -> bool {
-        self.raft.is_leader()
+        self.raft.is_leader() && self.unsaved_successor().is_none()
     }
 
     /// The leader as this node knows it, with its address.
     pub fn leader(&self) -> Option<(NodeId, String)> {
-        let leader = self.raft.metrics().borrow_watched().current_leader?;
+        let leader = self.unsaved_successor().or_else(|| self.raft.metrics().borrow_watched().current_leader)?;
         self.members().into_iter().find(|member| member.id == leader).map(|member| (leader, member.name))
     }
 
@@ -205,6 +213,11 @@ impl Node {
     /// What the other members reported last about their free space.
     pub(crate) fn member_shortages(&self) -> &ArcSwap<BTreeMap<NodeId, Shortage>> {
         &self.shared.member_shortages
+    }
+
+    /// The last transfer of the leadership from this node to another one.
+    pub(super) fn succession(&self) -> &ArcSwapOption<Succession> {
+        &self.shared.succession
     }
 
     /// The progress of this node's volume. Only durable entries count: the others may be lost in a crash.

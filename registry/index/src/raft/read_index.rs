@@ -1,6 +1,6 @@
 //! Linearizable reads by ReadIndex, and how old a node's state may be without a call to another node.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -68,37 +68,50 @@ impl FreshnessMark {
 
 impl Node {
     /// Records a message from a leader. `committed` is the commit index of the cluster, if the leader knows it.
-    pub(super) fn record_leader_message(&self, committed: Option<u64>) {
+    pub(super) fn record_leader_message(&self, committed: Option<u64>, has_majority: bool) {
         let now = self.uptime();
-        self.record_leader_contact(now);
+        self.record_leader_contact(now, has_majority);
         if let Some(committed) = committed {
             self.freshness_mark().note(now, committed);
         }
     }
 
-    fn record_leader_contact(&self, at: Duration) {
-        self.last_leader_contact().fetch_max(at.as_millis() as u64 + 1, Ordering::Relaxed);
+    fn record_leader_contact(&self, at: Duration, has_majority: bool) {
+        let at = at.as_millis() as u64 + 1;
+        self.last_leader_contact().fetch_max(at, Ordering::Relaxed);
+        if has_majority {
+            self.last_majority_contact().fetch_max(at, Ordering::Relaxed);
+        }
     }
 
     /// How long ago this node, as the leader, was in contact with a majority. Remembers that contact: a leader that steps down has not
     /// heard from the next one yet, and must not take that moment for a lost quorum.
     pub(super) fn record_quorum_contact(&self) -> Option<Duration> {
         let ago = time_since_quorum(&self.raft().metrics().borrow_watched(), self.id())?;
-        self.record_leader_contact(self.uptime().saturating_sub(ago));
+        self.record_leader_contact(self.uptime().saturating_sub(ago), true);
         Some(ago)
     }
 
     /// How long ago this node was in contact with a leader, or as the leader with a majority; `None` means never.
     pub fn time_since_leader_contact(&self) -> Option<Duration> {
+        self.time_since(self.last_leader_contact())
+    }
+
+    /// The same for a leader with a majority. Of five nodes, a leader and one follower can be left alone together.
+    pub fn time_since_majority_contact(&self) -> Option<Duration> {
+        self.time_since(self.last_majority_contact())
+    }
+
+    fn time_since(&self, contact: &AtomicU64) -> Option<Duration> {
         if let Some(ago) = self.record_quorum_contact() {
             return Some(ago);
         }
         // A new leader has not heard from a majority yet, but it did hear from the previous leader.
-        let heard = self.last_leader_contact().load(Ordering::Relaxed).checked_sub(1)?;
+        let heard = contact.load(Ordering::Relaxed).checked_sub(1)?;
         Some(self.uptime().saturating_sub(Duration::from_millis(heard)))
     }
 
-    pub(super) fn has_leader_contact(&self) -> bool {
+    pub(crate) fn has_leader_contact(&self) -> bool {
         self.time_since_leader_contact().is_some_and(|ago| ago < LEADER_CONTACT_MAX_AGE)
     }
 

@@ -68,12 +68,6 @@ impl Node {
         certainly_committed(offered.end?, self.applied_position()?, leader)
     }
 
-    /// The last durable entry of this node if later entries wait for the disk; `None` if none do.
-    pub fn stalled_fsync_index(&self) -> Option<u64> {
-        let durable = self.volume_progress().ok()?.end.map_or(0, |end| end.index);
-        (self.log().last()?.index > durable).then_some(durable)
-    }
-
     /// As the leader, records how far the followers have acknowledged the committed entries. Uncommitted entries may
     /// still be replaced.
     pub fn record_follower_progress(&self) {

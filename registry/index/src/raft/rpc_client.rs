@@ -39,8 +39,8 @@ use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
 use roadstead_protocol::rpc::messages::{Fault, decode};
 
-/// How long a member may take to make entries durable; a heartbeat has openraft's own deadline.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member may take to make entries or a vote durable; a heartbeat has openraft's own deadline.
+const DURABLE_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a snapshot may take to arrive and be installed.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(30);
 /// How long to wait before an unreachable member is called again.
@@ -261,7 +261,7 @@ impl RaftNetworkV2<Types> for MemberClient {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
-        let deadline = if request.entries.is_empty() { option.soft_ttl() } else { APPEND_TIMEOUT };
+        let deadline = if request.entries.is_empty() { option.soft_ttl() } else { DURABLE_WRITE_TIMEOUT };
         let leads = self.network.check_leadership((&request.vote).into()).map_err(RPCError::Unreachable)?;
         let append = AppendMessage { leads, ..AppendMessage::from(request) };
         let before = append.before;
@@ -275,9 +275,9 @@ impl RaftNetworkV2<Types> for MemberClient {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let voted: VoteReply = self.ask(messages::VOTE_PATH, VoteMessage::from(request), option.soft_ttl()).await?;
+        let voted: VoteReply = self.ask(messages::VOTE_PATH, VoteMessage::from(request), DURABLE_WRITE_TIMEOUT).await?;
         Ok(voted.into())
     }
 

@@ -14,7 +14,7 @@ use roadstead_protocol::command::{ForgetObjects, Outcome};
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::rpc::Caller;
 use roadstead_protocol::rpc::dial::UnixSocketDialer;
-use roadstead_protocol::rpc::messages::ClusterInfo;
+use roadstead_protocol::rpc::messages::{ClusterInfo, Fault};
 use roadstead_protocol::rpc::messages::{decode, encode};
 use roadstead_protocol::rpc::server::{CallHandler, SocketListener, read_message, serve_peers};
 use roadstead_types::object_key::ObjectKey;

@@ -1,16 +1,19 @@
 //! The index nodes that a process without one knows, and which of them it calls next.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::{QUERY_ATTEMPT_TIMEOUT, REMOTE_RETRY_DELAY, RemoteOptions};
+use super::standings::{CallKind, Standing, Standings, View};
+use super::{REMOTE_RETRY_DELAY, RemoteOptions};
 use roadstead_config::telemetry::LogDedup;
+use roadstead_protocol::failure::Failure;
 use roadstead_protocol::query::Cluster;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::{Dialer, resolve_nodes};
@@ -19,6 +22,15 @@ use roadstead_protocol::rpc::paths::{CLUSTER_INFO_PATH, STATUS_PATH};
 
 /// How long a node may take to report its cluster.
 const NODE_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// A node that does not report its status within this time is silent.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How old the standing of a node may be: if it is well, if it is not, and while a call is overdue.
+const WELL_STANDING_AGE: Duration = Duration::from_secs(3);
+const UNWELL_STANDING_AGE: Duration = Duration::from_millis(400);
+const OVERDUE_STANDING_AGE: Duration = Duration::from_millis(250);
+/// A call is overdue after this time. From then on, it looks at the standings in this interval.
+const OVERDUE_AFTER: Duration = Duration::from_millis(250);
+const OVERDUE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a node stays known after its name has stopped resolving. The name of a pod that restarts is missing for some seconds, and
 /// the node may be the leader before the names are resolved again.
 const MISSING_NAME_GRACE: Duration = Duration::from_mins(1);
@@ -35,11 +47,14 @@ pub(super) struct IndexNodes {
     last_resolved: Mutex<BTreeMap<String, Instant>>,
     leader: Mutex<Option<String>>,
     next: AtomicUsize,
+    standings: Mutex<Standings>,
+    /// The ID of the cluster, once a node has reported it.
+    cluster: OnceLock<String>,
 }
 
 impl IndexNodes {
-    pub(super) fn new(options: &RemoteOptions) -> Self {
-        Self {
+    pub(super) fn new(options: &RemoteOptions) -> Arc<Self> {
+        Arc::new(Self {
             names: options.index.clone(),
             addresses: options.addresses.clone(),
             dialer: Arc::clone(&options.dialer),
@@ -48,7 +63,9 @@ impl IndexNodes {
             last_resolved: Mutex::default(),
             leader: Mutex::default(),
             next: AtomicUsize::new(options.first_node),
-        }
+            standings: Mutex::default(),
+            cluster: OnceLock::new(),
+        })
     }
 
     fn peer(&self, address: &str) -> Peer {
@@ -56,20 +73,85 @@ impl IndexNodes {
         peers.entry(address.to_owned()).or_insert_with(|| Peer::new(address, Arc::clone(&self.dialer))).clone()
     }
 
-    pub(super) fn count(&self) -> usize {
-        lock(&self.known).len()
+    /// The best node that is not among those `called`: the known leader for a command, otherwise the one that has answered last, unless
+    /// another one has a better standing.
+    pub(super) fn pick(&self, kind: CallKind, called: &[String], accepts_silent: bool) -> Option<Peer> {
+        if kind == CallKind::Command
+            && let Some(leader) = lock(&self.leader).as_ref().filter(|leader| !called.contains(leader))
+        {
+            return Some(self.peer(leader));
+        }
+
+        let known = lock(&self.known);
+        let standings = lock(&self.standings);
+        let first = self.next.load(Ordering::Relaxed) % known.len().max(1);
+        let in_turn = known.iter().cycle().skip(first).take(known.len());
+        let best = in_turn.filter(|address| !called.contains(address)).min_by_key(|address| standings.of(address))?;
+        (accepts_silent || standings.of(best) != Standing::Silent).then(|| self.peer(best))
     }
 
-    /// The known leader if the leader is needed, otherwise the node that answered last.
-    pub(super) fn pick(&self, leader: bool) -> Option<Peer> {
-        if leader && let Some(address) = lock(&self.leader).clone() {
-            return Some(self.peer(&address));
+    pub(super) fn is_silent(&self, peer: &Peer) -> bool {
+        lock(&self.standings).of(peer.address()) == Standing::Silent
+    }
+
+    /// What delays or stops all commands, as far as the nodes have reported it.
+    pub(super) fn ailment(&self) -> Option<Failure> {
+        let nodes = lock(&self.known).len();
+        lock(&self.standings).ailment(nodes)
+    }
+
+    /// Watches a call that is sent to `peer` now, and returns when another node should get it.
+    pub(super) async fn wait_for_reason_to_leave(self: &Arc<Self>, peer: &Peer, kind: CallKind) -> &'static str {
+        let began = Instant::now();
+        tokio::time::sleep(OVERDUE_AFTER).await;
+        loop {
+            for address in self.all().iter().map(String::as_str).chain([peer.address()]) {
+                self.probe(address, OVERDUE_STANDING_AGE);
+            }
+
+            tokio::time::sleep(OVERDUE_CHECK_INTERVAL).await;
+            if let Some(reason) = lock(&self.standings).reason_to_leave(peer.address(), kind, began, Instant::now()) {
+                return reason;
+            }
         }
-        let known = lock(&self.known);
-        let at = self.next.load(Ordering::Relaxed);
-        let address = known.get(at % known.len().max(1))?.clone();
-        drop(known);
-        Some(self.peer(&address))
+    }
+
+    /// Probes the nodes whose standings are too old.
+    pub(super) fn refresh_standings(self: &Arc<Self>) {
+        for address in self.all() {
+            let is_well = lock(&self.standings).of(&address) == Standing::Well;
+            self.probe(&address, if is_well { WELL_STANDING_AGE } else { UNWELL_STANDING_AGE });
+        }
+        lock(&self.standings).forget_older(2 * WELL_STANDING_AGE, Instant::now());
+    }
+
+    /// Asks a node for its status in a task of its own, unless its standing is younger than `max_age`.
+    fn probe(self: &Arc<Self>, address: &str, max_age: Duration) {
+        let began = Instant::now();
+        if !lock(&self.standings).begin_probe(address, max_age, began) {
+            return;
+        }
+
+        let nodes = Arc::clone(self);
+        let peer = self.peer(address);
+        tokio::spawn(async move {
+            let answer = peer.call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_TIMEOUT).await;
+            let standing = match &answer {
+                Ok(status) if status.cluster.as_ref() != nodes.cluster.get() => Standing::Refusing,
+                Ok(status) if status.lacks_quorum => Standing::NoQuorum,
+                Ok(status) if status.has_slow_disk() => Standing::SlowDisk,
+                Ok(_) => Standing::Well,
+                Err(CallError::Unreachable { reason, .. }) if reason.kind() == ErrorKind::TimedOut => Standing::Silent,
+                // The connection to a silent node is closed when its pings time out, which can be early in a probe.
+                Err(CallError::Unanswered { .. }) if began.elapsed() >= STATUS_TIMEOUT || nodes.is_silent(&peer) => {
+                    Standing::Silent
+                }
+                Err(_) => Standing::Refusing,
+            };
+
+            let view = answer.as_ref().ok().map(View::from);
+            lock(&nodes.standings).end_probe(peer.address(), standing, view, Instant::now());
+        });
     }
 
     /// Records the leader that `peer` reported. If it knows none, the next node is called.
@@ -95,13 +177,10 @@ impl IndexNodes {
         self.skip(peer);
     }
 
-    /// Moves on to the next node, if this one is still the one to be called: many calls may find out at once that it
-    /// does not answer.
+    /// Puts this node at the end of the turn.
     fn skip(&self, peer: &Peer) {
-        let known = lock(&self.known);
-        let at = self.next.load(Ordering::Relaxed);
-        if known.get(at % known.len().max(1)).is_some_and(|address| address == peer.address()) {
-            let _ = self.next.compare_exchange(at, at + 1, Ordering::Relaxed, Ordering::Relaxed);
+        if let Some(at) = lock(&self.known).iter().position(|address| address == peer.address()) {
+            self.next.store(at + 1, Ordering::Relaxed);
         }
     }
 
@@ -131,8 +210,12 @@ impl IndexNodes {
         other
     }
 
+    /// The addresses of all nodes, the best first.
     fn all(&self) -> Vec<String> {
-        lock(&self.known).clone()
+        let mut all = lock(&self.known).clone();
+        let standings = lock(&self.standings);
+        all.sort_by_key(|address| standings.of(address));
+        all
     }
 
     pub(super) fn peers(&self) -> Vec<Peer> {
@@ -145,8 +228,9 @@ impl IndexNodes {
 
     /// The status of each node, or why it does not answer.
     pub(super) async fn statuses(&self) -> Vec<(String, Result<NodeStatus, String>)> {
-        let asked = self.all().into_iter().map(|address| async move {
-            let status = self.peer(&address).call::<(), NodeStatus>(STATUS_PATH, &(), QUERY_ATTEMPT_TIMEOUT).await;
+        let known = lock(&self.known).clone();
+        let asked = known.into_iter().map(|address| async move {
+            let status = self.peer(&address).call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_TIMEOUT).await;
             (address, status.map_err(|error| error.to_string()))
         });
         join_all(asked).await
@@ -167,13 +251,14 @@ impl IndexNodes {
         loop {
             self.resolve_names().await;
             let asked = self.all().into_iter().map(|address| async move {
-                self.peer(&address).call::<(), ClusterInfo>(CLUSTER_INFO_PATH, &(), QUERY_ATTEMPT_TIMEOUT).await
+                self.peer(&address).call::<(), ClusterInfo>(CLUSTER_INFO_PATH, &(), STATUS_TIMEOUT).await
             });
             let (answers, errors): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().partition(Result::is_ok);
 
             let answers: Vec<ClusterInfo> = answers.into_iter().filter_map(Result::ok).collect();
             let agreeing = |info: &ClusterInfo| answers.iter().filter(|other| other.cluster == info.cluster).count();
             if let Some(info) = answers.iter().max_by_key(|info| agreeing(info)) {
+                self.cluster.get_or_init(|| info.cluster.id.clone());
                 return info.clone();
             }
 

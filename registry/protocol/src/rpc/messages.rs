@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, FailureReason};
+use crate::rpc::disk::DiskReport;
 use crate::rpc::volume_progress::VolumeProgress;
 
 use crate::command::{Command, Reply, RequestId};
@@ -209,6 +210,18 @@ pub struct NodeStatus {
     /// The replication progress of each member, if this node is the leader.
     #[serde(default)]
     pub matched: Vec<(u64, u64)>,
+    /// The speed of its disk. `None` if it does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskReport>,
+    /// It has been without a leader, or as the leader without a majority, for some seconds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_quorum: bool,
+}
+
+impl NodeStatus {
+    pub fn has_slow_disk(&self) -> bool {
+        self.disk.is_some_and(|disk| disk.is_slow())
+    }
 }
 
 /// A member of the cluster.

@@ -7,6 +7,7 @@
 pub mod certificate_params;
 pub mod client;
 pub mod dial;
+pub mod disk;
 pub mod identity;
 pub mod messages;
 pub mod paths;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{BasicNode, Config, SnapshotPolicy};
@@ -164,8 +164,10 @@ impl Node {
             generation,
             observed_progress: ObservedProgress::default(),
             member_shortages: ArcSwap::default(),
+            succession: ArcSwapOption::empty(),
             began: Instant::now(),
             last_leader_contact: AtomicU64::new(0),
+            last_majority_contact: AtomicU64::new(0),
             freshness_mark: Mutex::default(),
             conflict_reported: AtomicBool::new(false),
             compaction_policy,
