@@ -5,5 +5,5 @@ for: 2m
 labels:
   severity: critical
 annotations:
-  summary: 'The index of {{ $labels.namespace }}/{{ $labels.name }} has no leader with a majority: pushes fail.'
+  summary: 'The index of {{ $labels.namespace }}/{{ $labels.name }} has no quorum: pushes fail.'
   runbook_url: RUNBOOKS/docs/runbooks/RoadsteadIndexWithoutQuorum.md

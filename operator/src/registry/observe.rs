@@ -64,6 +64,8 @@ pub struct Observed {
     pub mirror_problems: BTreeMap<String, String>,
     /// Why logins through Kubernetes or LDAP fail, by pod.
     pub login_problems: BTreeMap<String, String>,
+    /// What pods say about a slow disk of the index, by pod.
+    pub slow_disks: BTreeMap<String, String>,
     /// The reports of the agents, by Kubernetes node.
     pub reports: Vec<(String, ReportResult)>,
     /// The agents that do not have the mirrors or the peers of the spec yet.
@@ -150,6 +152,7 @@ impl Observed {
         self.stores.extend(readiness.store(metrics).map(|state| (pod.to_owned(), state)));
         self.mirror_problems.extend(readiness.mirrors_problem().map(of_pod));
         self.login_problems.extend(readiness.logins_problem().map(of_pod));
+        self.slow_disks.extend(readiness.slow_disk().map(of_pod));
     }
 }
 

@@ -27,6 +27,9 @@ pub struct Overview {
     pub unchecked: Vec<Message>,
 }
 
+/// The name of the finding about the directory or bucket. Its kind is [`FindingKind::IndexNode`].
+pub const STORAGE: &str = "storage";
+
 /// The heading and the detail for [`Overview::read_only`].
 pub const READ_ONLY: (Translated, &str) =
     (translated("The registry is read-only", "Registry 處於唯讀狀態"), "storage.read_only");
@@ -34,7 +37,8 @@ pub const READ_ONLY: (Translated, &str) =
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
     pub kind: FindingKind,
-    /// That of the object, for `openAccess` that of a policy, for `scanning` that of a gate or an advisory. Empty for the registry as a whole.
+    /// That of the object, for `openAccess` that of a policy, for `scanning` that of a gate or an advisory. For `indexNode`, `storage` stands for
+    /// the directory or bucket. Empty for the registry as a whole.
     pub name: String,
     /// An error, a time, or the command that helps.
     pub detail: Message,
@@ -68,6 +72,7 @@ pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, 
         FindingKind::IndexNode if name.is_empty() => {
             ("Images have lost or damaged layers", "映像檔的映像層遺失或損毀", "/-/registry")
         }
+        FindingKind::IndexNode if name == STORAGE => ("The storage fails", "儲存空間發生問題", "/-/registry"),
         FindingKind::IndexNode => ("An index node has a problem", "索引節點發生問題", "/-/registry"),
         FindingKind::NoAdministrator => ("There is no administrator", "尚無管理員", "/-/users"),
         FindingKind::OpenAccess if !name.is_empty() => {

@@ -64,6 +64,9 @@ pub struct StorageBody {
     /// Deleted manifests that can be restored, and the size of what is kept only for them.
     pub deleted_manifests: u64,
     pub deleted_bytes: u64,
+    /// Why the process that answers cannot read from the directory or bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// What the caches of all registry processes have done today and yesterday, in UTC.

@@ -115,7 +115,7 @@ impl AdminClient {
             }
 
             if began.elapsed() > LEADER_SEARCH_TIMEOUT {
-                return Err(anyhow::Error::from(error).context("could not find the leader"));
+                return Err(anyhow::Error::from(error).context(why_no_leader(&self.statuses().await)));
             }
             if at % self.names.len() == 0 {
                 tokio::time::sleep(LEADER_SEARCH_INTERVAL).await;
@@ -159,6 +159,7 @@ impl AdminClient {
             }
 
             if began.elapsed() > LEADER_SEARCH_TIMEOUT {
+                let why = why_no_leader(&statuses);
                 let reasons: Vec<_> = statuses
                     .into_iter()
                     .map(|(name, status)| match status {
@@ -167,10 +168,23 @@ impl AdminClient {
                         Err(error) => error,
                     })
                     .collect();
-                bail!("could not find the leader: {}", reasons.join("; "));
+                bail!("{why}: {}", reasons.join("; "));
             }
             tokio::time::sleep(LEADER_SEARCH_INTERVAL).await;
         }
+    }
+}
+
+fn why_no_leader(statuses: &[(String, Result<NodeStatus, String>)]) -> &'static str {
+    let mut members = statuses
+        .iter()
+        .filter_map(|(_, status)| status.as_ref().ok())
+        .filter(|status| !status.members.is_empty())
+        .peekable();
+    if members.peek().is_some() && members.all(|status| status.lacks_quorum) {
+        "could not find the leader, because the index has no quorum"
+    } else {
+        "could not find the leader"
     }
 }
 

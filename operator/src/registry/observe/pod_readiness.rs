@@ -32,6 +32,7 @@ impl StoreState {
 pub struct PodReadiness {
     /// `ok`, `starting`, or the message of a problem.
     store: Option<String>,
+    index: Option<String>,
     reasons: Reasons,
     mirrors: Option<String>,
     logins: Option<String>,
@@ -41,6 +42,7 @@ pub struct PodReadiness {
 #[serde(default)]
 struct Reasons {
     store: FailureReason,
+    index: FailureReason,
 }
 
 impl PodReadiness {
@@ -59,6 +61,11 @@ impl PodReadiness {
             "starting" => StoreState::Starting,
             message => StoreState::Failing(Failure::new(self.reasons.store, stable_text(message))),
         })
+    }
+
+    /// Which disk of the index is slow: that of this pod, or one that its commands wait for.
+    pub fn slow_disk(&self) -> Option<String> {
+        self.index.clone().filter(|_| self.reasons.index == FailureReason::IndexDiskSlow)
     }
 
     /// Why the mirrors of the spec are not in force.
@@ -102,6 +109,13 @@ mod tests {
         let readiness = PodReadiness::parse(r#"{"ready":true,"mirrors":"it is taken"}"#);
         assert_eq!(readiness.mirrors_problem().as_deref(), Some("it is taken"));
         assert_eq!(readiness.logins_problem(), None);
+    }
+
+    #[test]
+    fn a_slow_disk_is_known_by_its_reason() {
+        let slow_disk =
+            |reason| PodReadiness::parse(&format!(r#"{{"index":"a","reasons":{{"index":"{reason}"}}}}"#)).slow_disk();
+        assert_eq!(["IndexDiskSlow", "NoQuorum"].map(slow_disk), [Some("a".to_owned()), None]);
     }
 
     #[test]

@@ -277,7 +277,7 @@ pub(super) fn quorum(view: &IndexState) -> ConditionDraft {
         kind,
         "False",
         "NoLeader",
-        format!("the index has no leader that a majority of its nodes follows{why}"),
+        format!("the index has no quorum: there is no leader that a majority of its nodes follows{why}"),
     )
 }
 

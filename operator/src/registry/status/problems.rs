@@ -44,6 +44,7 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
             .with_grace_period(ELECTION_GRACE)
     }));
 
+    problems.extend(if_it_lasts(ELECTION_GRACE, "IndexDiskSlow", slow_disks(observed)));
     problems.extend(if_it_lasts(SCHEDULING_GRACE, "FailedCreate", rejected_pods(registry, observed)));
     problems.extend(if_it_lasts(RESTART_GRACE, "NodesUnwell", found.view.and_then(unhealthy_nodes)));
     problems.extend(
@@ -151,6 +152,11 @@ fn lost_quorum(view: &IndexState) -> Option<Problem> {
     }
     let quorum = quorum(view);
     Some(Problem::of_reason(&quorum.reason, quorum.message).with_grace_period(ELECTION_GRACE))
+}
+
+fn slow_disks(observed: &Observed) -> Option<String> {
+    let reports: Vec<_> = observed.slow_disks.iter().map(|(pod, why)| format!("{pod}: {why}")).collect();
+    (!reports.is_empty()).then(|| format!("{}; give the index faster volumes", reports.join("; ")))
 }
 
 /// Desired index nodes that are not healthy.

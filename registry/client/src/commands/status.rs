@@ -64,6 +64,9 @@ fn print_status(status: StatusBody) {
         storage.manifests
     );
     print_line(&stored);
+    if let Some(problem) = &storage.problem {
+        print_line(&format!("problem    {problem}"));
+    }
     if storage.deleted_manifests > 0 {
         let kept = size(storage.deleted_bytes);
         print_line(&format!("deleted    {} manifests with {kept} can be restored", storage.deleted_manifests));

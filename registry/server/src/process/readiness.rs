@@ -4,6 +4,7 @@
 //! and the store has answered once since the start. A store that becomes unavailable later is reported, but does not
 //! make the process unready: all processes share the same store, and content in the index can be served without it. A process
 //! whose directory turns out not to be that of the others is not ready, and neither is one that a restore has replaced.
+//! A lost quorum or a slow disk is reported also by a process that stays ready.
 
 pub mod endpoints;
 
@@ -12,7 +13,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use futures::StreamExt;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -23,8 +23,8 @@ use roadstead_protocol::failure::{Failure, FailureReason};
 use roadstead_protocol::query::GetStatus;
 use roadstead_store::disk_space::free_bytes;
 use roadstead_store::filesystem::FilesystemStore;
+use roadstead_store::health::{self, describe};
 use roadstead_store::{Store, StoreError};
-use roadstead_types::object_key::ObjectKey;
 
 /// A dependency that does not answer within this time counts as unavailable.
 const READINESS_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -203,6 +203,7 @@ impl Readiness {
 
         let has_store = observed.has_store && is_shared && !is_replaced;
         let ready = has_store && index.is_ok() && space.is_ok() && process.is_ok();
+        let index = index.and_then(|()| needs.ailment().map_or(Ok(()), Err));
         ReadinessReport {
             mirrors: observed.mirrors.clone(),
             logins: observed.logins.clone(),
@@ -216,7 +217,7 @@ impl Readiness {
         let failures = needs.store.failures();
         let last = self.observed().store_checked;
         let is_current = last.is_some_and(|(at, before)| now < at + STORE_CHECK_INTERVAL && before == failures);
-        if is_current && needs.store.is_remote() {
+        if is_current && needs.store.is_remote() && !needs.store.hangs() {
             return (Ok(()), true);
         }
         let (state, answers) = needs.store().await;
@@ -238,20 +239,21 @@ impl Dependencies {
             }
         };
 
-        let mut failure = match tokio::time::timeout(READINESS_CHECK_TIMEOUT, answer).await {
+        let failure = match tokio::time::timeout(READINESS_CHECK_TIMEOUT, answer).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => Failure::from(&error),
             Err(_) => Failure::index_unavailable("the index does not answer"),
         };
 
-        // A node gives here the reason that it gives to its callers.
-        if let IndexDependency::Local(local) = &self.index
-            && failure.reason == FailureReason::IndexUnavailable
-            && local.has_lost_quorum()
-        {
-            failure.reason = FailureReason::NoQuorum;
+        // A process gives here the cause that it gives to its callers.
+        Err(self.ailment().filter(|_| failure.reason == FailureReason::IndexUnavailable).unwrap_or(failure))
+    }
+
+    fn ailment(&self) -> Option<Failure> {
+        match &self.index {
+            IndexDependency::Index(index) => index.ailment(),
+            IndexDependency::Local(local) => local.ailment(),
         }
-        Err(failure)
     }
 
     async fn store_loss(&self) -> Option<StoreProblem> {
@@ -266,11 +268,9 @@ impl Dependencies {
     ///
     /// [`Index::store_loss`] cannot replace this read: an index node has no such watch, and a loss hides the present error of the store.
     async fn store(&self) -> (DependencyState, bool) {
-        let probe = ObjectKey(roadstead_store::OWNER.into());
-        let read = async { self.store.read(&probe, 0..1).await?.next().await.transpose().map(drop) };
-        match tokio::time::timeout(READINESS_CHECK_TIMEOUT, read).await {
-            Ok(Ok(())) => (Ok(()), true),
-            Ok(Err(StoreError::NotFound { .. })) => match self.blobs().await {
+        match health::check(self.store.as_ref()).await {
+            Ok(()) => (Ok(()), true),
+            Err(StoreError::NotFound { .. }) => match self.blobs().await {
                 0 => (Ok(()), true),
                 blobs => {
                     let message = format!(
@@ -280,12 +280,11 @@ impl Dependencies {
                     (Err(Failure::new(FailureReason::StoreMissing, message)), true)
                 }
             },
-            Ok(Err(error)) => {
+            Err(error) => {
                 let reason =
                     if self.is_shared() { FailureReason::StoreUnavailable } else { FailureReason::StoreNotShared };
                 (Err(Failure::new(reason, describe(&error))), false)
             }
-            Err(_) => (Err(Failure::new(FailureReason::StoreUnavailable, "the store does not answer")), false),
         }
     }
 
@@ -329,16 +328,4 @@ impl Dependencies {
             Err(error) => Err(Failure::index_unavailable(format!("could not determine the free space: {error}"))),
         }
     }
-}
-
-/// Describes an error with the first causes that explain it.
-pub(super) fn describe(error: &StoreError) -> String {
-    let StoreError::Unavailable { source, .. } = error else { return error.to_string() };
-    let source: &(dyn std::error::Error + 'static) = &**source;
-    let chain = std::iter::successors(Some(source), |error| error.source()).map(ToString::to_string);
-    // The AWS SDK has these messages for every failure: see `Display` of `SdkError`, <https://docs.rs/aws-smithy-runtime-api>.
-    let is_generic = |why: &str| ["service error", "dispatch failure"].contains(&why) || why.starts_with("unhandled");
-    let why = chain.filter(|why| !is_generic(why));
-    let why = why.take(2).collect::<Vec<_>>().join(": ");
-    if why.is_empty() { error.to_string() } else { format!("{error}: {why}") }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use hyper::body::Incoming;
 
-use super::readiness::{Readiness, describe};
+use super::readiness::Readiness;
 use roadstead_config::telemetry::LogDedup;
 use roadstead_config::{Config, Role};
 use roadstead_index::rpc_server::NodeRpcServer;
@@ -21,6 +21,7 @@ use roadstead_protocol::rpc::messages::Fault;
 use roadstead_protocol::rpc::paths::PROBE_PATH;
 use roadstead_protocol::rpc::server::{CallHandler, decode_call, encode_answer, read_message};
 use roadstead_store::filesystem::FilesystemStore;
+use roadstead_store::health::describe;
 use roadstead_store::{Store, StoreError};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -37,6 +37,16 @@ fn a_registry_is_healthy_only_while_it_does_what_its_spec_says() {
 }
 
 #[test]
+fn a_slow_disk_is_a_problem_that_names_its_pod() {
+    let why = "the disk of this index node is slow";
+    let observed = Observed { slow_disks: [("r-0".to_owned(), why.to_owned())].into(), ..serving() };
+
+    let found = problems::problems(&registry(&json!({})), &observed, &Findings::default());
+    let slow = found.iter().find(|problem| problem.reason == "IndexDiskSlow").unwrap();
+    assert!(slow.message.starts_with(&format!("r-0: {why}")), "{}", slow.message);
+}
+
+#[test]
 fn the_advice_for_rejected_pods_fits_the_cause() {
     for (why, expected) in [
         (

@@ -9,7 +9,7 @@ use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler};
 use crate::features::{gates, scans};
 use roadstead_api::gates::Gate;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
-use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview};
+use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview, STORAGE};
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
@@ -68,6 +68,8 @@ impl Handler for GetOverview {
         findings.extend(
             status.nodes.iter().filter_map(|node| Some(finding(Kind::IndexNode, &node.name, node.problem.as_ref()?))),
         );
+
+        findings.extend(status.storage.problem.as_ref().map(|problem| finding(Kind::IndexNode, STORAGE, problem)));
 
         let patterns = context.pattern_check().await;
         for named in Policies::all(context).await? {

@@ -9,14 +9,20 @@ use roadstead_client::admin::claimed_leader;
 use roadstead_core::admission::rules::Rules;
 use roadstead_index::IndexError;
 use roadstead_protocol::query::{GetStatus, ListBackups};
+use roadstead_protocol::rpc::disk::DiskReport;
 use roadstead_protocol::rpc::messages::NodeStatus;
 use roadstead_protocol::worker::{CacheTraffic, GetCacheTraffic};
+use roadstead_store::{StoreError, health};
 
 impl Handler for api::GetStatus {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<StatusBody> {
         let (status, backups) = tokio::join!(context.index.query(GetStatus), context.index.query(ListBackups));
         let status = status?;
-        let (nodes, backups) = tokio::join!(context.index.node_statuses(), backups::check(context, backups?));
+        let (nodes, backups, store) = tokio::join!(
+            context.index.node_statuses(),
+            backups::check(context, backups?),
+            health::check(context.store.as_ref())
+        );
         let encryption = EncryptionStatus::find(context, status.level).await?;
 
         let mirrors = Mirrors::all(context).await?;
@@ -40,6 +46,11 @@ impl Handler for api::GetStatus {
                 reclaimable_objects: counts.condemned,
                 deleted_manifests: counts.deleted_manifests,
                 deleted_bytes: counts.deleted_bytes,
+                problem: store
+                    .err()
+                    .filter(|error| matches!(error, StoreError::Unavailable { .. }))
+                    .as_ref()
+                    .map(health::describe),
             },
             cache,
             nodes: nodes_of(&nodes, &encryption),
@@ -68,10 +79,16 @@ fn cache_of(CacheTraffic { sent, fetched }: CacheTraffic) -> Option<CacheBody> {
 
 fn problem_of(status: &NodeStatus, encryption: &EncryptionStatus) -> Option<String> {
     let space = (!status.has_space).then(|| "its volume is almost full, so it accepts no pushes".to_owned());
+    let disk = status
+        .disk
+        .filter(DiskReport::is_slow)
+        .map(|disk| format!("its disk is slow: a write takes {} ms", disk.usual_ms));
+    let quorum = status.lacks_quorum.then(|| "it has no quorum".to_owned());
     let archive = status.archive_error.as_ref().map(|error| format!("it cannot archive the index: {error}"));
     let raise = status.raise_error.as_ref().map(|error| format!("it cannot raise the feature level: {error}"));
     space
         .into_iter()
+        .chain(disk.or(quorum))
         .chain(archive)
         .chain(raise)
         .chain(encryption.problem_of(status))
