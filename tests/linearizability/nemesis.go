@@ -121,6 +121,7 @@ var processNemeses = []Nemesis{
 		return fmt.Sprintf("%s (%s)", name, role), f.start(name)
 	}},
 	{"clock", 2, clock},
+	{"slow-disk", 1, slowDisk},
 	{"replace", 1, replaceNode},
 	{"transfer", 1, func(f *Field) (string, error) {
 		if f.single {

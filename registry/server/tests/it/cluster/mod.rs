@@ -8,6 +8,7 @@ mod leader_restart;
 mod membership;
 mod previous_release;
 mod quorum;
+mod slow_disks;
 mod snapshots;
 mod status;
 mod upgrades;

@@ -147,3 +147,63 @@ async fn the_log_does_not_grow_without_a_quorum() {
     }
     push(&client, "a/b", "v3", "three").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn pulls_by_digest_do_not_wait_for_silent_nodes_again() {
+    for (nodes, does_leader_survive) in [(3, false), (3, true), (5, true)] {
+        let cluster = Cluster::up(nodes, 1, &[]);
+        let client = cluster.client(0);
+        let path = format!("/v2/a/manifests/{}", client.push_image("a", "v1", "one").await);
+        for name in &cluster.index {
+            cluster.wait_until_caught_up(name).await;
+        }
+
+        let leader = cluster.leader().await;
+        let mut by_fate: Vec<_> = cluster.index.iter().collect();
+        by_fate.sort_by_key(|name| (**name == leader) != does_leader_survive);
+        let survivor = by_fate[0];
+        let silent = || by_fate.iter().skip(nodes / 2);
+        silent().for_each(|name| cluster.pause(name));
+        let refused_tag =
+            async || client.get("/v2/a/manifests/v1").await.expect(503).json()["errors"][0]["reason"].clone();
+        assert_eq!(refused_tag().await, "NoQuorum");
+
+        // Any wait for a silent node takes a second or more.
+        let mut times = Vec::new();
+        for _ in 0..9 {
+            let began = Instant::now();
+            assert_eq!(refused_tag().await, "NoQuorum");
+            client.head(&path).await.expect(200);
+            times.push(began.elapsed());
+        }
+        times.sort();
+        assert!(times[6] < Duration::from_secs(1), "{times:?}");
+
+        for name in [survivor, "registry-1"] {
+            within(WAIT_TIMEOUT, "/readyz names the quorum", async || {
+                cluster.admin_page(name, "/readyz").await.contains("NoQuorum")
+            })
+            .await;
+        }
+        assert!(cluster.admin_page("registry-1", "/readyz").await.contains(r#""ready":true"#));
+        for command in ["status", "overview"] {
+            let output = text(&cluster.command(&[command]));
+            assert!(output.contains("no quorum"), "{output}");
+        }
+
+        silent().for_each(|name| cluster.resume(name));
+        push(&client, "a", "v2", "two").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn a_push_leaves_a_silent_leader_before_its_deadline() {
+    let cluster = Cluster::up(3, 1, &[]);
+    let client = cluster.client(0);
+    let manifest = client.image("a", "one").await;
+
+    cluster.pause(&cluster.leader().await);
+    client.put_manifest("a", "v1", &manifest).await.expect(201);
+}

@@ -1,5 +1,6 @@
 //! The registry while its object storage is unavailable, slow, or returns wrong data.
 
+mod hangs;
 mod slow_links;
 
 use std::collections::BTreeMap;

@@ -154,6 +154,36 @@ impl Cluster {
         assert!(output.status.success(), "{}", text(&output));
     }
 
+    /// Restarts the index nodes so that [`Self::delay_fsyncs`] works.
+    pub async fn prepare_slow_disks(&self) {
+        let library = self.path().join("slow_disk.so");
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lib/slow_disk.c");
+        let output = Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).output().unwrap();
+        assert!(output.status.success(), "{}", text(&output));
+
+        for name in &self.index {
+            let delay = self.path().join(format!("{name}.delay"));
+            self.kill(name);
+            self.start_with(
+                name,
+                &[("LD_PRELOAD", library.to_str().unwrap()), ("FSYNC_DELAY_FILE", delay.to_str().unwrap())],
+            );
+            self.wait_until_caught_up(name).await;
+        }
+    }
+
+    pub fn delay_fsyncs(&self, name: &str, delay: Duration) {
+        std::fs::write(self.path().join(format!("{name}.delay")), delay.as_millis().to_string()).unwrap();
+    }
+
+    /// The body of a path of a process's admin listener, such as `/readyz`.
+    pub async fn admin_page(&self, name: &str, path: &str) -> String {
+        let file = std::fs::read_to_string(self.path().join(format!("{name}.toml"))).unwrap();
+        let address = file.lines().find_map(|line| line.strip_prefix("admin_listen = ")).unwrap().trim_matches('"');
+        let answer = Client::with(&format!("http://{address}"), reqwest::Client::builder()).get(path).await;
+        String::from_utf8(answer.body).unwrap()
+    }
+
     /// Starts a process with an empty data volume of this many MiB. Only the process can see the volume, see
     /// [`Self::inside`].
     pub fn start_on_a_volume(&self, name: &str, mib: u32) {
@@ -218,6 +248,11 @@ impl Cluster {
     /// Runs [`Self::admin`], which must succeed, and returns its stdout.
     pub fn admin_ok(&self, arguments: &[&str]) -> String {
         self.administer(&[&["index"], arguments].concat())
+    }
+
+    /// Runs any command with the certificate of the administrator.
+    pub fn command(&self, arguments: &[&str]) -> Output {
+        roadstead().args(arguments).arg("--config").arg(self.path().join("admin.toml")).output().unwrap()
     }
 
     /// Runs any command with the certificate of the administrator. It must succeed. Returns its stdout.
