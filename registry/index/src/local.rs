@@ -4,6 +4,7 @@
 //! processes.
 
 mod ailments;
+mod barriers;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -119,7 +120,7 @@ impl LocalIndex {
 
         let local = Self { inner: Arc::new(inner) };
         tokio::spawn(ailments::watch_disk(Arc::downgrade(&local.inner)));
-        tokio::spawn(run_barriers(Arc::downgrade(&local.inner), waiting));
+        tokio::spawn(barriers::run_barriers(Arc::downgrade(&local.inner), waiting));
         Ok(local)
     }
 
@@ -433,34 +434,6 @@ impl LocalIndex {
         Ok((answer_any(&inner.node, &*query)?, false))
     }
 
-    /// Waits for the next read barrier; one barrier serves all callers that wait for it. A standalone node needs none:
-    /// it acknowledges nothing before its state has it.
-    async fn barrier(&self) -> Result<(), IndexError> {
-        if self.inner.alone && self.inner.node.is_leader() {
-            return Ok(());
-        }
-        #[cfg(feature = "mutants")]
-        if super::mutants::has_lease() && self.inner.node.is_leader() {
-            return Ok(());
-        }
-
-        // A call to a silent leader would delay each pull by digest.
-        if self.has_lost_quorum() {
-            return Err(IndexError::Unavailable(Failure::no_quorum()));
-        }
-
-        let (done, wait) = oneshot::channel();
-        if self.inner.barrier.send(done).is_err() {
-            return Err(IndexError::Unavailable(Failure::ending()));
-        }
-        match tokio::time::timeout(INDEX_CALL_TIMEOUT, wait).await {
-            Ok(Ok(Ok(()))) => Ok(()),
-            Ok(Ok(Err(reason))) => Err(self.explain(&reason)),
-            Ok(Err(_)) => Err(IndexError::Unavailable(Failure::ending())),
-            Err(_) => Err(self.explain("no quorum answered in time")),
-        }
-    }
-
     /// Accepts no more commands, and stops the node.
     pub async fn close(&self) -> Result<(), IndexError> {
         self.inner.in_flight.close();
@@ -475,46 +448,6 @@ pub fn answer_from_state<Q: Query>(node: &Node, query: &Q) -> Result<Q::Answer, 
 
 fn answer_any(node: &Node, query: &dyn AnyQuery) -> Result<AnyAnswer, IndexError> {
     scans::checked(node, query.answer_any(&node.view()))
-}
-
-/// Runs read barriers. A caller that arrives during one is served by the next: the current one may have started before
-/// the call.
-async fn run_barriers(
-    index: std::sync::Weak<Inner>,
-    mut waiting: mpsc::UnboundedReceiver<oneshot::Sender<Result<(), String>>>,
-) {
-    let mut round = Vec::new();
-    while waiting.recv_many(&mut round, usize::MAX).await > 0 {
-        let Some(inner) = index.upgrade() else { return };
-        let local = LocalIndex { inner };
-        local.inner.metrics.read_rounds.inc();
-
-        let result = loop {
-            match tokio::time::timeout(INDEX_CALL_TIMEOUT, local.inner.node.read_barrier()).await {
-                Ok(Ok(time)) => {
-                    if let Some(time) = time {
-                        local.inner.clock.advance_to(time);
-                    }
-                    #[cfg(feature = "mutants")]
-                    super::mutants::renew_lease();
-                    break Ok(());
-                }
-                // The callers would only try again; each of them has a deadline of its own.
-                Ok(Err(NodeError::NoLeader(_)))
-                    if !local.has_lost_quorum()
-                        && round.iter().any(|waiter: &oneshot::Sender<_>| !waiter.is_closed()) =>
-                {
-                    tokio::time::sleep(NO_LEADER_RETRY_DELAY).await;
-                }
-                Ok(Err(error)) => break Err(error.to_string()),
-                Err(_) => break Err("no quorum answered in time".to_owned()),
-            }
-        };
-
-        for waiter in round.drain(..) {
-            let _ = waiter.send(result.clone()); // the caller may be gone
-        }
-    }
 }
 
 /// A new request id for a sender that last saw the index at the time `seen`.
