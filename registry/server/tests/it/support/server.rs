@@ -191,6 +191,12 @@ impl Server {
         line.rsplit(' ').next()?.parse().ok()
     }
 
+    /// Waits until the garbage collector has looked for abandoned uploads. The mock of S3 reports each running upload as one.
+    pub async fn wait_for_first_abort_of_uploads(&self) {
+        let calls = r#"roadstead_store_calls_total{operation="abort_stale""#;
+        within(WAIT_TIMEOUT, "abandoned uploads were looked for", async || self.metric(calls).await.is_some()).await;
+    }
+
     pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_raw(self.pid().cast_signed()).unwrap(), signal).unwrap();
     }

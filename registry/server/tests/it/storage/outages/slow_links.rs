@@ -27,6 +27,8 @@ async fn a_slow_upload_succeeds_as_long_as_it_makes_progress(cloud: Cloud) {
     let limits = ["part_bytes=5242880", "attempt_seconds=2", "attempts=1"].map(|limit| cloud.setting(limit));
     let set = [settings(&store, &link), limits.to_vec()].concat();
     let server = Server::with(Options { set, ..Options::default() }).await;
+    server.wait_for_first_abort_of_uploads().await;
+
     let began = Instant::now();
     // The small bodies fit in the socket buffers and are sent in the background.
     let push = |salt: u8, length: usize| {
