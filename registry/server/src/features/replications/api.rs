@@ -26,8 +26,10 @@ use roadstead_upstream::copy::tally::unmatched;
 use roadstead_upstream::transport::Network;
 use roadstead_upstream::{Identity, UpstreamError};
 
-/// A catalog can take minutes, but a refusal comes at once.
-const PATTERN_CHECK_TIME: Duration = Duration::from_secs(3);
+/// How long a change of a replication waits for the check of its repositories. A catalog can take minutes, but a refusal comes at once.
+const APPLY_CHECK_TIME: Duration = Duration::from_secs(3);
+/// The same for a test of the connection, which has nothing else to do.
+const TEST_CHECK_TIME: Duration = Duration::from_secs(10);
 
 async fn change(context: ApiContext<'_>, name: String, change: ReplicationChange) -> ApiResult {
     context.change_resource(ResourceChange::Replication { name, change }).await?;
@@ -36,8 +38,8 @@ async fn change(context: ApiContext<'_>, name: String, change: ReplicationChange
 }
 
 /// An index node has neither the credentials nor the network of registry processes, so it checks only the form of the address. Returns a
-/// warning for each pattern without a match.
-async fn check(context: ApiContext<'_>, replication: &Replication) -> Result<Vec<Message>, Message> {
+/// warning for each pattern without a match, and for what it could not check within `time`.
+async fn check(context: ApiContext<'_>, replication: &Replication, time: Duration) -> Result<Vec<Message>, Message> {
     let network = Arc::new(Network::new(&context.config.mirrors, sign_for_aws));
     let url = &replication.remote.url;
     let unusable = |error: UpstreamError| {
@@ -84,16 +86,36 @@ async fn check(context: ApiContext<'_>, replication: &Replication) -> Result<Vec
         let name =
             replication.repositories.first().map(|pattern| pattern.as_str().replace('*', "x")).unwrap_or_default();
         let name = if replication.is_outbound { replication.target_name(&name) } else { name };
-        if let Err(error @ UpstreamError::Login(_)) = source.check_visible(&name, Identity::Account).await {
-            return Err(unusable(error));
+        let problem = match source.check_visible(&name, Identity::Account).await {
+            Err(error @ UpstreamError::Login(_)) => return Err(unusable(error)),
+            // With an account that has logged in, a denial can stand for a repository that does not exist yet.
+            Err(error @ UpstreamError::Denied(_)) if !source.has_account(&name).await => {
+                let advice =
+                    message!("add an account for it to mirrors.credentials", "請在 mirrors.credentials 中為它新增帳號");
+                Some(Err(Message::clauses([unusable(error), advice])))
+            }
+            Err(error @ (UpstreamError::Unavailable(..) | UpstreamError::Limited { .. })) => {
+                Some(Ok(vec![unusable(error)]))
+            }
+            _ => None,
+        };
+        if replication.is_outbound {
+            return problem.unwrap_or(Ok(Vec::new()));
         }
 
-        let is_polled =
-            !replication.is_outbound && !is_roadstead && matches!(source.inventory_times(&name).await, Ok(None));
-        Ok(if is_polled { patterns.await.unwrap_or_else(|why| vec![why]) } else { Vec::new() })
+        // A source can deny that name and still show the repositories that it has.
+        let needs_patterns =
+            problem.is_some() || (!is_roadstead && matches!(source.inventory_times(&name).await, Ok(None)));
+        Ok(if needs_patterns { patterns.await.unwrap_or_else(|why| vec![why]) } else { Vec::new() })
     };
 
-    tokio::time::timeout(PATTERN_CHECK_TIME, Box::pin(rest)).await.unwrap_or(Ok(Vec::new()))
+    tokio::time::timeout(time, Box::pin(rest)).await.unwrap_or_else(|_| {
+        Ok(vec![message!(
+            "could not check the repositories: {url} has not answered within {seconds} seconds",
+            "無法檢查儲存庫：{url} 未在 {seconds} 秒內回應",
+            seconds = time.as_secs().to_string()
+        )])
+    })
 }
 
 impl ResourceHandler for Replications {
@@ -127,10 +149,10 @@ impl ResourceHandler for Replications {
             Some((_, before)) if (&before.from, &before.to) == (&new.from, &new.to) => {
                 // The other fields can be changed while the source is down.
                 if before.repositories != new.repositories {
-                    warnings = check(context, &replication).await.unwrap_or_else(|why| vec![why]);
+                    warnings = check(context, &replication, APPLY_CHECK_TIME).await.unwrap_or_else(|why| vec![why]);
                 }
             }
-            _ => warnings = check(context, &replication).await.map_err(bad_request)?,
+            _ => warnings = check(context, &replication, APPLY_CHECK_TIME).await.map_err(bad_request)?,
         }
 
         change(context, name.to_owned(), ReplicationChange::Put(Box::new(replication))).await?;
@@ -157,7 +179,7 @@ impl Handler for CheckReplication {
         }
         context.check_patterns(&body).await?;
         let replication = body.parse().map_err(bad_request)?;
-        let problems = check(context, &replication).await.unwrap_or_else(|why| vec![why]);
+        let problems = check(context, &replication, TEST_CHECK_TIME).await.unwrap_or_else(|why| vec![why]);
         Ok(ConnectionTest {
             error: (!problems.is_empty()).then(|| Message::clauses(problems)),
             address: replication.remote.url,

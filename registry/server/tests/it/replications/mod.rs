@@ -5,6 +5,7 @@ mod archive_files;
 mod archive_layers;
 mod archive_names;
 mod archives;
+mod checks;
 mod clouds;
 mod completeness;
 mod copying;

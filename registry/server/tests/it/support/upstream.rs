@@ -49,6 +49,8 @@ pub struct Habits {
     pub status: Option<u16>,
     /// Requests wait until this ends.
     pub is_silent: bool,
+    /// The same for the requests whose line contains this.
+    pub silent_at: Option<&'static str>,
     /// The GET requests for manifests that are left, of 100.
     pub pulls_left: Option<u64>,
     /// The connection breaks after this many bytes of a blob.

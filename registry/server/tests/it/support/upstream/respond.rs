@@ -56,7 +56,9 @@ pub async fn handle(shared: Shared, is_elsewhere: bool, request: Request<Incomin
         range: header(&request, "range"),
         is_elsewhere,
     });
-    while shared.lock().unwrap().habits.is_silent {
+    let is_silent =
+        |habits: &super::Habits| habits.is_silent || habits.silent_at.is_some_and(|part| described.contains(part));
+    while is_silent(&shared.lock().unwrap().habits) {
         tokio::time::sleep(POLL).await;
     }
     let mut state = shared.lock().unwrap();
