@@ -49,10 +49,12 @@ mod changes;
 mod damage;
 mod delegation;
 mod deletions;
+mod first_level;
 mod level_12;
 mod managed_by;
 mod mirrors;
 mod people;
+mod queries;
 mod replay;
 mod replications;
 mod resources;
@@ -62,6 +64,7 @@ mod uploads;
 
 use access::{access_commands, audit_commands, issuer_commands};
 use changes::{change_commands, change_entries};
+use first_level::commands;
 use mirrors::{mirror_commands, mirror_entries};
 use people::{people_commands, people_entries};
 use replay::{assert_same_records, checksum, state};
@@ -104,113 +107,6 @@ fn segment(place: SegmentLocation) -> Segment {
 
 fn object(name: &str) -> ObjectKey {
     ObjectKey(format!("blobs/c/1/20260101/{name}"))
-}
-
-/// A command of each kind of the first level, in an order in which most of them succeed.
-fn commands() -> Vec<Command> {
-    let repository = || "team/app".parse().unwrap();
-    let hello = Digest::of(b"hello");
-    let other = Digest::of(b"other");
-    let manifest = Bytes::from_static(b"{\"schemaVersion\":2}");
-    let digest = Digest::of(&manifest);
-    let upload = |name: &str| UploadId(name.into());
-    let expires = TIME.after(86_400_000);
-    let record = |name: &str| RecordUpload {
-        repository: repository(),
-        upload: upload(name),
-        expected_offset: 0,
-        segment: segment(SegmentLocation::Object(object(name))),
-        hash: HashState {
-            algorithm: Algorithm::Sha256,
-            length: 5,
-            state: Bytes::from_static(&[1, 2, 3]),
-            sum: crc32c::crc32c(&[1, 2, 3]),
-        },
-        expires,
-    };
-    let put = PutManifest {
-        repository: repository(),
-        digest,
-        media_type: "application/vnd.oci.image.manifest.v1+json".into(),
-        bytes: manifest,
-        artifact_type: Some("application/example".into()),
-        subject: Some(other),
-        annotations: BTreeMap::from([("key".into(), "value".into())]),
-        blobs: vec![ManifestPart { digest: hello, size: 5 }],
-        foreign: Vec::new(),
-        children: vec![],
-        tags: vec!["latest".parse().unwrap()],
-        condition: Some(Condition::Absent),
-        sparse: false,
-    };
-    let children = PutManifest {
-        digest: other,
-        bytes: Bytes::from_static(b"other"),
-        foreign: Vec::new(),
-        children: vec![ManifestPart { digest, size: 19 }],
-        condition: None,
-        tags: vec![],
-        sparse: true,
-        ..put.clone()
-    };
-    vec![
-        Command::Bootstrap(Bootstrap {
-            cluster: "c".into(),
-            epoch: 1,
-            upload_key: Bytes::from_static(&[7; 32]),
-            level: None,
-        }),
-        Command::SetGcSettings(GcSettings { untagged: Some(3_600_000), ..GcSettings::default() }),
-        Command::CommitBlob(CommitBlob {
-            repository: repository(),
-            digest: hello,
-            size: 5,
-            upload: None,
-            segment: Some(segment(SegmentLocation::Inline(Bytes::from_static(b"hello")))),
-        }),
-        Command::RecordUpload(record("one")),
-        Command::RecordUpload(record("two")),
-        Command::CancelUpload(CancelUpload { repository: repository(), upload: upload("one"), expires }),
-        Command::CommitBlob(CommitBlob {
-            repository: repository(),
-            digest: other,
-            size: 5,
-            upload: Some(FinishedUpload { upload: upload("two"), expected_offset: 5, expires }),
-            segment: None,
-        }),
-        Command::MountBlob(MountBlob {
-            repository: "other/app".parse().unwrap(),
-            digest: hello,
-            from: vec![repository()],
-        }),
-        Command::RenewLink(BlobLink { repository: repository(), digest: hello }),
-        Command::PutManifest(Box::new(put)),
-        Command::PutManifest(Box::new(children)),
-        Command::DeleteTag(DeleteTag {
-            repository: repository(),
-            tag: "latest".parse().unwrap(),
-            condition: Some(Condition::Matches(vec![other])),
-        }),
-        Command::DeleteManifest(DeleteManifest { repository: repository(), digest: hello }),
-        Command::DeleteBlob(BlobLink { repository: "other/app".parse().unwrap(), digest: hello }),
-        Command::Expire(Expire { limit: 10 }),
-        Command::CloseDay(CloseDay { day: 20_251_230 }),
-        Command::ForgetObjects(ForgetObjects { keys: vec![object("one")] }),
-        Command::MarkDamaged(MarkDamaged { digest: other, key: object("two") }),
-        Command::ReplaceSegments(ReplaceSegments {
-            digest: other,
-            old: vec![object("two")],
-            new: segment(SegmentLocation::Object(object("three"))),
-        }),
-        Command::RaiseLevel(RaiseLevel { level: 1 }),
-        Command::PinBackup(PinBackup { name: "nightly".into(), keep_until: Some(expires), snapshot: None }),
-        Command::PinBackup(PinBackup {
-            name: "nightly".into(),
-            keep_until: None,
-            snapshot: Some(StoredSnapshot { position: 22, term: 1, id: "01abc".into(), length: 4711, sum: 7 }),
-        }),
-        Command::ForgetBackup(ForgetBackup { name: "other".into(), position: None }),
-    ]
 }
 
 /// The entries of the first and the second level.
@@ -435,69 +331,4 @@ fn snapshots(kind: &str, header: &SnapshotHeader, entries: Vec<(String, StoredEn
 fn header(position: u64, level: u32) -> SnapshotHeader {
     let draft = roadstead_protocol::feature_level::draft_of(level);
     SnapshotHeader { cluster: "c".into(), position, applied: Bytes::from_static(b"opaque"), level, draft }
-}
-
-#[test]
-fn snapshots_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot", &header(20, 1), entries()) {
-        let status = GetStatus.answer(&records).unwrap();
-        assert_eq!(status.cluster.unwrap().id, "c", "{name}");
-        assert_eq!(status.counts.manifests, 2, "{name}");
-        let reference = Reference::Tag("latest".parse().unwrap());
-        let query = GetManifest {
-            repository: "team/app".parse().unwrap(),
-            reference,
-            bytes: true,
-            cached_digest: None,
-            allow_stale: false,
-        };
-        let Lookup::Here(manifest) = query.answer(&records).unwrap() else { panic!("{name}: no manifest") };
-        assert_eq!(manifest.bytes.unwrap(), &b"{\"schemaVersion\":2}"[..], "{name}");
-    }
-}
-
-#[test]
-fn snapshots_with_accounts_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-access", &header(40, 2), access_entries()) {
-        let alice = GetAccount { name: "alice".into() }.answer(&records).unwrap().unwrap();
-        assert_eq!(alice.groups, ["dev".to_owned(), "ops".to_owned()].into(), "{name}");
-        let token = GetToken { id: "0123456789abcdef".into() }.answer(&records).unwrap().unwrap();
-        assert_eq!((token.account.as_str(), token.last_used), ("ci", Some(TIME)), "{name}");
-        assert_eq!(ListPolicies.answer(&records).unwrap().len(), 1, "{name}");
-        assert_eq!(ListKeys.answer(&records).unwrap().len(), 1, "{name}");
-        assert_eq!(ListQuotas { shares: 9 }.answer(&records).unwrap().len(), 1, "{name}");
-        assert_eq!(GetFirstAdministratorStatus.answer(&records).unwrap().administrators, 1, "{name}");
-    }
-}
-
-#[test]
-fn snapshots_with_issuers_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-issuers", &header(60, 3), issuer_entries()) {
-        let issuers = ListIssuers.answer(&records).unwrap();
-        assert_eq!(issuers.iter().map(|view| view.name.as_str()).collect::<Vec<_>>(), ["github"], "{name}");
-        assert!(issuers[0].version > 0 && issuers[0].issuer.rules.len() == 2, "{name}");
-    }
-}
-
-#[test]
-fn snapshots_with_audited_changes_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-audit", &header(80, 4), audit_entries()) {
-        let ask = ListAudit { after: 0, limit: 100, repository: None, who: None };
-        let changes: Vec<_> = ask.answer(&records).unwrap().items.into_iter().map(|record| record.change).collect();
-        let last = Command::Access(changes.last().unwrap().clone().unwrap());
-        assert_eq!(Some(&last), audit_commands().last(), "{name}");
-        assert_eq!(changes.iter().flatten().count(), 1, "{name}: records from before that level have no change");
-    }
-}
-
-#[test]
-fn snapshots_with_recorded_segments_of_all_released_versions_can_be_read_and_queried() {
-    for (name, records) in snapshots("snapshot-scale", &header(100, 5), scale_entries()) {
-        let (repository, upload) = ("team/app".parse().unwrap(), UploadId("01019b76daa80000cafe".into()));
-        let found = GetUpload { repository, upload, without_segments: false }.answer(&records).unwrap();
-        let Some(Upload::Open { offset, segments, .. }) = found else { panic!("{name}: {found:?}") };
-        assert_eq!((offset, segments.len()), (10, 2), "{name}");
-        let quotas = ListQuotas { shares: 9 }.answer(&records).unwrap();
-        assert!(quotas.iter().any(|quota| quota.name == "scale"), "{name}");
-    }
 }
