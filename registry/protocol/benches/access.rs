@@ -45,9 +45,7 @@ fn rules_of_teams(criterion: &mut Criterion) {
         });
         let compiled = CompiledRules::new(&rules_in_force, &principal);
         criterion.bench_function(&format!("a decision with {rules} rules"), |bencher| {
-            bencher.iter(|| {
-                compiled.decide(&rules_in_force, &principal, Verb::Push, black_box("team-99/app/web")).is_allowed
-            });
+            bencher.iter(|| compiled.decide(&principal, Verb::Push, black_box("team-99/app/web")).is_allowed);
         });
     }
 }
@@ -79,9 +77,9 @@ fn all_limits(criterion: &mut Criterion) {
     let rules = Rules::of(policies);
     let compiled = CompiledRules::new(&rules, &principal);
     let name = format!("team-{}/app-{}/part/of/image", (number - 1) % 1000, number - 1);
-    assert!(compiled.decide(&rules, &principal, Verb::Push, &name).is_allowed);
+    assert!(compiled.decide(&principal, Verb::Push, &name).is_allowed);
     criterion.bench_function(&format!("a decision at all limits, with {number} rules"), |bencher| {
-        bencher.iter(|| compiled.decide(&rules, &principal, Verb::Push, black_box(&name)).is_allowed);
+        bencher.iter(|| compiled.decide(&principal, Verb::Push, black_box(&name)).is_allowed);
     });
 }
 

@@ -3,6 +3,8 @@
 //! The subjects of the rules are compared with the caller once, and the variables in patterns are replaced. The tests of
 //! [`super::authorize`] compare each decision with one that tries rule by rule.
 
+use std::sync::Arc;
+
 use strum::VariantArray;
 
 use super::authorize::{Decision, DecisionReason, Principal, Rules};
@@ -41,6 +43,8 @@ impl FirstRules {
 #[derive(Clone, Debug)]
 pub struct CompiledRules {
     index: PatternIndex<FirstRules>,
+    /// For each number in `index`, the name of the policy and the number of the rule there.
+    names: Vec<(Arc<str>, usize)>,
     /// Where lists look for repositories that the caller can pull.
     visible: VisiblePrefixes,
 }
@@ -54,23 +58,23 @@ impl CompiledRules {
             }
         };
 
-        let numbers = rules.numbers_of(principal);
-        for number in &numbers {
-            let (_, _, rule) = &rules.list[*number];
-            let effect = FirstRules::of(*number as u32, rule.allows(), rule.deny);
+        let applying = rules.applying(principal);
+        for (number, rule) in applying.values().enumerate() {
+            let effect = FirstRules::of(number as u32, rule.allows(), rule.deny);
             rule.repositories.iter().for_each(|pattern| add(pattern, effect));
         }
         for grant in principal.grants {
             add(&grant.repositories, FirstRules::of(GRANT, grant.verbs, Verbs::NONE));
         }
 
-        let applicable = numbers.iter().map(|number| &rules.list[*number].2);
-        Self { index, visible: VisiblePrefixes::of(applicable, principal, Verb::Pull) }
+        let names = applying.keys().map(|(policy, number)| (Arc::clone(policy), *number)).collect();
+        Self { index, names, visible: VisiblePrefixes::of(applying.values().copied(), principal, Verb::Pull) }
     }
 
     /// The size in memory, as a number of patterns.
     pub fn len(&self) -> usize {
-        self.index.len()
+        // The name of a rule takes a tenth of the memory of a pattern.
+        self.index.len() + self.names.len() / 10
     }
 
     pub fn is_empty(&self) -> bool {
@@ -81,14 +85,8 @@ impl CompiledRules {
         &self.visible
     }
 
-    /// Decides on a permission. `rules` and `principal` must be those that these rules were compiled from.
-    pub fn decide<'r>(
-        &self,
-        rules: &'r Rules,
-        principal: &Principal<'_>,
-        verb: Verb,
-        repository: &str,
-    ) -> Decision<'r> {
+    /// Decides on a permission. `principal` must be the one that these rules were compiled from.
+    pub fn decide(&self, principal: &Principal<'_>, verb: Verb, repository: &str) -> Decision<'_> {
         let mut first = FirstRules::EMPTY;
         self.index.visit_matches(repository, principal.groups, &mut |value| first.merge(value));
 
@@ -97,7 +95,7 @@ impl CompiledRules {
             NONE => None,
             GRANT => Some(DecisionReason::Grant),
             number => {
-                let (policy, number, _) = &rules.list[number as usize];
+                let (policy, number) = &self.names[number as usize];
                 Some(DecisionReason::Rule { policy, number: *number })
             }
         };

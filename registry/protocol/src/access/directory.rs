@@ -1,12 +1,12 @@
 //! What a registry process asks the index during a login with LDAP. Nothing here is stored.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::authorize::{Principal, Rules};
-use crate::permission::policy::Verbs;
+use super::authorize::{Principal, RuleId, Rules};
+use crate::permission::policy::{Rule, Verbs};
 
 /// Tells the leader about the check of a password, so that all processes together send a wrong one to the directory only once.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -54,8 +54,8 @@ pub struct FindDeniedAlias {
     pub aliases: Vec<String>,
 }
 
-fn rule_numbers(rules: &Rules, subject: &str, groups: &BTreeSet<String>) -> BTreeSet<usize> {
-    rules.numbers_of(&Principal {
+fn rules_of<'r>(rules: &'r Rules, subject: &str, groups: &BTreeSet<String>) -> BTreeMap<RuleId<'r>, &'r Rule> {
+    rules.applying(&Principal {
         subject: Some(subject),
         name: None,
         groups,
@@ -68,12 +68,12 @@ fn rule_numbers(rules: &Rules, subject: &str, groups: &BTreeSet<String>) -> BTre
 impl GetDecidingGroups {
     /// `{group}` in a pattern of repositories needs no group from LDAP, since their prefix cannot be part of a repository's name.
     pub fn among(&self, rules: &Rules) -> BTreeSet<String> {
-        let mut applying = rule_numbers(rules, &self.subject, &BTreeSet::new());
+        let mut applying = rules_of(rules, &self.subject, &BTreeSet::new());
         let mut deciding = BTreeSet::new();
 
         for group in &self.groups {
-            let of_group = rule_numbers(rules, &self.subject, &BTreeSet::from([group.clone()]));
-            if !of_group.is_subset(&applying) {
+            let of_group = rules_of(rules, &self.subject, &BTreeSet::from([group.clone()]));
+            if of_group.keys().any(|id| !applying.contains_key(id)) {
                 applying.extend(of_group);
                 deciding.insert(group.clone());
             }
@@ -84,10 +84,10 @@ impl GetDecidingGroups {
 
 impl FindDeniedAlias {
     pub fn among(&self, rules: &Rules) -> Option<String> {
-        let applying = rule_numbers(rules, &self.subject, &self.groups);
+        let applying = rules_of(rules, &self.subject, &self.groups);
         let is_denied = |alias: &&String| {
-            let of_alias = rule_numbers(rules, alias, &BTreeSet::new());
-            of_alias.difference(&applying).any(|number| !rules.list[*number].2.deny.is_empty())
+            let of_alias = rules_of(rules, alias, &BTreeSet::new());
+            of_alias.iter().any(|(id, rule)| !applying.contains_key(id) && !rule.deny.is_empty())
         };
         self.aliases.iter().find(is_denied).cloned()
     }

@@ -34,17 +34,22 @@ impl<T> HashCache<T> {
         Self(Mutex::new(VecDeque::new()))
     }
 
+    pub fn get(&self, hash: &Bytes) -> Option<Arc<T>> {
+        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.iter().find(|(known, _)| known == hash).map(|(_, value)| Arc::clone(value))
+    }
+
     pub fn get_or_insert(
         &self,
         hash: &Bytes,
         compute: impl FnOnce() -> Result<T, RecordsError>,
     ) -> Result<Arc<T>, RecordsError> {
-        let cache = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, value)) = cache().iter().find(|(known, _)| known == hash) {
-            return Ok(Arc::clone(value));
+        if let Some(value) = self.get(hash) {
+            return Ok(value);
         }
+
         let value = Arc::new(compute()?);
-        let mut cache = cache();
+        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         cache.push_front((hash.clone(), Arc::clone(&value)));
         cache.truncate(MAX_CACHED);
         Ok(value)

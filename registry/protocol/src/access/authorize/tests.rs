@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::access::compiled::CompiledRules;
 use crate::permission::pattern::PatternVariables;
-use crate::permission::policy::{Role, anonymous_verbs};
+use crate::permission::policy::{Policy, Role, anonymous_verbs};
 use roadstead_config::AnonymousAccess;
 use strum::VariantArray;
 
@@ -27,11 +27,7 @@ fn decide<'r>(rules: &'r Rules, principal: &Principal<'_>, verb: Verb, repositor
     let expected = decide_rule_by_rule(rules, principal, verb, repository);
     if !principal.is_administrator {
         let compiled = CompiledRules::new(rules, principal);
-        assert_eq!(
-            compiled.decide(rules, principal, verb, repository),
-            expected,
-            "{principal:?} {verb:?} {repository}"
-        );
+        assert_eq!(compiled.decide(principal, verb, repository), expected, "{principal:?} {verb:?} {repository}");
     }
     expected
 }
@@ -43,7 +39,7 @@ fn decide_rule_by_rule<'r>(rules: &'r Rules, principal: &Principal<'_>, verb: Ve
         return Decision { is_allowed: true, reason: DecisionReason::Administrator };
     }
     let mut allowed = None;
-    for (policy, number, rule) in &rules.list {
+    for ((policy, number), rule) in rules.numbered() {
         let (denies, allows) = (rule.deny.has(verb), rule.allows().has(verb));
         if !denies && (!allows || allowed.is_some()) {
             continue;
@@ -53,7 +49,7 @@ fn decide_rule_by_rule<'r>(rules: &'r Rules, principal: &Principal<'_>, verb: Ve
         if !is_meant {
             continue;
         }
-        let reason = DecisionReason::Rule { policy, number: *number };
+        let reason = DecisionReason::Rule { policy, number };
         if denies {
             return Decision { is_allowed: false, reason };
         }

@@ -9,7 +9,7 @@ const MAX_GROUPS: usize = 1000;
 /// The most tokens of an account.
 const MAX_TOKENS: usize = 1000;
 const MAX_POLICIES: u64 = 5000;
-/// The most bytes of all policies together. They are always read as a whole.
+/// The most bytes of all policies together. Each index node keeps them in memory.
 const MAX_POLICY_BYTES: u64 = 8 << 20;
 const MAX_QUOTAS: u64 = 2000;
 

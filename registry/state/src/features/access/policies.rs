@@ -58,11 +58,12 @@ fn replace(transaction: &mut Transaction<'_>, name: &str, policy: Option<Bytes>)
         return Err(Refusal::AccessInvalid { reason }.into());
     }
 
+    let sum_before = access.policy_sum;
     access.policies = policies;
     access.policy_bytes = bytes;
     access.policy_sum = if policies == 0 { Bytes::new() } else { Bytes::copy_from_slice(&sum.finish()) };
     counters::save(transaction, &access);
-    Ok(())
+    Ok(policies::follow_change(transaction, name, sum_before)?)
 }
 
 pub fn put(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Result<Outcome, CommandError> {

@@ -31,13 +31,30 @@ pub struct PoliciesInForce {
     sum: Bytes,
 }
 
+/// The key of the rules in the caches, and whether rules that deny ignore the case of names from LDAP.
+fn cache_key(records: &dyn Records, policy_sum: Bytes) -> Result<(Bytes, bool), RecordsError> {
+    let ignores_ldap_case = !policy_sum.is_empty() && settings::level(records)? >= DRAFT_LEVEL;
+    // The same policies then decide differently, so the caches need another key.
+    let key = if ignores_ldap_case { [&policy_sum[..], b"caseless"].concat().into() } else { policy_sum };
+    Ok((key, ignores_ldap_case))
+}
+
+/// Derives the rules after a change of one policy from those before it, so that [`in_force`] need not read the others.
+pub fn follow_change(records: &dyn Records, name: &str, sum_before: Bytes) -> Result<(), RecordsError> {
+    let sum = counters::load(records)?.policy_sum;
+    if sum.is_empty() || sum_before.is_empty() {
+        return Ok(());
+    }
+
+    let (old_key, _) = cache_key(records, sum_before)?;
+    let (new_key, _) = cache_key(records, sum)?;
+    let Some(before) = RULES_CACHE.get(&old_key) else { return Ok(()) };
+    RULES_CACHE.get_or_insert(&new_key, || Ok(before.with_policy(name, get(records, name)?))).map(drop)
+}
+
 /// The policies in force.
 pub fn in_force(records: &dyn Records) -> Result<PoliciesInForce, RecordsError> {
-    let stored_sum = counters::load(records)?.policy_sum;
-    let ignores_ldap_case = !stored_sum.is_empty() && settings::level(records)? >= DRAFT_LEVEL;
-    // The same policies then decide differently, so the caches need another key.
-    let sum = if ignores_ldap_case { [&stored_sum[..], b"caseless"].concat().into() } else { stored_sum };
-
+    let (sum, ignores_ldap_case) = cache_key(records, counters::load(records)?.policy_sum)?;
     let rules = RULES_CACHE.get_or_insert(&sum, || {
         let rules = Rules::of(if sum.is_empty() { Vec::new() } else { all(records)? });
         Ok(if ignores_ldap_case { rules.with_caseless_ldap_denials() } else { rules })

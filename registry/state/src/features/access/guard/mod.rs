@@ -198,7 +198,7 @@ impl ResolvedCaller {
             let reason = if is_allowed { DecisionReason::Everyone } else { DecisionReason::Nothing };
             return self.bounded(Decision { is_allowed, reason }, verb, repository);
         }
-        self.bounded(self.compiled().decide(rules, &principal, verb, repository), verb, repository)
+        self.bounded(self.compiled().decide(&principal, verb, repository), verb, repository)
     }
 
     fn compiled(&self) -> &CompiledRules {
