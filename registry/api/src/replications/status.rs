@@ -54,7 +54,7 @@ pub struct NamedReplication {
     pub backlog: Backlog,
     /// The tasks that were requested, and have not ended.
     pub pending: Vec<Task>,
-    /// How far the running tasks have come, a few seconds ago.
+    /// How far the running tasks have come, a few seconds ago. A manifest that arrives before its tag counts as copied.
     pub running: BTreeMap<Task, TagCounts>,
     /// The last report of each task, the newest first.
     pub reports: Vec<TaskReport>,

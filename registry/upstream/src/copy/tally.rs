@@ -21,6 +21,8 @@ pub struct Tally(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     counts: TagCounts,
+    /// The manifests that were copied, less the tags that have followed them.
+    ahead: u64,
     unseen: u64,
     differences: BTreeSet<Difference>,
     repositories: BTreeSet<RepositoryName>,
@@ -65,9 +67,21 @@ impl Tally {
     }
 
     pub fn add(&self, equal: u64, copied: u64) {
-        let counts = &mut self.lock().counts;
+        let State { counts, ahead, .. } = &mut *self.lock();
         counts.equal += equal;
         counts.copied += copied;
+        *ahead = ahead.saturating_sub(copied);
+    }
+
+    /// Counts manifests that were copied before their tags.
+    pub fn add_ahead(&self, manifests: u64) {
+        self.lock().ahead += manifests;
+    }
+
+    /// Like [`Self::counts`], but a manifest counts as copied until a tag takes its place.
+    pub fn progress(&self) -> TagCounts {
+        let state = self.lock();
+        TagCounts { copied: state.counts.copied + state.ahead, ..state.counts }
     }
 
     pub fn missing(&self, image: &str, reason: &dyn ToString) {
@@ -141,7 +155,7 @@ impl Tally {
     }
 
     pub fn take(&self) -> Summary {
-        let State { counts, unseen, differences, repositories, notes, more_notes, gate } =
+        let State { counts, unseen, differences, repositories, notes, more_notes, gate, .. } =
             std::mem::take(&mut *self.lock());
         let more = (more_notes > 0).then(|| format!("{more_notes} more notes are left out"));
         let notes = notes.into_iter().chain(more).collect();
@@ -155,5 +169,20 @@ impl Summary {
     pub fn check(&self, what: &str) -> anyhow::Result<()> {
         anyhow::ensure!(self.counts.missing == 0, "the {what} is incomplete: {} missing", self.counts.missing);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manifests_show_as_progress_until_their_tags_follow_and_stay_out_of_the_report() {
+        let tally = Tally::default();
+        tally.add_ahead(30);
+        assert_eq!(tally.progress().copied, 30);
+        tally.add(0, 20);
+        assert_eq!(tally.progress().copied, 30);
+        assert_eq!(tally.take().counts.copied, 20);
     }
 }

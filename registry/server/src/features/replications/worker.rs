@@ -69,7 +69,7 @@ impl HeldLease {
 
     async fn claim(&self, duration: Duration) -> Result<(), IndexError> {
         let running = self.running.iter().filter_map(|(work, (_, tally))| match work {
-            Work::Task(task) => Some((*task, tally.counts())),
+            Work::Task(task) => Some((*task, tally.progress())),
             Work::Misses | Work::Events => None,
         });
         let running = running.collect();

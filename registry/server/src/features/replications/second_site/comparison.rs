@@ -245,8 +245,10 @@ impl SecondSite<'_> {
         }
 
         pass.stage(&wanted).await.map_err(|Failure(_, error)| error)?;
+        let manifests = wanted.iter().filter(|(key, item)| item.tag.is_none() && !ours.contains_key(key)).count();
         let problem = self.state.problem.clone().filter(|_| copied == 0);
         self.commit(wanted.into_values().collect(), Following { problem, ..self.state.clone() }, None).await?;
+        tally.add_ahead(manifests as u64);
         tally.add(equal, copied);
 
         for (key, item) in ours {
