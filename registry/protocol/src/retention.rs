@@ -21,8 +21,8 @@ pub use ranking::{Newest, Ranking};
 pub use replay::{Replayed, TagLife, replay};
 use roadstead_types::time::{self, Time};
 pub use scan::{
-    ApplyRetention, Evaluated, ListRetentions, MAX_RETENTION_BATCH, PauseReason, ReplayRetention, RetentionScan,
-    RetentionView, ScanBasis, ScanCursor, ScanPage, Target,
+    ApplyRetention, Evaluated, ListRetentions, MAX_RETENTION_BATCH, PauseReason, ReplayRetention, ReplayRetentionPart,
+    ReplayedPart, RetentionScan, RetentionView, ScanBasis, ScanCursor, ScanPage, Target,
 };
 pub use version::{NO_VERSION, Series, Version, is_release, version_key};
 

@@ -42,6 +42,10 @@ impl Allowance {
         if is_unused || self.began.after(DAY_MS) <= now { Self { began: now, tags, ..Self::default() } } else { self }
     }
 
+    pub const fn is_confirmed(&self) -> bool {
+        self.confirmed > 0
+    }
+
     /// How many more deletions may be announced.
     pub fn room(&self) -> u64 {
         (MIN_DAILY_TAGS.max(self.tags / DAILY_SHARE_DIVISOR) + self.confirmed).saturating_sub(self.announced)

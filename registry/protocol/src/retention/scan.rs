@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Action, ExceededLimit, Newest, Retention, RetentionDecision};
+use super::{Action, ExceededLimit, Newest, Replayed, Retention, RetentionDecision};
 use roadstead_types::digest::Digest;
 use roadstead_types::message;
 use roadstead_types::message::Message;
@@ -106,6 +106,9 @@ pub struct ScanPage {
     /// The tags of the repository, and for how many more a deletion may be announced today.
     pub tags: u64,
     pub room: u64,
+    /// Whether deletions beyond the limit were confirmed within the last day.
+    #[serde(default)]
+    pub is_confirmed: bool,
     pub items: Vec<Evaluated>,
     /// How many tags or manifests the page has evaluated.
     pub examined: usize,
@@ -149,4 +152,19 @@ pub struct ReplayRetention {
     pub proposed: (String, Retention),
     pub since: Time,
     pub now: Time,
+}
+
+/// Like [`ReplayRetention`], for as many of the tags after `last` as one query can take. The answer is `None` if a rule counts the newest
+/// tags, and the history is too long even for that.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReplayRetentionPart {
+    pub replay: ReplayRetention,
+    pub last: Option<Tag>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayedPart {
+    pub gone: Vec<Replayed>,
+    /// The `last` of the next part.
+    pub next: Option<Tag>,
 }

@@ -165,6 +165,7 @@ queries! {
         resource::ListStored,
         retention::ListRetentions,
         retention::ReplayRetention,
+        retention::ReplayRetentionPart,
         retention::RetentionScan,
         scan::GetSbom,
         scan::GetScanStatus,

@@ -1,6 +1,7 @@
 //! Walks all repositories at a bounded pace, and proposes what the index has found to be due. It decides only about the deletion limit: the
 //! entry evaluates each tag again.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -40,7 +41,8 @@ pub(crate) async fn run(index: &Index, metrics: &Metrics, config: &roadstead_con
     let now = Instant::now();
     let interval = config.interval_seconds.saturating_mul(1000);
     tokio::time::sleep(WORKER_POLL_INTERVAL).await; // a registry of one process elects itself first
-    let passes = Passes { metrics, interval, pace: Pace::new(now), last: None, caught_up: now };
+    let passes =
+        Passes { metrics, interval, pace: Pace::new(now), over_limit: BTreeSet::new(), last: None, caught_up: now };
     repeat(index, WORKER_POLL_INTERVAL, passes).await;
 }
 
@@ -48,6 +50,8 @@ struct Passes<'p> {
     metrics: &'p Metrics,
     interval: u64,
     pace: Pace,
+    /// The repositories that wait for a confirmation.
+    over_limit: BTreeSet<RepositoryName>,
     /// The revision of the retention policies in the last pass, and when the next one is due.
     last: Option<(u64, Time)>,
     caught_up: Instant,
@@ -85,12 +89,15 @@ impl Passes<'_> {
             return Ok(());
         }
 
-        let retentions = index.query(ListRetentions { now: began }).await?.into_iter().map(|view| view.retention);
-        let flawed = retentions.filter(|retention| flawed_keep(retention).is_some());
-        let spared = flawed.flat_map(|retention| retention.repositories).collect();
-
-        let mut pass =
-            Pass { index, metrics: self.metrics, pace: &mut self.pace, spared, next: began.after(self.interval) };
+        let mut pass = Pass {
+            index,
+            metrics: self.metrics,
+            pace: &mut self.pace,
+            over_limit: &mut self.over_limit,
+            revision: 0,
+            spared: Vec::new(),
+            next: began.after(self.interval),
+        };
         pass.run().await?;
         let rested = began.after(index.time().0.saturating_sub(began.0) * REST_PER_PASS);
         self.last = Some((revisions.retentions, pass.next.max(rested).min(began.after(self.interval))));
@@ -130,6 +137,9 @@ struct Pass<'p> {
     index: &'p Index,
     metrics: &'p Metrics,
     pace: &'p mut Pace,
+    over_limit: &'p mut BTreeSet<RepositoryName>,
+    /// The revision of the retention policies that `spared` comes from.
+    revision: u64,
     /// The repositories where nothing is deleted, because a `keep` may not protect what its author meant.
     spared: Vec<Pattern>,
     /// When the next one has something to do.
@@ -148,21 +158,11 @@ impl Pass<'_> {
             let page =
                 self.pace.step(|_| 0, index.query(ListRepositories { last, limit: REPOSITORIES_PER_PAGE })).await?;
             for repository in &page.items {
-                if !index.is_leader() || index.has_clock_skew() {
-                    self.visit_within(0);
+                if !self.may_go_on() {
                     return Ok(());
                 }
-
-                match self.visit(repository).await {
-                    Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => {
-                        self.visit_within(UNFINISHED_RETRY_MS);
-                    }
-                    // One repository must not keep the others from their turn.
-                    Err(IndexError::Refused { refusal, .. }) => {
-                        tracing::warn!(%repository, %refusal, "retention was refused");
-                    }
-                    result => result?,
-                }
+                self.follow_changes().await?;
+                self.visit(repository).await?;
             }
 
             last = page.items.last().filter(|_| page.more).map(ToString::to_string);
@@ -173,9 +173,61 @@ impl Pass<'_> {
         }
     }
 
+    fn may_go_on(&mut self) -> bool {
+        let may_go_on = self.index.is_leader() && !self.index.has_clock_skew();
+        if !may_go_on {
+            self.visit_within(0);
+        }
+        may_go_on
+    }
+
+    /// After a change of the retention policies, visits the repositories that were confirmed before all others.
+    async fn follow_changes(&mut self) -> Result<(), IndexError> {
+        let index = self.index;
+        let revision = index.query_allow_stale(GetRevisions).await?.answer.retentions;
+        if std::mem::replace(&mut self.revision, revision) == revision {
+            return Ok(());
+        }
+
+        let views = index.query(ListRetentions { now: index.time() }).await?;
+        let flawed = views.iter().map(|view| &view.retention).filter(|retention| flawed_keep(retention).is_some());
+        self.spared = flawed.flat_map(|retention| retention.repositories.clone()).collect();
+
+        let listed = views.into_iter().flat_map(|view| view.exceeded_limits).map(|(repository, _)| repository);
+        let waiting: BTreeSet<_> = listed.collect();
+        for repository in std::mem::replace(self.over_limit, waiting.clone()).difference(&waiting) {
+            if self.may_go_on() {
+                self.visit(repository).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn visit(&mut self, repository: &RepositoryName) -> Result<(), IndexError> {
+        let usual_pace = *self.pace;
+        let mut is_awaited = false;
+        let result = self.rounds(repository, &mut is_awaited).await;
+        if is_awaited {
+            *self.pace = usual_pace;
+        }
+
+        match result {
+            Err(IndexError::Refused { refusal: Refusal::Outdated, .. }) => self.visit_within(UNFINISHED_RETRY_MS),
+            // One repository must not keep the others from their turn.
+            Err(IndexError::Refused { refusal, .. }) => tracing::warn!(%repository, %refusal, "retention was refused"),
+            result => result?,
+        }
+        Ok(())
+    }
+
+    async fn rounds(&mut self, repository: &RepositoryName, is_awaited: &mut bool) -> Result<(), IndexError> {
         for _ in 0..MAX_ROUNDS {
-            if !self.round(repository).await? {
+            let first = self.page(repository, None).await?;
+            // The person who has confirmed the deletions waits for them.
+            if first.is_confirmed && !std::mem::replace(is_awaited, true) {
+                *self.pace = Pace::awaited(Instant::now());
+            }
+            if !self.round(repository, first).await? {
                 return Ok(());
             }
         }
@@ -204,14 +256,15 @@ impl Pass<'_> {
 
     /// Counts first, so that the deletion limit stops all deletions of a repository and not only the last ones. Returns whether it has
     /// acted.
-    async fn round(&mut self, repository: &RepositoryName) -> Result<bool, IndexError> {
-        let first = self.page(repository, None).await?;
+    async fn round(&mut self, repository: &RepositoryName, first: ScanPage) -> Result<bool, IndexError> {
         let mut page = first.clone();
         let mut wanted = Wanted::default();
         let mut has_work = false;
+        let mut has_withdrawals = false;
         loop {
             wanted.add(&page.items);
             has_work |= !page.items.is_empty();
+            has_withdrawals |= page.items.iter().any(|evaluated| evaluated.action == Action::Withdraw);
             if page.next.is_none() {
                 break;
             }
@@ -219,6 +272,7 @@ impl Pass<'_> {
         }
 
         let exceeded_limit = wanted.exceeded_limit(&first);
+        self.over_limit.extend(exceeded_limit.is_some().then(|| repository.clone()));
         if exceeded_limit != first.exceeded_limit {
             if let Some(ExceededLimit { by, tags, of }) = &exceeded_limit {
                 tracing::warn!(retention = by, %repository, tags, of, "retention would delete too many tags, and waits for a confirmation");
@@ -240,6 +294,7 @@ impl Pass<'_> {
         }
         let is_stopped =
             exceeded_limit.is_some() || first.pause_reason.is_some() || matches_any(&self.spared, repository.as_str());
+        has_work &= !is_stopped || has_withdrawals;
 
         let mut has_acted = false;
         page = first;

@@ -82,8 +82,7 @@ async fn the_brake_stops_all_deletions_of_a_repository_until_they_are_confirmed(
     eventually("the metric", async || server.admin("/metrics").await.1.contains(over_limit)).await;
     assert_eq!(server.metric("roadstead_retention_deleted_tags_total").await, Some(1.0));
     assert_has(&cli(&server, "retention confirm team", "").unwrap(), &["has resumed in 1 repository"]);
-    let time = std::time::Duration::from_mins(3);
-    crate::support::wait::within(time, "the deletions", async || tags(&server, "team/big").await == ["new"]).await;
+    eventually("the deletions", async || tags(&server, "team/big").await == ["new"]).await;
 }
 
 #[tokio::test]

@@ -85,6 +85,7 @@ impl Query for RetentionScan {
             basis,
             tags,
             room: state.allowance.room(),
+            is_confirmed: state.allowance.is_confirmed(),
             exceeded_limit: retention::exceeded_limit(records, name)?,
             ..ScanPage::default()
         };

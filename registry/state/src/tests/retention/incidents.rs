@@ -2,7 +2,7 @@
 
 use super::*;
 use roadstead_protocol::feature_level::RETENTION_LEVEL;
-use roadstead_protocol::retention::{ReplayRetention, RetentionDecision};
+use roadstead_protocol::retention::{ReplayRetention, ReplayRetentionPart, RetentionDecision};
 
 /// goharbor/harbor#18479
 #[test]
@@ -282,4 +282,33 @@ fn the_replay_finds_the_days_of_the_real_run_and_what_was_used_later() {
     );
     let missed: Vec<_> = found.iter().filter(|one| one.used_later.is_some()).map(|one| one.tag.as_str()).collect();
     assert!(gone.len() > 12 && missed == ["main-0"], "{gone:?} {missed:?}");
+}
+
+#[test]
+fn a_long_history_is_replayed_in_parts_that_share_the_newest() {
+    let mut world = world();
+    let tags: Vec<_> = (0..500).map(|number| format!("t{}", number * 7 % 500)).collect();
+    world.push_tags("a", &tags.join(" "));
+
+    for (rule, kept) in [("beyondNewest: 30", 30), ("idleFor: 1d", 0)] {
+        let proposed = ("team".into(), retention(&format!("remove: [{{tags: ['*'], {rule}}}]")));
+        let replay =
+            ReplayRetention { repository: name("a"), proposed, since: world.now, now: world.now.after(3 * DAY) };
+        assert_eq!(world.ask(replay.clone()), None, "too long for one part");
+
+        let mut gone = Vec::new();
+        let mut last = None;
+        while let Some(part) = world.ask(ReplayRetentionPart { replay: replay.clone(), last }) {
+            gone.extend(part.gone.into_iter().map(|replayed| replayed.tag.to_string()));
+            last = part.next;
+            if last.is_none() {
+                break;
+            }
+        }
+
+        let mut expected = tags[..500 - kept].to_vec();
+        expected.sort();
+        gone.sort();
+        assert_eq!(gone, expected, "{rule}");
+    }
 }

@@ -16,8 +16,8 @@ use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::query::ListRepositories;
 use roadstead_protocol::retention::{
-    ListRetentions, ReplayRetention, Retention, RetentionDecision, RetentionScan, ScanBasis, ScanCursor, ScanPage,
-    Target,
+    ListRetentions, ReplayRetention, ReplayRetentionPart, ReplayedPart, Retention, RetentionDecision, RetentionScan,
+    ScanBasis, ScanCursor, ScanPage, Target,
 };
 use roadstead_protocol::statistics::{Freed, GetFreed};
 use roadstead_types::message;
@@ -195,7 +195,7 @@ impl<'r> Reporter<'r> {
             }
 
             let rest = match self.since {
-                Some(since) => self.replay(&name, since).await.map(|()| None)?,
+                Some(since) => self.replay(&name, since, from).await?,
                 None => self.scan(&name, from).await?,
             };
             if self.is_full() {
@@ -291,27 +291,45 @@ impl<'r> Reporter<'r> {
         }
     }
 
-    async fn replay(&mut self, name: &RepositoryName, since: Time) -> Result<(), ApiError> {
-        let query = ReplayRetention {
+    /// Like [`Self::scan`], for a replay.
+    async fn replay(
+        &mut self,
+        name: &RepositoryName,
+        since: Time,
+        from: ScanCursor,
+    ) -> Result<Option<ScanCursor>, ApiError> {
+        let ScanCursor::Tags(mut last) = from else { return Ok(None) };
+        let replay = ReplayRetention {
             repository: name.clone(),
             proposed: self.proposed.clone(),
             since,
             now: self.index.time(),
         };
-        self.queries += 1;
-        let Some(gone) = self.index.query(query).await? else {
-            self.report.warnings.push(message!(
-                "{name} is left out: its history is too long to replay",
-                "已略過 {name}：歷史記錄太長，無法重播"
-            ));
-            return Ok(());
-        };
 
-        self.report.items.extend(gone.into_iter().map(|replayed| ReportItem {
-            image: format!("{name}:{}", replayed.tag),
-            decision: RetentionDecisionBody::of(&RetentionDecision::Expires(replayed.removal)),
-            used_later: replayed.used_later.map(rfc3339),
-        }));
-        Ok(())
+        loop {
+            self.queries += 1;
+            let whole = if last.is_none() { self.index.query(replay.clone()).await? } else { None };
+            let part = match whole {
+                Some(gone) => Some(ReplayedPart { gone, next: None }),
+                None => self.index.query(ReplayRetentionPart { replay: replay.clone(), last }).await?,
+            };
+            let Some(ReplayedPart { gone, next }) = part else {
+                self.report.warnings.push(message!(
+                    "{name} is left out: its history is too long to replay",
+                    "已略過 {name}：歷史記錄太長，無法重播"
+                ));
+                return Ok(None);
+            };
+
+            self.report.items.extend(gone.into_iter().map(|replayed| ReportItem {
+                image: format!("{name}:{}", replayed.tag),
+                decision: RetentionDecisionBody::of(&RetentionDecision::Expires(replayed.removal)),
+                used_later: replayed.used_later.map(rfc3339),
+            }));
+            if next.is_none() || self.is_full() {
+                return Ok(next.map(|tag| ScanCursor::Tags(Some(tag))));
+            }
+            last = next;
+        }
     }
 }
