@@ -157,6 +157,10 @@ pub struct PlanDeletion {
     pub caller: Option<Caller>,
     /// The time of the state stands still while nothing is written.
     pub now: Time,
+    /// Makes it the plan of one step, which stops at the first match that remains. It begins at this place, which is empty or an earlier
+    /// `next_start`, and goes once around the repository. `None` counts all that remains.
+    #[serde(default)]
+    pub step_start: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,6 +169,9 @@ pub struct DeletionPlan {
     pub selected: Vec<Selected>,
     /// The number of further tags or untagged images that match.
     pub remaining: u64,
+    /// Where the next step finds them first.
+    #[serde(default)]
+    pub next_start: Vec<u8>,
     /// See [`ImageList::is_partial`].
     pub is_partial: bool,
     /// The number of selected images that would go.

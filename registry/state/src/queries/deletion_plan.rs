@@ -1,20 +1,23 @@
 //! The plan for the deletion of many tags and images. It makes the changes of the deletion in a trial.
 
+use std::ops::ControlFlow;
+
 use crate::command_error::catch_refusal;
 use crate::features::retention::usage::UsageReader;
 use crate::features::{mirrors, retention};
 use crate::operations::selection::{self, Deleter};
-use crate::queries::image_list::Matches;
+use crate::queries::image_list::matches::{Match, Search, SearchEnd};
 use crate::queries::query::Query;
 use crate::queries::space::freed;
 use crate::queries::trial;
-use crate::records::{manifests, repositories, settings, tags};
-use crate::tables::{Records, RecordsError};
+use crate::records::{manifests, repositories, tags};
+use crate::tables::{Records, RecordsError, Transaction, go_on_if};
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::image_list::{DeletionPlan, ImageFilter, MAX_SELECTED, PlanDeletion, Selected};
 use roadstead_protocol::retention::{DAY_MS, Rules};
 use roadstead_protocol::uses::end_of_day;
 use roadstead_types::digest::Digest;
+use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
@@ -59,34 +62,91 @@ impl RecentPulls {
     }
 }
 
-/// The matches that are old enough, the tags of one image together. Counts in `recent` what only the default age keeps.
-fn candidates(
-    records: &dyn Records,
-    query: &PlanDeletion,
-    matches: Matches,
-    recent: &mut u64,
-) -> Result<Vec<Selected>, RecordsError> {
-    let name = &query.repository;
-    let mut found = Vec::new();
-    let is_old = |time| query.before.is_none_or(|before| time < before);
-    // Platforms have no tag until their image index arrives. A push has as long for that as it has between a blob and its manifest.
-    let grace = settings::gc(records)?.grace;
-    let may_be_running = |time: Time| query.before.is_none() && grace > 0 && time.after(grace) > query.now;
+/// Takes the matches one by one into a plan.
+struct Planner<'p> {
+    records: &'p dyn Records,
+    query: &'p PlanDeletion,
+    deleter: Deleter<'p>,
+    pulls: Option<RecentPulls>,
+    /// Platforms have no tag until their image index arrives. A push has as long for that as it has between a blob and its manifest.
+    grace: u64,
+    plan: DeletionPlan,
+    refusal: Option<Refusal>,
+}
 
-    for (digest, names) in matches.images {
+impl Planner<'_> {
+    /// What is old enough of a match. Counts as recent what only the default age keeps.
+    fn candidates(&mut self, digest: Digest, names: Vec<Tag>) -> Result<Vec<Selected>, RecordsError> {
+        let PlanDeletion { repository: name, before, now, .. } = self.query;
+        let is_old = |time| before.is_none_or(|before| time < before);
+        let may_be_running = |time: Time| before.is_none() && self.grace > 0 && time.after(self.grace) > *now;
+
+        let mut found = Vec::new();
         if names.is_empty() {
-            match last_push(records, name, &digest)? {
-                Some(time) if may_be_running(time) => *recent += 1,
+            match last_push(self.records, name, &digest)? {
+                Some(time) if may_be_running(time) => self.plan.recent += 1,
                 Some(time) if is_old(time) => found.push(Selected { digest, tag: None }),
                 Some(_) | None => {}
             }
         }
         for tag in names {
-            let record = tags::get(records, name, &tag)?.filter(|record| is_old(record.pushed()));
+            let record = tags::get(self.records, name, &tag)?.filter(|record| is_old(record.pushed()));
             found.extend(record.map(|record| Selected { digest, tag: Some((tag, record.position)) }));
         }
+        Ok(found)
     }
-    Ok(found)
+
+    fn add(&mut self, transaction: &mut Transaction<'_>, found: Match) -> Result<ControlFlow<()>, RecordsError> {
+        let Match { digest, tags, place } = found;
+        let is_full =
+            self.plan.selected.len() == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES;
+
+        if is_full && !tags.is_empty() && self.query.before.is_none() {
+            self.plan.remaining += tags.len() as u64;
+        } else {
+            let image = self.candidates(digest, tags)?;
+            if is_full {
+                self.plan.remaining += image.len() as u64;
+            } else if !image.is_empty() {
+                self.select(transaction, &image)?;
+            }
+        }
+
+        let ends_step = self.query.step_start.is_some() && self.plan.remaining > 0;
+        if ends_step {
+            self.plan.next_start = place;
+        }
+        Ok(go_on_if(!ends_step && self.refusal.is_none()))
+    }
+
+    /// Deletes in the trial what need not stay of one image.
+    fn select(&mut self, transaction: &mut Transaction<'_>, image: &[Selected]) -> Result<(), RecordsError> {
+        let plan = &mut self.plan;
+        let reasons = self.deleter.spare_reasons(transaction, image)?;
+        if let Some(pulls) = &self.pulls
+            && reasons.contains(&None)
+            && pulls.keep(self.records, &self.query.repository, &image[0].digest)?
+        {
+            plan.recent += 1;
+            return Ok(());
+        }
+
+        let planned = plan.selected.len();
+        for (selected, spared) in image.iter().cloned().zip(reasons) {
+            if let Some(reason) = spared {
+                plan.spared_count += 1;
+                plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));
+            } else if plan.selected.len() == MAX_SELECTED {
+                plan.remaining += 1;
+            } else {
+                plan.selected.push(selected);
+            }
+        }
+
+        let deleted = catch_refusal(self.deleter.delete(transaction, &plan.selected[planned..]))?;
+        self.refusal = deleted.err().or_else(|| transaction.take_refusal());
+        Ok(())
+    }
 }
 
 impl Query for PlanDeletion {
@@ -100,43 +160,31 @@ impl Query for PlanDeletion {
             return Ok(Err(Refusal::RepositoryUnknown));
         }
 
-        let matches = Matches::find(records, name, &self.filter, self.digests.as_ref())?;
-        let mut plan = DeletionPlan { is_partial: matches.is_partial, ..DeletionPlan::default() };
-
         trial::run(records, |transaction, entry| {
-            let mut deleter = Deleter::new(records, entry, name, self.keeps_images)?;
-            let pulls = RecentPulls::of(records, self, entry.level)?;
-            for image in selection::by_image(&candidates(records, self, matches, &mut plan.recent)?) {
-                let planned = plan.selected.len();
-                if planned == MAX_SELECTED || transaction.changes_since_savepoint() > MAX_PLANNED_CHANGES {
-                    plan.remaining += image.len() as u64;
-                    continue;
-                }
+            let mut planner = Planner {
+                records,
+                query: self,
+                deleter: Deleter::new(records, entry, name, self.keeps_images)?,
+                pulls: RecentPulls::of(records, self, entry.level)?,
+                grace: entry.gc.grace,
+                plan: DeletionPlan::default(),
+                refusal: None,
+            };
 
-                let reasons = deleter.spare_reasons(transaction, image)?;
-                if let Some(pulls) = &pulls
-                    && reasons.contains(&None)
-                    && pulls.keep(records, name, &image[0].digest)?
-                {
-                    plan.recent += 1;
-                    continue;
-                }
+            let search = Search { records, name, filter: &self.filter };
+            let add = |found| planner.add(transaction, found);
+            let end = match &self.digests {
+                Some(digests) => search.among(digests, add)?,
+                None => search.all(self.step_start.as_deref().unwrap_or_default(), add)?,
+            };
 
-                for (selected, spared) in image.iter().cloned().zip(reasons) {
-                    if let Some(reason) = spared {
-                        plan.spared_count += 1;
-                        plan.spared.extend((plan.spared.len() < MAX_SELECTED).then_some((selected, reason)));
-                    } else if plan.selected.len() == MAX_SELECTED {
-                        plan.remaining += 1;
-                    } else {
-                        plan.selected.push(selected);
-                    }
-                }
-
-                let deleted = catch_refusal(deleter.delete(transaction, &plan.selected[planned..]))?;
-                if let Some(refusal) = deleted.err().or_else(|| transaction.take_refusal()) {
-                    return Ok(Err(refusal));
-                }
+            let Planner { deleter, mut plan, refusal, .. } = planner;
+            if let Some(refusal) = refusal {
+                return Ok(Err(refusal));
+            }
+            if let SearchEnd::Partial(place) = end {
+                plan.is_partial = true;
+                plan.next_start = place;
             }
 
             for image in selection::by_image(&plan.selected) {

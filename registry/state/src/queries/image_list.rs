@@ -1,8 +1,12 @@
-//! The list of the images of a repository. A page of all images is read from their ranks. A list with a pattern is sorted in memory, and so
-//! is any list until the ranks are complete.
+//! The list of the images of a repository. A page is read from their ranks. Until those are complete, a list is sorted in memory.
+
+mod census;
+mod cursor;
+mod filtered;
+pub(super) mod matches;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use crate::features::retention::usage::UsageReader;
@@ -11,95 +15,26 @@ use crate::queries::image_summary::ManifestReader;
 use crate::queries::query::Query;
 use crate::records::access::policies::{self, PoliciesInForce};
 use crate::records::image_ranks::{self, List, Rank};
-use crate::records::listing::{MAX_SCANNED_RECORDS, no_digest, parse_key_text};
 use crate::records::{manifests, repositories, settings, tags};
-use crate::tables::{Records, RecordsError, Table, keys, load, prefix_end, scan_map, try_scan};
+use crate::tables::{Records, RecordsError, Table, keys, load, prefix_end, scan_map};
+use filtered::{FilteredList, Row};
+use matches::{Match, Search, SearchEnd};
 use roadstead_protocol::feature_level::OLDEST_SERVED_LEVEL;
 use roadstead_protocol::image_list::{
     ImageFilter, ImageList, ImageOrder, ListImages, ListedImage, ListedTag, Restoration,
 };
-use roadstead_protocol::retention::{is_attachment, version_key};
+use roadstead_protocol::retention::version_key;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
-use roadstead_types::repository_name::RepositoryName;
 
-/// The most tags that are compared with a pattern.
-const MAX_FILTERED_TAGS: usize = 10 * MAX_SCANNED_RECORDS;
 /// The most tags that are listed for one image. A page ends early after ten times as many.
 const MAX_IMAGE_TAGS: usize = 100;
 
-/// Images with those of their tags that match a filter.
-#[derive(Default)]
-pub(super) struct Matches {
-    pub images: BTreeMap<Digest, Vec<Tag>>,
-    pub is_partial: bool,
-}
-
-impl Matches {
-    /// Among some images of a repository, or else among all.
-    pub fn find(
-        records: &dyn Records,
-        name: &RepositoryName,
-        filter: &ImageFilter,
-        among: Option<&BTreeSet<Digest>>,
-    ) -> Result<Self, RecordsError> {
-        let mut found = Self::default();
-        if *filter == ImageFilter::Untagged {
-            let digests = match among {
-                Some(digests) => digests.iter().copied().collect(),
-                None if image_ranks::is_complete(records)? => {
-                    let keys =
-                        ranked(records, &List::Untagged.prefix(name, ImageOrder::Pushed), None, MAX_SCANNED_RECORDS)?;
-                    keys.iter().map(|key| image_ranks::sorted_digest(key)).collect::<Result<_, _>>()?
-                }
-                None => manifests::digests(records, name, MAX_SCANNED_RECORDS)?,
-            };
-            found.is_partial = digests.len() == MAX_SCANNED_RECORDS;
-
-            for digest in digests {
-                if image_ranks::is_untagged(records, name, &digest)? {
-                    found.images.insert(digest, Vec::new());
-                }
-            }
-            return Ok(found);
-        }
-
-        let all = keys::repository(name);
-        let mut examined = 0;
-        let prefixes = among.map(|digests| digests.iter().map(|digest| keys::in_repository(name, digest)).collect());
-        for prefix in prefixes.unwrap_or_else(|| vec![all.clone()]) {
-            try_scan(records, Table::TagsByDigest, (&prefix, &prefix_end(&prefix)), false, |key, _| {
-                examined += 1;
-                if examined > MAX_FILTERED_TAGS {
-                    found.is_partial = true;
-                    return Ok(ControlFlow::Break(()));
-                }
-
-                let (digest, tag) =
-                    keys::after_digest(&key[all.len()..]).ok_or_else(|| no_digest(Table::TagsByDigest))?;
-                if filter.matches(&String::from_utf8_lossy(tag)) {
-                    let tag = parse_key_text(Table::TagsByDigest, tag)?;
-                    if !is_attachment(&tag, &digest, OLDEST_SERVED_LEVEL) {
-                        found.images.entry(digest).or_default().push(tag);
-                    }
-                }
-                Ok(ControlFlow::Continue(()))
-            })?;
-        }
-
-        Ok(found)
-    }
-}
-
-/// The highest sort keys of a list below `last`.
-fn ranked(
-    records: &dyn Records,
-    prefix: &[u8],
-    last: Option<&[u8]>,
-    limit: usize,
-) -> Result<Vec<Vec<u8>>, RecordsError> {
+/// The highest rows of a list below `last`.
+fn ranked(records: &dyn Records, prefix: &[u8], last: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, RecordsError> {
     let to = last.map_or_else(|| prefix_end(prefix), |last| [prefix, last].concat());
-    scan_map(records, Table::ImageRanks, (prefix, &to), true, limit, |key, _| Ok(key[prefix.len()..].to_vec()))
+    let row = |key: &[u8]| Row { sort_key: key[prefix.len()..].to_vec(), ..Row::default() };
+    scan_map(records, Table::ImageRanks, (prefix, &to), true, limit, |key, _| Ok(row(key)))
 }
 
 /// Reads one page.
@@ -112,19 +47,42 @@ struct Lister<'q> {
 }
 
 impl Lister<'_> {
-    /// Like [`ranked`], for images that match. Only their matching tags count as their versions.
-    fn sort(&self, matches: &Matches, is_ranked: bool) -> Result<Vec<Vec<u8>>, RecordsError> {
-        let ListImages { repository: name, order, last, .. } = self.query;
-        let mut found = Vec::new();
-        for (digest, tags) in &matches.images {
-            let rank =
-                if is_ranked { image_ranks::get(self.records, name, digest)? } else { self.unstored_rank(digest)? };
+    /// Like [`ranked`], without stored ranks. Also counts the matches in `page`.
+    fn sort(&self, search: Search<'_>, page: &mut ImageList) -> Result<Vec<Row>, RecordsError> {
+        let ListImages { order, last, .. } = self.query;
+        let mut rows = Vec::new();
+        let end = search.all(&[], |Match { digest, tags, .. }| {
+            page.matching += 1;
             let version = tags.iter().max_by_key(|tag| version_key(tag.as_str())).cloned();
-            let key = rank.map(|rank| Rank { version, ..rank }.sort_key(*order, digest));
-            found.extend(key.filter(|key| last.as_ref().is_none_or(|last| key < last)));
+            let key = self.unstored_rank(&digest)?.map(|rank| Rank { version, ..rank }.sort_key(*order, &digest));
+            if let Some(sort_key) = key.filter(|key| last.as_ref().is_none_or(|last| key < last)) {
+                rows.push(Row { sort_key, tags, ..Row::default() });
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+
+        page.is_partial = end != SearchEnd::Complete;
+        rows.sort_unstable_by(|one, other| other.sort_key.cmp(&one.sort_key));
+        Ok(rows)
+    }
+
+    /// Adds rows to a page until it is full. Returns how many it has taken.
+    fn fill(&mut self, page: &mut ImageList, rows: &mut [Row]) -> Result<usize, RecordsError> {
+        let mut tag_count = 0;
+        for (taken, row) in rows.iter_mut().enumerate() {
+            if taken == self.query.limit
+                || tag_count >= 10 * MAX_IMAGE_TAGS
+                || self.manifests.bytes > MAX_PART_MANIFEST_BYTES
+            {
+                return Ok(taken);
+            }
+
+            let digest = image_ranks::sorted_digest(&row.sort_key)?;
+            let image = self.image(&digest, std::mem::take(&mut row.tags))?;
+            tag_count += image.as_ref().map_or(0, |image| image.tags.len());
+            page.images.extend(image);
         }
-        found.sort_unstable_by(|one, other| other.cmp(one));
-        Ok(found)
+        Ok(rows.len())
     }
 
     fn unstored_rank(&self, digest: &Digest) -> Result<Option<Rank>, RecordsError> {
@@ -204,35 +162,30 @@ impl Query for ListImages {
         let mut page =
             ImageList { counts: is_ranked.then_some(counts), bytes: repository.bytes, ..ImageList::default() };
 
-        let mut matches = Matches::default();
-        let sorted = if is_ranked && !self.filter.is_pattern() {
+        let search = Search { records, name, filter: &self.filter };
+        let last = self.last.as_deref();
+        let wanted = self.limit.saturating_add(1);
+        let mut filtered = None;
+        let mut rows = if !is_ranked {
+            lister.sort(search, &mut page)?
+        } else if self.filter.is_pattern() {
+            let list = filtered.insert(FilteredList::new(search, &repository, last)?);
+            let rows = list.rows(self.order, wanted)?;
+            page.matching = list.totals.images;
+            page.is_partial = list.totals.is_partial;
+            rows
+        } else {
             let list = if self.filter == ImageFilter::Untagged { List::Untagged } else { List::Tagged };
             page.matching = *list.count_in(&mut counts);
-            ranked(records, &list.prefix(name, self.order), self.last.as_deref(), self.limit.saturating_add(1))?
-        } else {
-            matches = Matches::find(records, name, &self.filter, None)?;
-            (page.matching, page.is_partial) = (matches.images.len() as u64, matches.is_partial);
-            lister.sort(&matches, is_ranked)?
+            ranked(records, &list.prefix(name, self.order), last, wanted)?
         };
 
-        let mut tag_count = 0;
-        let mut last = None;
-        for key in sorted {
-            if page.images.len() == self.limit
-                || tag_count >= 10 * MAX_IMAGE_TAGS
-                || lister.manifests.bytes > MAX_PART_MANIFEST_BYTES
-            {
-                page.next = last;
-                break;
-            }
-
-            let digest = image_ranks::sorted_digest(&key)?;
-            let image = lister.image(&digest, matches.images.remove(&digest).unwrap_or_default())?;
-            tag_count += image.as_ref().map_or(0, |image| image.tags.len());
-            page.images.extend(image);
-            last = Some(key);
-        }
-
+        let taken = lister.fill(&mut page, &mut rows)?;
+        let (shown, rest) = rows.split_at(taken);
+        page.next = shown.last().filter(|_| !rest.is_empty()).map(|row| match &filtered {
+            Some(list) => list.next(&row.sort_key, rest),
+            None => row.sort_key.clone(),
+        });
         Ok(Some(page))
     }
 }

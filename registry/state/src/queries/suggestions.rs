@@ -113,8 +113,16 @@ fn suggest(
         (SuggestionKind::Untagged, ImageFilter::Untagged)
     };
     let repository = name.clone();
-    let deletion =
-        PlanDeletion { repository, filter, digests, before: None, keeps_images: false, caller: None, now: query.now };
+    let deletion = PlanDeletion {
+        repository,
+        filter,
+        digests,
+        before: None,
+        keeps_images: false,
+        caller: None,
+        now: query.now,
+        step_start: Some(Vec::new()),
+    };
     let plan = deletion.answer(records)?.ok();
     let Some(plan) = plan.filter(|plan| plan.freed_bytes > 0 || !plan.shared.is_empty()) else { return Ok(None) };
 

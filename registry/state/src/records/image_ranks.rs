@@ -90,6 +90,12 @@ pub fn sorted_digest(key: &[u8]) -> Result<Digest, RecordsError> {
     digest.and_then(keys::digest_at).ok_or_else(|| no_digest(Table::ImageRanks))
 }
 
+/// The end of a [`Rank::sort_key`], which is the sort key of [`ImageOrder::Pushed`].
+pub fn push_key(key: &[u8]) -> &[u8] {
+    let digest_bytes = key.last().map_or(0, |length| usize::from(*length));
+    &key[key.len().saturating_sub(size_of::<Time>() + digest_bytes + 1)..]
+}
+
 pub fn key(name: &RepositoryName, kind: u8, rest: &[u8]) -> Vec<u8> {
     [keys::repository(name).as_slice(), &[kind], rest].concat()
 }

@@ -1,6 +1,7 @@
 //! The sorted list of images, over random histories.
 
 mod deletion;
+mod growth;
 mod statistics;
 
 use serde_json::json;
@@ -87,8 +88,8 @@ fn list(world: &World, filter: &ImageFilter, order: ImageOrder) -> Vec<ListedIma
 }
 
 fn all_lists(world: &World) -> Vec<Vec<ListedImage>> {
-    let filters = [ImageFilter::typed(""), ImageFilter::typed("v*"), ImageFilter::Untagged];
-    filters.iter().flat_map(|filter| ImageOrder::VARIANTS.iter().map(|order| list(world, filter, *order))).collect()
+    let filters = ["", "v*", "pr-*", "1", "t"].map(ImageFilter::typed).into_iter().chain([ImageFilter::Untagged]);
+    filters.flat_map(|filter| ImageOrder::VARIANTS.iter().map(move |order| list(world, &filter, *order))).collect()
 }
 
 fn has_ranks(world: &World) -> bool {

@@ -18,6 +18,7 @@ fn plan(world: &World, filter: ImageFilter, before: Option<Time>) -> DeletionPla
             keeps_images: false,
             caller: None,
             now: world.now,
+            step_start: None,
         })
         .unwrap()
 }
@@ -197,6 +198,7 @@ fn a_selection_keeps_an_image_that_was_pulled_within_its_age() {
         keeps_images: false,
         caller: None,
         now: world.now,
+        step_start: None,
     };
     assert_eq!(world.ask(by_digest).unwrap().images, 1);
 

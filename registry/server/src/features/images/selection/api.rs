@@ -1,17 +1,31 @@
 //! The API operations that preview and delete a selection. Both begin with the same plan of the index.
 
+use std::sync::LazyLock;
+
 use crate::api::{ApiContext, ApiResult, Handler, conflict, parse};
 use crate::web::forms::fingerprint;
 use roadstead_api::accounts::time;
 use roadstead_api::images::Changes;
 use roadstead_api::selection::{DeleteSelection, PreviewSelection, Selection, SelectionPreview, Spared};
 use roadstead_core::api_error::bad_request;
+use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::command::Command;
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, ImageFilter, MAX_SELECTED, PlanDeletion, Selected};
 use roadstead_types::repository_name::RepositoryName;
 
-async fn plan(context: ApiContext<'_>, repository: RepositoryName, selection: Selection) -> ApiResult<DeletionPlan> {
+const MAX_UNFINISHED_DELETIONS: u64 = 1000;
+
+/// Where the last step of each unfinished deletion has stopped. The next one begins there, and so does not examine again what stays. It
+/// finds all matches wherever it begins.
+static NEXT_STARTS: LazyLock<Cache<String, Vec<u8>>> = LazyLock::new(|| Cache::new(MAX_UNFINISHED_DELETIONS));
+
+async fn plan(
+    context: ApiContext<'_>,
+    repository: RepositoryName,
+    selection: Selection,
+    step_start: Option<Vec<u8>>,
+) -> ApiResult<DeletionPlan> {
     let Selection { tags, containing, untagged, digests, before, keep_images, expect: _ } = selection;
     context.check_deletion()?;
     context.precheck(Verb::Delete, &repository).await?;
@@ -35,7 +49,7 @@ async fn plan(context: ApiContext<'_>, repository: RepositoryName, selection: Se
     let now = context.index.time();
     let caller = context.caller();
     Ok(context
-        .query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, caller, now })
+        .query(PlanDeletion { repository, filter, digests, before, keeps_images: keep_images, caller, now, step_start })
         .await??)
 }
 
@@ -50,7 +64,7 @@ fn fingerprint_of(plan: &DeletionPlan) -> String {
 
 impl Handler for PreviewSelection {
     async fn handle(self, context: ApiContext<'_>, selection: Selection) -> ApiResult<SelectionPreview> {
-        let plan = plan(context, self.repository, selection).await?;
+        let plan = plan(context, self.repository, selection, None).await?;
 
         let mut deletes: Vec<_> = plan.selected.iter().map(name).collect();
         let mut spared: Vec<_> =
@@ -76,7 +90,10 @@ impl Handler for PreviewSelection {
 
 impl Handler for DeleteSelection {
     async fn handle(self, context: ApiContext<'_>, selection: Selection) -> ApiResult<Changes> {
-        let plan = plan(context, self.repository.0.clone(), selection.clone()).await?;
+        let deletion = fingerprint(&(&self.repository.0, Selection { expect: None, ..selection.clone() }));
+        // A preview begins at the start.
+        let start = NEXT_STARTS.get(&deletion).filter(|_| selection.expect.is_none()).unwrap_or_default();
+        let plan = plan(context, self.repository.0.clone(), selection.clone(), Some(start)).await?;
         if selection.expect.is_some_and(|expected| expected != fingerprint_of(&plan)) {
             return Err(conflict(
                 "nothing was deleted, because the selection has changed since its preview; try again",
@@ -92,6 +109,12 @@ impl Handler for DeleteSelection {
             };
             changes.add(context.submit_change(Command::DeleteSelected(delete)).await?);
             changes.more = plan.remaining > 0 || plan.is_partial;
+        }
+
+        if changes.more {
+            NEXT_STARTS.insert(deletion, plan.next_start);
+        } else {
+            NEXT_STARTS.remove(&deletion);
         }
 
         if !plan.can_undo {
