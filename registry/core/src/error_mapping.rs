@@ -261,7 +261,7 @@ impl From<Refusal> for ApiError {
             | Refusal::MirrorHasPushed { .. }
             | Refusal::RunningUnknown
             | Refusal::NotFetched { .. } => ApiError::new(StatusCode::CONFLICT, Code::Denied, refusal.message()),
-            Refusal::AccessInvalid { .. } | Refusal::TooManyChanges { .. } => {
+            Refusal::AccessInvalid { .. } | Refusal::TooManyChanges { .. } | Refusal::ImageTooLarge { .. } => {
                 ApiError::new(bad, Code::Unsupported, refusal.message())
             }
             Refusal::Outdated

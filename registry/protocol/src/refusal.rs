@@ -116,6 +116,13 @@ pub enum Refusal {
         what: String,
         most: u64,
     },
+    /// The copy of an image into another repository would change more than `most` records.
+    ImageTooLarge {
+        digest: Digest,
+        /// Those of the image and of its platforms.
+        referrers: u64,
+        most: u64,
+    },
     ClusterUnknown {
         name: String,
     },
@@ -275,6 +282,11 @@ impl Refusal {
             Self::TooManyChanges { what, most } => message!(
                 "more than {most} {what} would change at once; change them in parts",
                 "一次會變更超過 {most} 個 {what}；請分批變更"
+            ),
+            Self::ImageTooLarge { digest, referrers, most } => message!(
+                "could not copy {digest} with its {referrers} referrers: more than {most} records would change at once; \
+                 delete the referrers that you do not need, or promote its platforms first",
+                "無法複製 {digest} 及其 {referrers} 個參照項目：一次會變更超過 {most} 筆記錄；請刪除不需要的參照項目，或先晉升它的各個平台"
             ),
             Self::ClusterUnknown { name } => message!("there is no cluster {name}", "找不到叢集 {name}"),
             Self::MirrorUnknown { name } => message!("there is no mirror {name}", "找不到鏡像站 {name}"),

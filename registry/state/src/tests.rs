@@ -18,6 +18,8 @@ mod levels;
 mod lists;
 mod mirrors;
 mod permanent;
+mod policies;
+mod promotions;
 mod pushing;
 mod quotas;
 mod refusals;

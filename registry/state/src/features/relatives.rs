@@ -15,6 +15,8 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// After this many changed records, an entry mounts or deletes no further image, so that pushes do not wait long.
 pub const MAX_IMAGE_CHANGES: usize = if cfg!(test) { 200 } else { 20_000 };
+/// The records that the mount of one image may change. An image comes whole or not at all, and each referrer takes about ten.
+pub const MAX_MOUNT_CHANGES: usize = if cfg!(test) { 1500 } else { 150_000 };
 /// The manifests that are examined for the uses of one image.
 pub const MAX_RELATED_MANIFESTS: usize = 1000;
 

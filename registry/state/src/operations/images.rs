@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::command_error::CommandError;
 use crate::entry::Entry;
-use crate::features::relatives::{self, MAX_IMAGE_CHANGES};
+use crate::features::relatives::{self, MAX_IMAGE_CHANGES, MAX_MOUNT_CHANGES};
 use crate::features::{deleted_parts, gates, mirrors, pushes, untagged, write_once};
 use crate::operations;
 use crate::operations::attached_tags;
@@ -30,6 +30,28 @@ pub(super) fn check_size(transaction: &Transaction<'_>) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_ENTRY_CHANGES as u64 })
+}
+
+/// Refuses an image whose mount has changed too many records so far.
+fn check_mount_size(
+    records: &dyn Records,
+    entry: &Entry<'_>,
+    MountManifest { from, digest, .. }: &MountManifest,
+    changes: usize,
+) -> Result<(), CommandError> {
+    if entry.level < DRAFT_LEVEL && changes > MAX_IMAGE_CHANGES {
+        return Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }.into());
+    }
+    if changes <= MAX_MOUNT_CHANGES {
+        return Ok(());
+    }
+
+    let children = manifests::get(records, from, digest)?.map(|manifest| manifest.children).unwrap_or_default();
+    let mut referrers = 0;
+    for subject in children.iter().chain([digest]) {
+        referrers += relatives::attached(records, Table::Referrers, from, subject)?.len() as u64;
+    }
+    Err(Refusal::ImageTooLarge { digest: *digest, referrers, most: MAX_MOUNT_CHANGES as u64 }.into())
 }
 
 pub fn mount(
@@ -70,9 +92,7 @@ pub(super) fn mount_except(
 
         // A manifest that an image index lists may be missing (sparse option).
         let Some(manifest) = manifests::get(transaction, from, &next)? else { continue };
-        if transaction.changes_since_savepoint() > before + MAX_IMAGE_CHANGES {
-            return Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }.into());
-        }
+        check_mount_size(transaction, entry, mount, transaction.changes_since_savepoint().saturating_sub(before))?;
         if let Some(digest) = mirrors::copies::missing_part(transaction, from, &next, &manifest)? {
             return Err(Refusal::NotFetched { digest }.into());
         }

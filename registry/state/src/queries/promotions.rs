@@ -21,7 +21,7 @@ impl Query for LacksAttachments {
         let MountManifest { repository, from, digest } = &self.mount;
         let mut left = vec![*digest];
         let mut seen = BTreeSet::new();
-        while let Some(next) = left.pop().filter(|_| seen.len() < relatives::MAX_IMAGE_CHANGES) {
+        while let Some(next) = left.pop().filter(|_| seen.len() < relatives::MAX_MOUNT_CHANGES) {
             let Some(manifest) = manifests::get(records, from, &next)?.filter(|_| seen.insert(next)) else { continue };
             if manifests::get(records, repository, &next)?.is_none() {
                 return Ok(true);

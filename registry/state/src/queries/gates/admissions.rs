@@ -28,7 +28,7 @@ impl Query for ListUnadmitted {
         let mut left = vec![self.digest];
         let mut seen = BTreeSet::new();
         // The entry refuses an image with more parts.
-        while let Some(next) = left.pop().filter(|_| seen.len() < relatives::MAX_IMAGE_CHANGES) {
+        while let Some(next) = left.pop().filter(|_| seen.len() < relatives::MAX_MOUNT_CHANGES) {
             let Some(manifest) = manifests::get(records, name, &next)?.filter(|_| seen.insert(next)) else { continue };
 
             let tag = self.tag.as_ref().filter(|_| next == self.digest);
