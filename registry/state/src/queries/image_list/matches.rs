@@ -167,8 +167,12 @@ impl Search<'_> {
             if *examined > MAX_SCANNED_RECORDS {
                 return Ok(SearchEnd::Partial(place.to_vec()));
             }
-            let digest = if is_ranked { image_ranks::sorted_digest(place)? } else { parse_key_digest(table, place)? };
-            self.visit_if_untagged(digest, place, visit)
+            if !is_ranked {
+                return self.visit_if_untagged(parse_key_digest(table, place)?, place, visit);
+            }
+
+            let found = Match { digest: image_ranks::sorted_digest(place)?, tags: Vec::new(), place: place.to_vec() };
+            Ok(if visit(found)?.is_break() { SearchEnd::Stopped } else { SearchEnd::Complete })
         })
     }
 

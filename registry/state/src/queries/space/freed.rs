@@ -75,6 +75,11 @@ fn has_user(
     has_user_in(records, blob, (&from, &prefix_end(&from)), is_wanted)
 }
 
+fn has_one_link(records: &dyn Records, blob: &Digest) -> Result<bool, RecordsError> {
+    let all = links_key(blob, "");
+    Ok(scan_keys(records, Table::LinksByDigest, (&all, &prefix_end(&all)), 2)?.len() < 2)
+}
+
 /// The blobs that have lost the last reference of a repository.
 #[derive(Debug, Default)]
 pub struct Released {
@@ -116,22 +121,28 @@ pub fn released(
 /// What a blob adds to a repository that needs it, and to the scope. It counts for the scope with its first repository there.
 ///
 /// Each repository searches back only to the previous user in the scope, and only the first one searches further. So all repositories
-/// together read each link of the blob at most a few times, however many are outside the scope.
+/// together read each link of the blob at most a few times, however many are outside the scope. `counted` has the sizes of the blobs that
+/// earlier repositories of the scope need. Base layers are among them, and take no search at all.
 fn shares(
     records: &dyn Records,
     scope: &ResolvedScope,
     name: &RepositoryName,
     blob: &Digest,
+    counted: &mut BTreeMap<Digest, u64>,
 ) -> Result<[Space; 2], RecordsError> {
+    if let Some(size) = counted.get(blob) {
+        return Ok([Space { shared: *size, ..Space::default() }, Space::default()]);
+    }
+
     let size = links::size_of(records, blob)?;
+    counted.insert(*blob, size);
     let own = Space { own: size, ..Space::default() };
     let shared = Space { shared: size, ..Space::default() };
 
-    let all = links_key(blob, "");
     let first = links_key(blob, &scope.prefix);
     let this = links_key(blob, name.as_str());
 
-    Ok(if scan_keys(records, Table::LinksByDigest, (&all, &prefix_end(&all)), 2)?.len() < 2 {
+    Ok(if has_one_link(records, blob)? {
         [own, own]
     } else if first < this && has_user_in(records, blob, (&first, &this), &|other| scope.has(other))? {
         [shared, Space::default()]
@@ -152,6 +163,10 @@ fn unreferenced_shares(
     blob: &Digest,
 ) -> Result<[Space; 2], RecordsError> {
     let unreferenced = Space { unreferenced: links::size_of(records, blob)?, ..Space::default() };
+    if has_one_link(records, blob)? {
+        return Ok([unreferenced, unreferenced]);
+    }
+
     let has_it_too = |other: &RepositoryName| -> Result<bool, RecordsError> {
         match links::get(records, other, blob)? {
             Some(link) if scope.has(other) => is_unreferenced(records, other, blob, &link),
@@ -186,6 +201,7 @@ impl Query for GetSpace {
 
         let mut page = SpacePage::default();
         let mut examined = 0;
+        let mut counted = BTreeMap::new();
         let unfinished = self.last.clone().filter(|(_, blob)| blob.is_some());
         let all = unfinished.into_iter().chain(names.into_iter().map(|(name, _)| (name, None)));
         for (name, last) in all.filter(|(name, _)| scope.has(name)) {
@@ -196,7 +212,7 @@ impl Query for GetSpace {
                 let blob = keys::digest_at(&key[prefix.len()..]).ok_or_else(|| no_digest(Table::Links))?;
                 let link: Link = decode(Table::Links, value)?;
                 let [of_repository, of_scope] = if link.references > 0 {
-                    shares(records, &scope, &name, &blob)?
+                    shares(records, &scope, &name, &blob, &mut counted)?
                 } else if is_unreferenced(records, &name, &blob, &link)? {
                     unreferenced_shares(records, &scope, &name, &blob)?
                 } else {

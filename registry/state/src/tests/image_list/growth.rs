@@ -1,8 +1,8 @@
-//! Filtered lists and deletions in steps: they stay right, and their cost does not grow with the repository.
+//! Filtered lists, deletions in steps and the sizes of repositories: they stay right, and their cost does not grow with the repository.
 
 use super::*;
-use crate::queries::image_list::census::MIN_CACHED_TAGS;
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, PlanDeletion};
+use roadstead_protocol::statistics::{GetSpace, Scope};
 
 /// The answer to a query, and how many lookups and records it has taken.
 fn counted<Q: Query>(world: &World, query: &Q) -> (Q::Answer, usize) {
@@ -59,7 +59,7 @@ fn a_later_page_of_a_filtered_list_reads_no_more_if_more_match() {
 fn the_matches_of_a_large_repository_are_counted_again_only_after_its_tags_have_changed() {
     let mut world = world(INITIAL_LEVEL);
     world.expire();
-    for number in 0..MIN_CACHED_TAGS as usize / 100 {
+    for number in 0..20 {
         push(&mut world, "counted", number, &(0..100).map(|more| format!("t{number}-{more}")).collect::<Vec<_>>());
     }
     let first_page = ListImages {
@@ -148,4 +148,22 @@ fn a_step_finds_all_matches_wherever_it_begins() {
         let (plan, _) = plan_step(&world, "pr-*", start);
         assert_eq!((plan.selected.len(), plan.remaining, plan.is_partial), (300, 0, false));
     }
+}
+
+#[test]
+fn the_layers_that_a_repository_shares_with_the_one_before_take_no_lookups() {
+    let lookups = ["a", "b"].map(|last| {
+        let mut world = world(INITIAL_LEVEL);
+        for repository in ["a", last] {
+            let pushed = image(&mut world, repository, &Vec::from_iter(1..=15), &["1"]);
+            world.ok(put(pushed));
+        }
+        let counting = Counting::new(&world.records);
+        let scope = Scope { caller: None, patterns: std::collections::BTreeSet::new() };
+        let page = GetSpace { scope, last: None }.answer(&counting).unwrap().unwrap();
+        assert_eq!(page.total.own, 120);
+        counting.seeks.get()
+    });
+    // Each shared layer takes four more in its first repository.
+    assert!(lookups[1] <= lookups[0] + 6 * 15, "{lookups:?}");
 }
