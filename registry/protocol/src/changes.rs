@@ -100,6 +100,9 @@ pub struct DeleteImages {
 pub struct ListAttachedTags {
     pub repository: RepositoryName,
     pub digest: Digest,
+    /// Also the other tags of the image.
+    #[serde(default)]
+    pub with_own: bool,
 }
 
 /// Reverts the changes of one entry, as far as nothing has changed them since.
@@ -310,6 +313,9 @@ pub struct ListEvents {
     /// Whether to list [`EventChange::Security`], too.
     #[serde(default)]
     pub with_security: bool,
+    /// Only events with this cause.
+    #[serde(default)]
+    pub cause: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -362,10 +362,21 @@ pub struct ListTokens {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListPolicies;
 
+/// Like [`ListPolicies`], for some of them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum FindPolicies {
+    Named(String),
+    /// Those that make tags of a repository write-once.
+    WriteOnceIn(RepositoryName),
+}
+
 /// Lists the quotas, sorted by name, with the usage of at most `shares` shares each.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListQuotas {
     pub shares: usize,
+    /// Only the quota with this name.
+    #[serde(default)]
+    pub name: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ pub(crate) mod handler;
 pub(crate) mod open_registry;
 pub mod operation;
 mod patterns;
+mod policies;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

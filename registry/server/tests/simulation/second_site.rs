@@ -119,6 +119,7 @@ async fn events(index: &Index) -> Vec<Event> {
                 repositories: Vec::new(),
                 limit: 10_000,
                 with_security: false,
+                cause: None,
             })
             .await;
         let Ok(EventPage::Events { items, more: false, .. }) = answer.unwrap().answer else { panic!("no events") };

@@ -180,7 +180,8 @@ async fn clients(seed: u64, nodes: Vec<String>, counts: Rc<Cell<Counts>>) -> Hos
     let (_, used) = tokio::join!(join_all((0..PUSHERS).map(pusher)), use_images(&index, SmallRng::seed_from_u64(seed)));
     sleep(SETTLING_TIME).await;
     let order = EventOrder::After(EventCursor { epoch: index.cluster().epoch, position: 0, number: 0 });
-    let query = ListEvents { caller: None, order, repositories: Vec::new(), limit: 10_000, with_security: false };
+    let query =
+        ListEvents { caller: None, order, repositories: Vec::new(), limit: 10_000, with_security: false, cause: None };
     let Ok(EventPage::Events { items, more: false, .. }) = index.query_allow_stale(query).await?.answer else {
         panic!("no events")
     };

@@ -127,6 +127,7 @@ queries! {
         messages::ListKeys,
         messages::ListLatestAudit,
         messages::ListExternalUsers,
+        messages::FindPolicies,
         messages::ListPolicies,
         messages::ListQuotas,
         messages::ListSessions,

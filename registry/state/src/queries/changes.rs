@@ -2,6 +2,8 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
+
 use crate::apply::authorization;
 use crate::features::access::guard::{self, ResolvedCaller};
 use crate::queries::query::Query;
@@ -9,7 +11,7 @@ use crate::records::events::{self, Change};
 use crate::records::listing::{self, MAX_SCANNED_RECORDS};
 use crate::records::settings::{self, ClockRecord};
 use crate::records::{deleted, repositories, tag_history};
-use crate::tables::{Records, RecordsError, Table, decode, keys, scan_prefix, scan_prefix_decoded, try_scan};
+use crate::tables::{Records, RecordsError, Table, decode, keys, scan_prefix, try_scan};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::access::policy::Verb;
@@ -70,8 +72,9 @@ struct EventFilter<'q> {
 }
 
 impl EventFilter<'_> {
-    fn is_wanted(&mut self, events::Event { repository, change, .. }: &events::Event) -> bool {
-        if matches!(change, Change::Security(_)) && !self.query.with_security {
+    fn is_wanted(&mut self, events::Event { repository, change, cause, .. }: &events::Event) -> bool {
+        let has_other_cause = self.query.cause.is_some() && self.query.cause != *cause;
+        if has_other_cause || (matches!(change, Change::Security(_)) && !self.query.with_security) {
             return false;
         }
         if let Some((last, is_wanted)) = &self.last
@@ -87,10 +90,13 @@ impl EventFilter<'_> {
         is_wanted
     }
 
-    /// Whether the key of an event shows that it is of another repository. Each webhook reads every event, so those are not decoded.
-    fn excludes(&self, key: &[u8]) -> bool {
-        let patterns = &self.query.repositories;
-        !patterns.is_empty() && events::repository_of(key).is_some_and(|name| !matches_any(patterns, name))
+    /// Whether the stored form of an event shows that it is of another repository or cause. Each webhook reads every event, so those are
+    /// not decoded.
+    fn excludes(&self, key: &[u8], value: &[u8]) -> bool {
+        let ListEvents { repositories: patterns, cause, .. } = self.query;
+        let lacks = |text: &str| !text.is_empty() && !value.windows(text.len()).any(|part| part == text.as_bytes());
+        cause.as_deref().is_some_and(lacks)
+            || (!patterns.is_empty() && events::repository_of(key).is_some_and(|name| !matches_any(patterns, name)))
     }
 
     /// Only authenticated callers see the names of accounts.
@@ -154,7 +160,7 @@ fn list_after(
         }
 
         scanned += 1;
-        if !filter.excludes(key) {
+        if !filter.excludes(key, value) {
             let event = decode(Table::Events, value)?;
             if filter.is_wanted(&event) {
                 items.push(filter.view(cursor, event));
@@ -177,31 +183,47 @@ fn list_before(
     let mut items = Vec::new();
     let mut scanned = 0;
     let mut seen = before;
-    let mut end = before.and_then(|before| before.position.checked_add(1));
 
-    while let Some(position) = events::latest_position(records, end)? {
-        let of_entry =
-            scan_prefix_decoded::<events::Event>(records, Table::Events, &keys::position(position), usize::MAX)?;
-        let numbered: Vec<_> = of_entry.into_iter().zip(log.first_number(position)..).collect();
-        for ((_, event), number) in numbered.into_iter().rev() {
+    // Takes the events of one entry, the last first. Their numbers are known only when all of them were read.
+    let mut take = |position: u64, of_entry: Vec<(Vec<u8>, Bytes)>| -> Result<ControlFlow<()>, RecordsError> {
+        let first = log.first_number(position);
+        let numbers = first..first + u32::try_from(of_entry.len()).unwrap_or_default();
+        for ((key, value), number) in of_entry.into_iter().zip(numbers.rev()) {
             let cursor = EventCursor { epoch: log.epoch, position, number };
             if before.is_some_and(|before| cursor >= before) {
                 continue;
             }
             if items.len() == filter.query.limit || scanned == MAX_SCANNED_RECORDS {
-                return Ok(EventPage::Events { items, next: seen, more: true });
+                return Ok(ControlFlow::Break(()));
             }
 
             scanned += 1;
             seen = Some(cursor);
-            if filter.is_wanted(&event) {
-                items.push(filter.view(cursor, event));
+            if !filter.excludes(&key, &value) {
+                let event = decode(Table::Events, &value)?;
+                if filter.is_wanted(&event) {
+                    items.push(filter.view(cursor, event));
+                }
             }
         }
-        end = Some(position);
-    }
+        Ok(ControlFlow::Continue(()))
+    };
 
-    Ok(EventPage::Events { items, next: None, more: false })
+    let end = before.and_then(|before| before.position.checked_add(1)).map(keys::position);
+    let mut position = 0;
+    let mut of_entry = Vec::new();
+    let mut flow = ControlFlow::Continue(());
+    try_scan(records, Table::Events, (&[], end.as_ref().map_or(&[][..], |end| end)), true, |key, value| {
+        if events::position_of(key) != position {
+            flow = take(position, std::mem::take(&mut of_entry))?;
+            position = events::position_of(key);
+        }
+        of_entry.push((key.to_vec(), value.clone()));
+        Ok(flow)
+    })?;
+
+    let more = flow.is_break() || take(position, of_entry)?.is_break();
+    Ok(EventPage::Events { items, next: seen.filter(|_| more), more })
 }
 
 impl Query for ListEvents {

@@ -46,7 +46,7 @@ impl Query for ListAttachedTags {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let mut tags = relatives::deleted_tags(records, &self.repository, &self.digest, MAX_TAGS_PER_DELETION)?;
-        tags.retain(|tag| attached_to(tag).is_some());
+        tags.retain(|tag| self.with_own || attached_to(tag).is_some());
         Ok(tags)
     }
 }

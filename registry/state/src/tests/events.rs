@@ -14,7 +14,9 @@ fn world() -> World {
 }
 
 fn list(world: &World, order: EventOrder, limit: usize) -> (Vec<Event>, Option<EventCursor>, bool) {
-    match world.ask(ListEvents { caller: None, order, repositories: Vec::new(), limit, with_security: false }).unwrap()
+    match world
+        .ask(ListEvents { caller: None, order, repositories: Vec::new(), limit, with_security: false, cause: None })
+        .unwrap()
     {
         EventPage::Events { items, next, more } => (items, next, more),
         gone @ EventPage::Gone { .. } => panic!("{gone:?}"),
@@ -110,6 +112,7 @@ fn a_list_that_lost_events_says_where_to_begin_again() {
             repositories: Vec::new(),
             limit: 9,
             with_security: false,
+            cause: None,
         };
         match world.ask(query).unwrap() {
             EventPage::Gone { oldest, latest } => (oldest, latest),
@@ -141,7 +144,9 @@ fn events_of_hidden_repositories_are_left_out_and_anonymous_callers_see_no_names
     let everyone = |access| {
         let caller = Some(Caller::anonymous(access, None, world.now));
         let order = EventOrder::After(START_CURSOR);
-        match world.ask(ListEvents { caller, order, repositories: Vec::new(), limit: 9, with_security: false }).unwrap()
+        match world
+            .ask(ListEvents { caller, order, repositories: Vec::new(), limit: 9, with_security: false, cause: None })
+            .unwrap()
         {
             EventPage::Events { items, .. } => items,
             gone @ EventPage::Gone { .. } => panic!("{gone:?}"),
@@ -151,7 +156,32 @@ fn events_of_hidden_repositories_are_left_out_and_anonymous_callers_see_no_names
     let seen = everyone(AnonymousAccess::Pull);
     assert!(seen.len() == 2 && seen.iter().all(|event| event.who.is_none()), "{seen:?}");
     let order = EventOrder::After(START_CURSOR);
-    let query =
-        ListEvents { caller: None, order, repositories: vec!["b/**".parse().unwrap()], limit: 9, with_security: false };
+    let query = ListEvents {
+        caller: None,
+        order,
+        repositories: vec!["b/**".parse().unwrap()],
+        limit: 9,
+        with_security: false,
+        cause: None,
+    };
     assert!(matches!(world.ask(query).unwrap(), EventPage::Events { items, .. } if items.is_empty()));
+}
+
+#[test]
+fn the_latest_events_of_a_cause_are_found_in_one_scan() {
+    let mut world = world();
+    let image = world.push_image("a", b"first", &["release"]);
+    let moves = vec![super::changes::tag_move("a", "stable", Some(image))];
+    let cause = Some("release".to_owned());
+    world.ok(Command::MoveTags(MoveTags { moves, partial: false, cause: cause.clone(), overrides_write_once: false }));
+    for number in 0..50 {
+        world.push_image("b", &[number], &["latest"]);
+    }
+
+    let counting = Counting::new(&world.records);
+    let order = EventOrder::Before(None);
+    let query = ListEvents { caller: None, order, repositories: Vec::new(), limit: 9, with_security: false, cause };
+    let Ok(EventPage::Events { items, more, .. }) = query.answer(&counting).unwrap() else { panic!("no events") };
+    assert_eq!((items.len(), more, counting.seeks.get()), (1, false, 1));
+    assert!(matches!(&items[0].change, EventChange::TagSet { tag, .. } if tag.as_str() == "stable"));
 }

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use super::*;
 use crate::records::access::policies;
-use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::messages::{AccessChange, FindPolicies, ListQuotas};
+use roadstead_protocol::access::quota::Quota;
 
 #[test]
 fn a_changed_policy_is_in_force_without_reading_the_others() {
@@ -25,4 +26,24 @@ fn a_changed_policy_is_in_force_without_reading_the_others() {
     }
     // Other tests share the cache, and displace some of its entries.
     assert!(cheap_changes > 50, "{cheap_changes}");
+}
+
+#[test]
+fn a_query_for_some_policies_or_one_quota_finds_no_others() {
+    let mut world = World::new();
+    for team in ["a", "b", "c"] {
+        let policy = serde_json::from_value(
+            json!({ "writeOnce": [{ "repositories": [format!("{team}/**")], "tags": ["v*"] }] }),
+        );
+        world.ok(Command::Access(Box::new(AccessChange::PutPolicy { name: team.into(), policy: policy.unwrap() })));
+        let quota = Quota { repositories: team.parse().unwrap(), bytes: None, tags: Some(1) };
+        world.ok(Command::Access(Box::new(AccessChange::PutQuota { name: team.into(), quota })));
+    }
+
+    let names = |query: FindPolicies| world.ask(query).into_iter().map(|(name, _)| name).collect::<String>();
+    let queries =
+        [FindPolicies::WriteOnceIn(name("b/app")), FindPolicies::Named("c".into()), FindPolicies::Named("d".into())];
+    assert_eq!(queries.map(names), ["b", "c", ""]);
+    let quotas = world.ask(ListQuotas { shares: 1, name: Some("b".into()) });
+    assert_eq!(quotas.into_iter().map(|quota| quota.name).collect::<String>(), "b");
 }

@@ -25,7 +25,7 @@ fn delete(name: &str) -> Command {
 
 /// The counted usage of a quota: bytes and tags of each share.
 fn counted(world: &World, name: &str) -> BTreeMap<String, (u64, u64)> {
-    let view = world.ask(ListQuotas { shares: 1000 }).into_iter().find(|view| view.name == name).unwrap();
+    let view = world.ask(ListQuotas { shares: 1000, name: None }).into_iter().find(|view| view.name == name).unwrap();
     assert!(view.is_counted, "{view:?}");
     view.shares.into_iter().map(|(share, bytes, tags)| (share, (bytes, tags))).collect()
 }

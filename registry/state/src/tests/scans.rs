@@ -70,7 +70,8 @@ impl World {
     /// The names of the events about scans and gates.
     pub(super) fn security_events(&self) -> Vec<&'static str> {
         let order = EventOrder::Before(None);
-        let all = ListEvents { caller: None, order, repositories: Vec::new(), limit: 1000, with_security: true };
+        let all =
+            ListEvents { caller: None, order, repositories: Vec::new(), limit: 1000, with_security: true, cause: None };
         let Ok(EventPage::Events { items: events, .. }) = self.ask(all) else { panic!("the events are gone") };
         let name = |change| if let EventChange::Security(event) = change { Some(event.kind.into_str()) } else { None };
         events.into_iter().rev().filter_map(|event| name(event.change)).collect()

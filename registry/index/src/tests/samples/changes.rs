@@ -93,7 +93,8 @@ fn snapshots_with_undo_events_and_uses_of_all_released_versions_can_be_read_and_
         assert_eq!((uses.uses.len(), uses.pulled.is_some(), uses.pulls_since.is_some()), (2, true, true), "{name}");
         assert_eq!(ListClusters.answer(&records).unwrap().len(), 1, "{name}");
         let order = EventOrder::Before(None);
-        let events = ListEvents { caller: None, order, repositories: Vec::new(), limit: 99, with_security: false };
+        let events =
+            ListEvents { caller: None, order, repositories: Vec::new(), limit: 99, with_security: false, cause: None };
         let Ok(EventPage::Events { items, .. }) = events.answer(&records).unwrap() else { panic!("{name}") };
         assert!(items.iter().any(|event| event.cause.as_deref() == Some("release:2027.1")), "{name}");
         let keys = ListKeys.answer(&records).unwrap();

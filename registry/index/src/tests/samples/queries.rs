@@ -30,7 +30,7 @@ fn snapshots_with_accounts_of_all_released_versions_can_be_read_and_queried() {
         assert_eq!((token.account.as_str(), token.last_used), ("ci", Some(TIME)), "{name}");
         assert_eq!(ListPolicies.answer(&records).unwrap().len(), 1, "{name}");
         assert_eq!(ListKeys.answer(&records).unwrap().len(), 1, "{name}");
-        assert_eq!(ListQuotas { shares: 9 }.answer(&records).unwrap().len(), 1, "{name}");
+        assert_eq!(ListQuotas { shares: 9, name: None }.answer(&records).unwrap().len(), 1, "{name}");
         assert_eq!(GetFirstAdministratorStatus.answer(&records).unwrap().administrators, 1, "{name}");
     }
 }
@@ -62,7 +62,7 @@ fn snapshots_with_recorded_segments_of_all_released_versions_can_be_read_and_que
         let found = GetUpload { repository, upload, without_segments: false }.answer(&records).unwrap();
         let Some(Upload::Open { offset, segments, .. }) = found else { panic!("{name}: {found:?}") };
         assert_eq!((offset, segments.len()), (10, 2), "{name}");
-        let quotas = ListQuotas { shares: 9 }.answer(&records).unwrap();
+        let quotas = ListQuotas { shares: 9, name: None }.answer(&records).unwrap();
         assert!(quotas.iter().any(|quota| quota.name == "scale"), "{name}");
     }
 }

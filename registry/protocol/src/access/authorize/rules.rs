@@ -3,7 +3,7 @@
 //! They are a stack of layers, as in a log-structured merge tree. A changed policy is a new layer that hides the older ones of its name,
 //! and layers of similar size are merged. So the average change builds the indexes of a few policies, however many there are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Principal;
@@ -118,6 +118,11 @@ impl Rules {
         entries.into_values().flat_map(|entry| &entry.tags).map(String::as_str).collect()
     }
 
+    /// The names of the policies that make tags of a repository write-once.
+    pub fn write_once_policies(&self, repository: &str) -> BTreeSet<&str> {
+        self.collect(|layer| layer.write_once(repository)).into_keys().map(|(name, _)| &**name).collect()
+    }
+
     /// Whether an existing tag is write-once.
     pub fn is_write_once(&self, repository: &str, tag: &str) -> bool {
         self.write_once_tags(repository).into_iter().any(|pattern| matches_glob(pattern, tag))
@@ -127,8 +132,6 @@ impl Rules {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use proptest::prelude::*;
     use serde_json::json;
 

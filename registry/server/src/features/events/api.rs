@@ -25,12 +25,17 @@ pub struct Events {
 impl ApiContext<'_> {
     /// Lists the events that the caller can see.
     pub async fn events(&self, query: &EventQuery) -> Result<Events, ApiError> {
+        self.events_with_cause(query, None).await
+    }
+
+    /// Like [`Self::events`], and lets the index skip those of other causes.
+    pub async fn events_with_cause(&self, query: &EventQuery, cause: Option<String>) -> Result<Events, ApiError> {
         let EventQuery { order, repositories, limit, with_security, .. } = query.clone();
         let caller = match self.by {
             RequestOrigin::HostAdministrator => None,
             RequestOrigin::Client(request) => Some(request.current_caller().await?),
         };
-        let query = ListEvents { caller, order, repositories, limit, with_security };
+        let query = ListEvents { caller, order, repositories, limit, with_security, cause };
         let page = self.index.query_allow_stale(query).await?;
 
         match page.answer.map_err(roadstead_core::request_context::denied)? {

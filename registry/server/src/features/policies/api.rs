@@ -13,7 +13,7 @@ pub use explain::check_groups;
 use roadstead_api::policies::{NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, bad_request};
-use roadstead_protocol::access::messages::{AccessChange, GetAccount, ListIssuers, ListPolicies};
+use roadstead_protocol::access::messages::{AccessChange, FindPolicies, GetAccount, ListIssuers, ListPolicies};
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
 use roadstead_protocol::access::unknown_names::{SUBJECT_PREFIXES, assigned_groups, policy_name_problems};
 use roadstead_types::message;
@@ -34,11 +34,20 @@ pub fn no_rules() -> ApiError {
     ))
 }
 
+/// Those of some policies that the caller can see.
+fn shown(context: ApiContext<'_>, policies: Vec<(String, Policy)>) -> Vec<NamedPolicy> {
+    let shown = policies.into_iter().filter(|(_, policy)| context.area.is_none_or(|area| area.contains_policy(policy)));
+    shown.map(|(name, policy)| NamedPolicy { name, policy, warnings: Vec::new() }).collect()
+}
+
 impl ResourceHandler for Policies {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedPolicy>> {
-        let policies = context.index.query(ListPolicies).await?.into_iter();
-        let shown = policies.filter(|(_, policy)| context.area.is_none_or(|area| area.contains_policy(policy)));
-        Ok(shown.map(|(name, policy)| NamedPolicy { name, policy, warnings: Vec::new() }).collect())
+        Ok(shown(context, context.index.query(ListPolicies).await?))
+    }
+
+    async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<NamedPolicy> {
+        let found = shown(context, context.policies(FindPolicies::Named(name.to_owned())).await?);
+        found.into_iter().find(|policy| policy.name == name).ok_or_else(|| Self::unknown(name))
     }
 
     async fn store(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult<NamedPolicy> {

@@ -11,14 +11,24 @@ use roadstead_protocol::access::policy::Verb;
 /// The most shares that a response lists for one quota.
 const MAX_LISTED_SHARES: usize = 1000;
 
+/// The quotas that the caller can see: the one with a name, or else all.
+async fn shown(context: ApiContext<'_>, name: Option<String>) -> ApiResult<Vec<NamedQuota>> {
+    let quotas = context.index.query(ListQuotas { shares: MAX_LISTED_SHARES, name }).await?;
+    let shown = quotas.into_iter().filter_map(|view| match context.area {
+        Some(area) => limiting(area, context.reach, view),
+        None => Some(view),
+    });
+    Ok(shown.map(NamedQuota::from).collect())
+}
+
 impl ResourceHandler for Quotas {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedQuota>> {
-        let quotas = context.index.query(ListQuotas { shares: MAX_LISTED_SHARES }).await?;
-        let shown = quotas.into_iter().filter_map(|view| match context.area {
-            Some(area) => limiting(area, context.reach, view),
-            None => Some(view),
-        });
-        Ok(shown.map(NamedQuota::from).collect())
+        shown(context, None).await
+    }
+
+    async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<NamedQuota> {
+        let found = shown(context, Some(name.to_owned())).await?;
+        found.into_iter().find(|quota| quota.name == name).ok_or_else(|| Self::unknown(name))
     }
 
     async fn store(context: ApiContext<'_>, name: &str, body: QuotaBody) -> ApiResult<NamedQuota> {

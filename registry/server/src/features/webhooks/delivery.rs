@@ -231,6 +231,7 @@ impl Delivery {
             repositories: webhook.repositories.clone(),
             limit: EVENTS_PER_READ,
             with_security: true,
+            cause: None,
         };
 
         match self.index.query_allow_stale(query).await?.answer {

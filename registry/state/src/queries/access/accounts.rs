@@ -10,7 +10,7 @@ use crate::records::{listing, quotas, settings};
 use crate::tables::{Records, RecordsError, Table, decode, load, scan_named};
 use roadstead_protocol::access::managed_by::{GetManagedBy, ListManagedBy, ManagedBy};
 use roadstead_protocol::access::messages::{
-    AccountKind, AccountView, Credentials, FirstAdministratorStatus, GetAccount, GetCredentials,
+    AccountKind, AccountView, Credentials, FindPolicies, FirstAdministratorStatus, GetAccount, GetCredentials,
     GetFirstAdministratorStatus, GetToken, IssuerView, ListAccounts, ListIssuers, ListKeys, ListPolicies, ListQuotas,
     ListTokens, QuotaView, SigningKey, TokenCredentials, TokenView, has_own_record,
 };
@@ -149,14 +149,41 @@ impl Query for ListPolicies {
     }
 }
 
+impl Query for FindPolicies {
+    type Answer = Vec<(String, Policy)>;
+    const NAME: &'static str = "find_policies";
+    const IS_SCAN: bool = true;
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let rules = policies::in_force(records)?.rules;
+        let names = match self {
+            Self::Named(name) => [name.as_str()].into(),
+            Self::WriteOnceIn(repository) => rules.write_once_policies(repository.as_str()),
+        };
+
+        let mut found = Vec::new();
+        for name in names {
+            found.extend(policies::get(records, name)?.map(|policy| (name.to_owned(), policy)));
+        }
+        Ok(found)
+    }
+}
+
 impl Query for ListQuotas {
     type Answer = Vec<QuotaView>;
     const NAME: &'static str = "list_quotas";
     const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let wanted = match &self.name {
+            Some(name) => {
+                Vec::from_iter(load(records, Table::Quotas, name.as_bytes())?.map(|record| (name.clone(), record)))
+            }
+            None => quotas::all(records)?,
+        };
+
         let mut found = Vec::new();
-        for (name, record) in quotas::all(records)? {
+        for (name, record) in wanted {
             let shares = quotas::usage(records, record.id, self.shares)?;
             found.push(QuotaView {
                 name,

@@ -14,10 +14,6 @@ use roadstead_protocol::changes::{EventCursor, EventOrder};
 use roadstead_protocol::retention::CAUSE_PREFIX;
 use roadstead_types::display::short;
 
-/// A page reads so many events at once, and so many times.
-const EVENTS_PER_READ: usize = 1000;
-const MAX_READS: usize = 20;
-
 #[derive(Template)]
 #[template(path = "retention/deleted.html")]
 struct DeletedPage {
@@ -45,29 +41,16 @@ fn image_name(event: &EventBody) -> String {
 async fn deletions(
     context: &PageContext,
     name: &str,
-    mut before: Option<EventCursor>,
+    before: Option<EventCursor>,
 ) -> Result<(Vec<EventBody>, Option<String>), PageError> {
-    let cause = format!("{CAUSE_PREFIX}{name}");
+    let cause = Some(format!("{CAUSE_PREFIX}{name}"));
+    // The policy may have had other repositories before.
+    let all = EventQuery::new(EventOrder::Before(before), Vec::new(), PAGE_ROWS);
+    let mut events = context.api().events_with_cause(&all, cause.clone()).await?;
 
-    let mut found = Vec::new();
-    for _ in 0..MAX_READS {
-        // The policy may have had other repositories before.
-        let all = EventQuery::new(EventOrder::Before(before), Vec::new(), EVENTS_PER_READ);
-        let events = context.api().events(&all).await?;
-        found.extend(events.items.into_iter().filter(|event| event.cause.as_ref() == Some(&cause)));
-
-        if found.len() > PAGE_ROWS {
-            found.truncate(PAGE_ROWS);
-            let next = found.last().map(|event| event.id.clone());
-            return Ok((found, next));
-        }
-
-        before = events.next.filter(|_| events.more);
-        if before.is_none() {
-            break;
-        }
-    }
-    Ok((found, before.map(|cursor| cursor.to_string())))
+    // During an upgrade, an index node of the previous release lists all causes.
+    events.items.retain(|event| event.cause == cause);
+    Ok((events.items, events.next.filter(|_| events.more).map(|cursor| cursor.to_string())))
 }
 
 pub async fn list(

@@ -1,20 +1,18 @@
 //! The API operation that says which tags a change would delete or move, which of them are write-once, and what it frees.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::StatusCode;
 
 use super::parse_move;
 use crate::api::{ApiContext, ApiResult, Handler, parse};
-use roadstead_api::browse::ListQuery;
 use roadstead_api::events::EventBody;
 use roadstead_api::images::{TagMoveBody, UndoBody};
-use roadstead_api::parameters::Limit;
 use roadstead_api::preview::{self as api, MAX_NAMED_ITEMS, PlannedChange, Preview, WriteOnceTag};
 use roadstead_api::statistics::GetSpace;
 use roadstead_core::api_error::ApiError;
 use roadstead_index::IndexError;
-use roadstead_protocol::access::messages::ListPolicies;
+use roadstead_protocol::access::messages::FindPolicies;
 use roadstead_protocol::access::pattern::{Pattern, matches_glob};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::{ListAttachedTags, MAX_TAG_MOVES, PROMOTION_CAUSE};
@@ -47,10 +45,10 @@ impl ApiContext<'_> {
             return Ok(preview);
         }
 
-        let policies = self.index.query(ListPolicies).await?;
         for (repository, tags) in affected {
             // The index refuses the change to others, and the names of policies are not for them.
             let may_override = self.rights(&repository).await?.has(Verb::Admin);
+            let policies = self.policies(FindPolicies::WriteOnceIn(repository.clone())).await?;
             let mut patterns = Vec::new();
             for (name, policy) in policies.iter().filter(|_| may_override) {
                 let entries = policy.write_once.iter().filter(|entry| entry.applies_to(repository.as_str()));
@@ -135,9 +133,9 @@ impl ApiContext<'_> {
         }
     }
 
-    /// The tags of the signatures and other attachments that are deleted with an image.
-    async fn attached_tags(&self, repository: &RepositoryName, digest: Digest) -> Result<Vec<String>, ApiError> {
-        match self.index.query(ListAttachedTags { repository: repository.clone(), digest }).await {
+    /// The tags that are deleted with an image: its own, and those of its signatures and other attachments.
+    async fn deleted_tags(&self, repository: &RepositoryName, digest: Digest) -> Result<Vec<String>, ApiError> {
+        match self.index.query(ListAttachedTags { repository: repository.clone(), digest, with_own: true }).await {
             // During an upgrade, an index node of the previous release cannot tell.
             Err(IndexError::Unsupported { .. }) => Ok(Vec::new()),
             tags => Ok(tags?.iter().map(ToString::to_string).collect()),
@@ -152,17 +150,10 @@ impl ApiContext<'_> {
                 image => image?,
             };
 
-            let digest = image.summary.digest;
             let mut tags = image.tags;
-            if image.more {
-                let all =
-                    self.tags(&name.repository, ListQuery { limit: Limit(usize::MAX), ..ListQuery::default() }).await?;
-                tags = all.items.into_iter().filter(|tag| tag.image.digest == digest).map(|tag| tag.tag).collect();
-            }
-
-            let mut attached = self.attached_tags(&name.repository, parse(&digest)?).await?;
-            attached.retain(|tag| !tags.contains(tag));
-            tags.append(&mut attached);
+            let known = BTreeSet::from_iter(tags.clone());
+            let deleted = self.deleted_tags(&name.repository, parse(&image.summary.digest)?).await?;
+            tags.extend(deleted.into_iter().filter(|tag| !known.contains(tag)));
             tags
         } else {
             self.all_tags(&name.repository).await?
