@@ -6,6 +6,7 @@
 //! openraft.
 
 pub mod activity;
+mod activity_collector;
 pub mod archive;
 pub mod atomic_file;
 mod binds;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::activity::Collector;
+use super::activity_collector::Collector;
 use super::binds::Binds;
 use super::clock::{IndexClock, WallClock};
 use super::free_space::FreeSpace;

@@ -2,17 +2,15 @@
 //!
 //! Registry processes accept no calls. So each keeps a call open at every node, which returns when the node wants a report.
 
-mod collector;
-
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::body::Incoming;
 
 use super::Index;
+pub use super::activity_collector::REPORT_INTERVAL;
+use super::activity_collector::REPORT_WAIT;
 use super::local::LocalIndex;
-use collector::REPORT_WAIT;
-pub use collector::{Collector, REPORT_INTERVAL};
 use roadstead_protocol::activity::{Question, Report, Summary};
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::messages::Fault;
@@ -58,7 +56,7 @@ impl CollectingNode {
         }
     }
 
-    /// See [`Collector::next_question`].
+    /// Waits until the node wants the next report, and returns its latest question.
     pub async fn next_question(&self, answered: u64) -> Result<u64, CallError> {
         match self {
             Self::Local(local) => Ok(local.activity().next_question(answered).await),
