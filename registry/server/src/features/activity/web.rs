@@ -137,12 +137,12 @@ async fn refusals(context: PageExtension, Query(filter): Query<RefusalParameters
 }
 
 impl RefusalsPage<'_> {
-    fn reason_name(&self, reason: &RefusalReason) -> &'static str {
-        self.frame.language.choose(roadstead_api::activity::describe_reason(*reason))
+    fn reason_name(&self, reason: RefusalReason) -> &'static str {
+        self.frame.language.choose(roadstead_api::activity::describe_reason(reason))
     }
 }
 
-const fn attempt_name(t: &Texts, attempt: &Attempt) -> &'static str {
+const fn attempt_name(t: &Texts, attempt: Attempt) -> &'static str {
     match attempt {
         Attempt::Pull => t.activity.pull,
         Attempt::Push => t.activity.push,

@@ -143,13 +143,11 @@ async fn explain(
 
 fn is_listed(action: &Result<Action, ActionError>, reason: RefusalReason) -> bool {
     match (action, reason) {
-        // Each pull and each push has these, and they say nothing about an image.
-        (Ok(Action::GetBlob { .. }), RefusalReason::Probe) | (Err(ActionError::Route | ActionError::Operation), _) => {
-            false
-        }
         (Ok(action), RefusalReason::Challenge) => action.repository().is_some(),
-        // The caller of the API sees its own mistakes, whose messages may quote what it has sent.
-        (Ok(Action::Administer(_) | Action::OpenPage(_)), RefusalReason::Other) => false,
+        // Each push has the first for each layer. The caller of the API sees its own mistakes, whose messages may quote what it has sent.
+        (Ok(Action::GetBlob { .. }), RefusalReason::Probe)
+        | (Ok(Action::Administer(_) | Action::OpenPage(_)), RefusalReason::Other)
+        | (Err(ActionError::Route | ActionError::Operation), _) => false,
         _ => true,
     }
 }
