@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{ask, columns, get_from, start};
 use crate::access::{ROOT, api, bearer};
+use crate::support::wait::eventually;
 use crate::support::{Answer, Client, assert_has, image};
 use crate::web::{Browser, text};
 use roadstead_protocol::command::{Command, Expire};
@@ -92,6 +93,17 @@ async fn a_limited_token_a_disabled_account_a_moved_tag_and_a_quota_are_told_apa
     team.bob.push_image("team/app", "v1", "image").await;
     team.bob.put_manifest("team/app", "v2", &image("image")).await.expect(403);
     assert_has(&only(&team.root, "reason=quota").await.to_string(), &["user:bob", "few"]);
+}
+
+#[tokio::test]
+async fn a_request_beyond_a_limit_is_listed_with_its_message_which_a_team_does_not_get_of_an_outsider() {
+    let team = start(|_| {}).await;
+    let limit = json!({ "subjects": ["user:bob"], "requestsPerSecond": 1 });
+    api(&team.root, "PUT", "limits/bob", &limit).await.expect(200);
+    eventually("a request gets 429", async || team.bob.get("/v2/shop/app/manifests/v1").await.status == 429).await;
+
+    assert_has(&only(&team.root, "reason=rate-limit").await.to_string(), &["user:bob is limited to 1 a second"]);
+    assert_eq!(only(&team.carol, "reason=rate-limit").await, json!(["user:bob", "rate-limit", ""]));
 }
 
 #[tokio::test]
