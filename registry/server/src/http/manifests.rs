@@ -3,12 +3,13 @@
 mod push;
 mod repair;
 
+use std::sync::LazyLock;
+
 use bytes::{Bytes, BytesMut};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, WARNING};
 use http::response::Builder;
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use self::push::ManifestPush;
 use super::body::Body;
@@ -18,6 +19,7 @@ use roadstead_core::api_error::{ApiError, Code, bad_request, internal_error};
 use roadstead_core::error_mapping;
 use roadstead_core::listener::ClientDisconnected;
 use roadstead_core::push::receive::RequestBody;
+use roadstead_fair::{FairPermit, FairSemaphore, Reserve, Share};
 use roadstead_index::IndexError;
 use roadstead_index::client::QueryAnswer;
 use roadstead_protocol::command::{Command, DeleteManifest, DeleteTag};
@@ -34,7 +36,7 @@ const SMALL_MANIFEST_BYTES: usize = 64 << 10;
 /// A push can set 100 tags, and clients refuse that many headers.
 const MAX_WARNINGS: usize = 3;
 /// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
-static LARGE_MANIFESTS: Semaphore = Semaphore::const_new(64);
+static LARGE_MANIFESTS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::with_reserve(64, Reserve::for_budget(64)));
 
 /// How a client has asked for a manifest.
 #[derive(Clone, Copy, Debug)]
@@ -255,7 +257,7 @@ fn verify_digest(expected: Digest, bytes: &[u8]) -> Result<Digest, ApiError> {
 
 /// Reads a body of at most `limit` bytes and rejects a larger one as soon as it exceeds the limit. A large body gets a
 /// permit, which must be held as long as its bytes.
-async fn collect(mut body: RequestBody, limit: u64) -> Result<(Bytes, Option<SemaphorePermit<'static>>), ApiError> {
+async fn collect(mut body: RequestBody, limit: u64) -> Result<(Bytes, Option<FairPermit>), ApiError> {
     let mut bytes = BytesMut::new();
     let mut permit = None;
     while let Some(frame) = body.frame().await {
@@ -269,8 +271,8 @@ async fn collect(mut body: RequestBody, limit: u64) -> Result<(Bytes, Option<Sem
             return Err(too_large(limit));
         }
         if permit.is_none() && bytes.len() + data.len() > SMALL_MANIFEST_BYTES {
-            let too_many = |_| error_mapping::try_again("too many large manifests are being pushed; try again");
-            permit = Some(LARGE_MANIFESTS.try_acquire().map_err(too_many)?);
+            let too_many = || error_mapping::try_again("too many large manifests are being pushed; try again");
+            permit = Some(LARGE_MANIFESTS.try_acquire(Share::current(), 1).ok_or_else(too_many)?);
         }
 
         bytes.extend_from_slice(&data);

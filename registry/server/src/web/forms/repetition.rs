@@ -27,6 +27,7 @@ static RECENT: LazyLock<Cache<Digest, Shared<BoxFuture<'static, Outcome>>>> =
 /// Runs `handle` unless a submission with this `id` has done so. A failure is forgotten, so that the reader can try again.
 pub async fn once(id: Digest, handle: impl Future<Output = Outcome> + Send + 'static) -> Outcome {
     // The second click makes the browser drop the first request, which must not stop halfway.
+    let handle = roadstead_fair::in_current_share(handle);
     let run = async { tokio::spawn(handle).await.unwrap_or_else(|error| Err(internal_error().cause(error).into())) };
     let run = run.boxed().shared();
 
