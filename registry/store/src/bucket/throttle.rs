@@ -1,7 +1,7 @@
 //! Waits while the store throttles requests. Every call to the store goes through [`Throttle::call`].
 //!
-//! A throttled call is repeated for as long as a silent store is waited for. Meanwhile the process sends fewer requests at once, in the
-//! order of their arrival. Otherwise new calls would take each place that becomes free, and those that pause would never get one.
+//! A throttled call is repeated for as long as a silent store is waited for. Meanwhile the process sends fewer requests at once, and shares
+//! take turns. Otherwise new calls would take each place that becomes free, and those that pause would never get one.
 
 mod limit;
 
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use limit::{GROWTH_INTERVAL, Limit};
 use roadstead_config::telemetry::LogDedup;
+use roadstead_fair::{FairSemaphore, Share};
 
 /// The bounds of the pause before a call is repeated. `Retry-After` is ignored: MinIO always asks for a minute.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -32,8 +33,8 @@ pub struct Throttle {
     /// For how long a throttled call is repeated.
     pub patience: Duration,
     limit: Mutex<Limit>,
-    /// The requests that wait for a place. This lock is fair.
-    queue: tokio::sync::Mutex<()>,
+    /// The requests that wait for a place.
+    queue: FairSemaphore,
     place_freed: Notify,
     log: LogDedup,
 }
@@ -54,7 +55,7 @@ impl Throttle {
         Arc::new(Self {
             patience,
             limit: Mutex::default(),
-            queue: tokio::sync::Mutex::default(),
+            queue: FairSemaphore::new(1),
             place_freed: Notify::new(),
             log: LogDedup::new(),
         })
@@ -104,7 +105,7 @@ impl Throttle {
     }
 
     async fn place(self: &Arc<Self>) -> Place {
-        let _turn = if self.is_active() { Some(self.queue.lock().await) } else { None };
+        let _turn = if self.is_active() { Some(self.queue.acquire(Share::current(), 1).await) } else { None };
         while !self.try_begin() {
             // The limit also grows with time.
             let _ = tokio::time::timeout(GROWTH_INTERVAL, self.place_freed.notified()).await;

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::{Bucket, Operation, Upload, completion};
 use crate::upload_memory::{MemoryReservation, PartBuffer};
 use crate::{BoxError, ObjectWriter, StoreError};
+use roadstead_fair::in_current_share;
 use roadstead_types::object_key::ObjectKey;
 
 /// The bounds of the number of parts of one object that are sent in parallel. Within them the memory budget decides.
@@ -106,11 +107,11 @@ impl Writer {
         let index = multipart.parts;
         let upload = multipart.upload.clone();
         multipart.parts += 1;
-        multipart.running.spawn(async move {
+        multipart.running.spawn(in_current_share(async move {
             let sent = service.put_part(&upload, index, &pieces).await;
             drop((pieces, reservation));
             Ok((index, sent?))
-        });
+        }));
         Ok(())
     }
 

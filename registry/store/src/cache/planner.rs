@@ -81,7 +81,7 @@ pub(super) fn claim(
         tokio::spawn(in_current_share(fetch::load(Arc::clone(shared), loading)));
     }
     for request in requests {
-        tokio::spawn(fetch::fetch(Arc::clone(shared), request));
+        tokio::spawn(in_current_share(fetch::fetch(Arc::clone(shared), request)));
     }
 
     claims

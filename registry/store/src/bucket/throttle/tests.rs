@@ -95,3 +95,25 @@ async fn responses_that_are_not_read_block_no_other_call() {
     let unread = join_all((0..100).map(|_| throttle.call_with_body(send))).await;
     assert!(unread.iter().all(|(result, _)| result.is_ok()) && began.elapsed() < MAX_PAUSE);
 }
+
+#[tokio::test(start_paused = true)]
+async fn while_the_store_throttles_a_call_does_not_wait_for_all_those_of_another_share() {
+    let throttle = Throttle::new(PATIENCE);
+    let pool = Semaphore::new(2);
+    let send = || async {
+        let admitted = pool.try_acquire();
+        sleep(Duration::from_millis(if admitted.is_ok() { 100 } else { 1 })).await;
+        admitted.map(drop).map_err(|_| failure(429, ""))
+    };
+
+    // The store needs 50 seconds for these.
+    let flood = Share(1).scope(join_all((0..1000).map(|_| throttle.call(send))));
+    let quiet = Share(2).scope(async {
+        sleep(Duration::from_secs(5)).await;
+        let began = Instant::now();
+        throttle.call(send).await.unwrap();
+        began.elapsed()
+    });
+    let (_, waited) = tokio::join!(flood, quiet);
+    assert!(waited < Duration::from_secs(5), "{waited:?}");
+}
