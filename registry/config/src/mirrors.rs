@@ -49,7 +49,7 @@ pub struct Mirrors {
     pub prefetch: bool,
     /// After this time, another process continues the download of one that has died.
     pub lease_seconds: u64,
-    /// Blobs that this process downloads at once. Others wait.
+    /// Blobs that this process downloads at once. Others wait, except for a reserve of half as many for clients and upstreams that have few.
     pub downloads: u32,
     /// Memory for the newest bytes of all downloads, from which waiting clients are served. Beyond it, they read from the store. Resident
     /// memory can grow by more than twice as much. Lower this and `mirrors.downloads` to save memory; `make bench ONLY=P15` measures the

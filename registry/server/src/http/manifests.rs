@@ -36,7 +36,8 @@ const SMALL_MANIFEST_BYTES: usize = 64 << 10;
 /// A push can set 100 tags, and clients refuse that many headers.
 const MAX_WARNINGS: usize = 3;
 /// Limits how many larger manifests are buffered at once, so that slow clients cannot exhaust memory.
-static LARGE_MANIFESTS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::with_reserve(64, Reserve::for_budget(64)));
+static LARGE_MANIFESTS: LazyLock<FairSemaphore> =
+    LazyLock::new(|| FairSemaphore::with_reserve(64, Reserve::for_budget(64)));
 
 /// How a client has asked for a manifest.
 #[derive(Clone, Copy, Debug)]
