@@ -95,3 +95,52 @@ fn a_registry_that_has_skipped_its_restore_says_so_and_is_not_healthy() {
         assert_eq!(problems.iter().any(|problem| problem.reason == "NothingRestored"), skips_backup);
     }
 }
+
+#[test]
+fn storage_failures_are_reported_with_their_cause() {
+    let store =
+        |state: &StoreState| Observed { stores: [("r-0".to_owned(), state.clone())].into(), ..Observed::default() };
+    let rejected = failing(FailureReason::Unknown, "403 SignatureDoesNotMatch");
+    let registry = registry(&json!({}));
+    let found = Findings::default();
+    for (state, degraded, reachable) in [
+        (StoreState::Usable, "False Fine", "True StoreAnswers"),
+        (StoreState::Starting, "False Fine", "True StoreAnswers"),
+        (rejected.clone(), "True StoreFails", "False StoreFails"),
+    ] {
+        assert_eq!(condition(&registry, &store(&state), &found, "Degraded"), degraded, "{state:?}");
+        assert_eq!(condition(&registry, &store(&state), &found, "StorageReachable"), reachable, "{state:?}");
+    }
+    let all = problems::problems(&registry, &store(&rejected), &found);
+    assert_eq!(all[0].message, "r-0 cannot use the object storage: 403 SignatureDoesNotMatch");
+}
+
+#[test]
+fn a_claim_without_a_volume_is_reported_with_its_class() {
+    use crate::registry::observe::Class;
+    let claim = |class: Option<&str>, volume: Option<&str>| {
+        serde_json::from_value(json!({
+            "metadata": { "name": "data-r-0" },
+            "spec": { "storageClassName": class, "volumeName": volume },
+            "status": { "phase": if volume.is_some() { "Bound" } else { "Pending" } },
+        }))
+        .unwrap()
+    };
+    let classes = [("fsat".to_owned(), Class::Missing), ("fast".to_owned(), Class::Fixed)];
+    for (what, class, volume, message) in [
+        ("misspelled class", Some("fsat"), None, "the StorageClass fsat, which does not exist"),
+        ("no default class", None, None, "no default class"),
+        ("provisioning", Some("fast"), None, ""),
+        ("the class is unknown", Some("slow"), None, ""),
+        ("deleted class with an existing volume", Some("fsat"), Some("v"), ""),
+    ] {
+        let classes = classes.clone().into();
+        let observed = Observed { claims: vec![claim(class, volume)], classes, ..Observed::default() };
+        let problems = problems::problems(&registry(&json!({})), &observed, &Findings::default());
+        assert_eq!(problems.is_empty(), message.is_empty(), "{what}");
+        assert!(
+            problems.iter().all(|problem| problem.reason == "StorageClassMissing" && problem.message.contains(message)),
+            "{what}: {problems:?}"
+        );
+    }
+}
