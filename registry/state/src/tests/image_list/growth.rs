@@ -155,7 +155,7 @@ fn the_layers_that_a_repository_shares_with_the_one_before_take_no_lookups() {
     let lookups = ["a", "b"].map(|last| {
         let mut world = world(INITIAL_LEVEL);
         for repository in ["a", last] {
-            let pushed = image(&mut world, repository, &Vec::from_iter(1..=15), &["1"]);
+            let pushed = image(&mut world, repository, &(1..=15).collect::<Vec<_>>(), &["1"]);
             world.ok(put(pushed));
         }
         let counting = Counting::new(&world.records);
