@@ -16,11 +16,11 @@
 # Reconcile the objects, and set their finalizer, which holds a deleted object until its registry is updated. Nothing else is
 # patched.
 - apiGroups: [roadstead.dev]
-  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications, registryexceptions, registrygates]
+  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications, registryexceptions, registrygates, registrylimits]
   verbs: [get, list, watch, patch]
 # Update the status.
 - apiGroups: [roadstead.dev]
-  resources: [registries/status, registrybackups/status, registrypreloads/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status, registryexceptions/status, registrygates/status]
+  resources: [registries/status, registrybackups/status, registrypreloads/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status, registryexceptions/status, registrygates/status, registrylimits/status]
   verbs: [patch]
 # Set owner references with blockOwnerDeletion. Where OwnerReferencesPermissionEnforcement is enabled, as in OpenShift, this needs
 # the permission to update the finalizers of the owner.
@@ -234,5 +234,5 @@
 {{- end -}}
 {{/* All custom resources. */}}
 {{- define "roadstead.kinds" -}}
-registries registrybackups registrypreloads registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications registryexceptions registrygates
+registries registrybackups registrypreloads registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications registryexceptions registrygates registrylimits
 {{- end -}}
