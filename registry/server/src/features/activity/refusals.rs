@@ -12,13 +12,14 @@ use super::filter::Filter;
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler};
 use roadstead_api::activity::{ListRefusals, RefusalList, RefusalRecord};
 use roadstead_api::policies::Policies;
+use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::denial::{DenialCause, DenialExplanation};
 use roadstead_protocol::access::messages::GetAccount;
 use roadstead_protocol::activity::Topic;
 use roadstead_protocol::activity::refusals::{MAX_REFUSAL_MINUTES, RefusalKey, RefusalReason, RefusedRequest, Repeats};
 use roadstead_types::message;
 use roadstead_types::message::Message;
-use roadstead_types::time::rfc3339;
+use roadstead_types::time::{Time, rfc3339};
 
 /// Replaces the address of an outsider. No client has it.
 const HIDDEN_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
@@ -58,8 +59,8 @@ impl Handler for ListRefusals {
 
 /// What belongs to a repository administrator. Everything else is of outsiders.
 struct Team {
-    /// Its own subject, and those of its robots.
-    accounts: BTreeSet<String>,
+    /// Its own subject and those of its robots, each with the time since which the name is theirs.
+    accounts: BTreeMap<String, Time>,
     policies: BTreeSet<String>,
 }
 
@@ -76,21 +77,31 @@ impl Team {
             try_join_all(robots.into_iter().map(|name| context.index.query(GetAccount { name: name.to_owned() })));
         let managed = robots.await?.into_iter().flatten().filter(|robot| context.shows_account(robot));
 
-        let mut accounts: BTreeSet<String> = managed.map(|robot| format!("robot:{}", robot.name)).collect();
-        accounts.extend(context.caller().and_then(|caller| caller.subject));
+        let mut accounts: BTreeMap<_, _> =
+            managed.map(|robot| (format!("robot:{}", robot.name), robot.created)).collect();
+        if let Some(Caller { subject: Some(subject), proof, .. }) = context.caller() {
+            let account = match proof {
+                Some(proof) => context.index.query(GetAccount { name: proof.account }).await?,
+                None => None,
+            };
+            accounts.insert(subject, account.map(|account| account.created).unwrap_or_default());
+        }
+
         let policies = Policies::all(context).await?.into_iter().map(|policy| policy.name).collect();
         Ok(Some(Self { accounts, policies }))
     }
 
-    fn is_outsider(&self, key: &RefusalKey) -> bool {
-        key.account.as_ref().is_none_or(|account| !self.accounts.contains(account))
+    /// A refusal from before an account was created is of a deleted one with the same name.
+    fn is_outsider(&self, key: &RefusalKey, repeats: &Repeats) -> bool {
+        let created = key.account.as_ref().and_then(|account| self.accounts.get(account));
+        created.is_none_or(|created| repeats.first < *created)
     }
 
     /// Refusals that differ only in a hidden address become repeats.
     fn hide_addresses(&self, refusals: Vec<RefusedRequest>) -> Vec<RefusedRequest> {
         let mut folded: BTreeMap<RefusalKey, Repeats> = BTreeMap::new();
         for (mut key, repeats) in refusals {
-            if self.is_outsider(&key) {
+            if self.is_outsider(&key, &repeats) {
                 key.address = HIDDEN_ADDRESS;
             }
             match folded.entry(key) {
@@ -103,7 +114,7 @@ impl Team {
 }
 
 fn record((key, repeats): RefusedRequest, team: Option<&Team>) -> RefusalRecord {
-    let is_outsider = team.is_some_and(|team| team.is_outsider(&key));
+    let is_outsider = team.is_some_and(|team| team.is_outsider(&key, &repeats));
     // These messages can be about the caller, such as its limit, and not about the repository.
     let may_describe_caller =
         matches!(key.reason, RefusalReason::RateLimit | RefusalReason::Unavailable | RefusalReason::Other);

@@ -187,6 +187,19 @@ async fn a_team_sees_the_refusals_of_its_repositories_without_the_addresses_and_
 }
 
 #[tokio::test]
+async fn a_team_that_takes_the_name_of_a_deleted_robot_does_not_get_its_address() {
+    let team = start(|_| {}).await;
+    let outsider = team.registry.as_user("bank", &team.robot("bank", &[("bank/**", "pull")]).await);
+    get_from(&outsider, "192.0.2.77", "/v2/shop/app/manifests/v1").await.expect(404);
+    api(&team.root, "DELETE", "robots/bank", &Value::Null).await.expect(204);
+
+    let grants = json!([{ "repositories": "shop/**", "role": "pull" }]);
+    api(&team.carol, "POST", "robots", &json!({ "name": "bank", "grants": grants })).await.expect(201);
+    let refusal = only(&team.carol, "account=bank").await;
+    assert_eq!(refusal["address"], Value::Null, "{refusal}");
+}
+
+#[tokio::test]
 async fn the_page_explains_in_both_languages_and_keeps_text_as_text() {
     let team = start(|_| {}).await;
     team.bob.get("/v2/team/secret/app/manifests/v1").await.expect(404);
