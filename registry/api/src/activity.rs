@@ -199,6 +199,18 @@ pub fn repository_filter(text: &str) -> Result<BTreeSet<Pattern>, PatternError> 
     std::iter::once(text).chain(below.as_deref()).map(str::parse).collect()
 }
 
+/// The filter for the repository of an image. A kubelet prints it with a host, which may be a name of this registry or that of a mirror.
+pub fn image_filter(text: &str) -> Result<BTreeSet<Pattern>, PatternError> {
+    let is_host = |first: &str| first.contains(['.', ':']) || first == "localhost";
+    let Some((_, rest)) = text.split_once('/').filter(|(first, rest)| is_host(first) && !rest.is_empty()) else {
+        return repository_filter(text);
+    };
+
+    let mut patterns = repository_filter(rest)?;
+    patterns.extend(repository_filter(text).unwrap_or_default());
+    Ok(patterns)
+}
+
 /// Splits the name of an image into its repository and the reference that a client requests: the digest if there is one, else the tag.
 pub fn split_image(text: &str) -> (&str, Option<&str>) {
     let (name, digest) = text.split_once('@').map_or((text, None), |(name, digest)| (name, Some(digest)));
@@ -211,6 +223,18 @@ pub fn split_image(text: &str) -> (&str, Option<&str>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_image_is_found_with_any_host_before_its_name() {
+        let finds = |typed: &str, name: &str| {
+            image_filter(typed).is_ok_and(|filter| {
+                roadstead_protocol::access::pattern::matches_any(&filter.into_iter().collect::<Vec<_>>(), name)
+            })
+        };
+        assert!(finds("registry.example.com/pay/api", "pay/api") && finds("127.0.0.1:5000/pay/api", "pay/api"));
+        assert!(finds("docker.io/library/nginx", "docker.io/library/nginx"));
+        assert!(!finds("team/pay/api", "pay/api"));
+    }
 
     #[test]
     fn an_image_is_looked_up_by_the_reference_that_its_client_requests() {

@@ -13,7 +13,7 @@ use crate::terminal::{count, escape_invisible};
 use crate::times::parse_duration;
 use roadstead_api::activity::{
     Coverage, GetTraffic, ListRefusals, RefusalList, RefusalRecord, TrafficBody, TrafficCounts, TrafficOrder,
-    repository_filter, split_image,
+    image_filter, repository_filter, split_image,
 };
 use roadstead_api::parameters::{Limit, Value};
 use roadstead_protocol::activity::refusals::RefusalReason;
@@ -120,7 +120,7 @@ pub(crate) fn refusals(arguments: RefusalsArgs) -> Result<(), Failure> {
         let (typed, reference) = split_image(client.without_host(image.as_deref().unwrap_or_default().trim()));
         let wanted = ListRefusals {
             minutes: since,
-            repository: repository_filter(typed).with_context(|| format!("could not use {typed:?}"))?,
+            repository: image_filter(typed).with_context(|| format!("could not use {typed:?}"))?,
             reference: reference.map(str::to_owned),
             account,
             address,

@@ -16,8 +16,8 @@ use crate::web::queries::{Mistake, QueryError, answer_or_mistake};
 use crate::web::texts::Texts;
 use crate::web::{PAGE_ROWS, PageContext, PageExtension, PageResult};
 use roadstead_api::activity::{
-    ClientTraffic, DEFAULT_TRAFFIC_MINUTES, GetTraffic, ListRefusals, RefusalList, TrafficBody, repository_filter,
-    split_image,
+    ClientTraffic, DEFAULT_TRAFFIC_MINUTES, GetTraffic, ListRefusals, RefusalList, TrafficBody, image_filter,
+    repository_filter, split_image,
 };
 use roadstead_api::parameters::{Limit, Value};
 use roadstead_protocol::access::pattern::Pattern;
@@ -119,7 +119,7 @@ async fn find_refusals(context: &PageContext, parameters: &RefusalParameters) ->
 
     let wanted = ListRefusals {
         minutes: None,
-        repository: repositories("image", repository)?,
+        repository: image_filter(repository).map_err(|error| QueryError::invalid("image", error.message()))?,
         reference: reference.map(str::to_owned),
         account: given(&parameters.account).map(str::to_owned),
         address: given(&parameters.address).map(<IpAddr as Value>::parse).transpose().map_err(no_address)?,
